@@ -3290,19 +3290,19 @@ probe_primaries() {
 # Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to comparison.json.
 compare_survivors() {
   local database="$1"
-  local directory lost_nodes is_repaired=true
+  local directory lost_nodes will_repair=true
   local -a survivors
   directory=$(get_database_directory "${database}")
   get_database "${database}" >"${directory}/status.json"
   mapfile -t survivors < <(jq -r '.spec.nodes[].name' "${directory}/removal.json")
   lost_nodes=$(get_dropped_nodes "${directory}")
-  if is_divergence_accepted "${database}"; then is_repaired=false; fi
+  if is_divergence_accepted "${database}"; then will_repair=false; fi
 
   if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)); then
     jq -n --arg node "${survivors[0]}" '{source_node: $node, findings: [], losses: []}'
   else
     get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" \
-      | jq_compare_progress -sc --arg lost "${lost_nodes}" --argjson is_repaired "${is_repaired}"
+      | jq_compare_progress -sc --arg lost "${lost_nodes}" --argjson will_repair "${will_repair}"
   fi >"${directory}/comparison.json"
 }
 
@@ -3523,7 +3523,7 @@ release_database() {
 
 # Reads the output of get_survivor_progress as an array, and compares it for the nodes in $lost. Prints:
 #   source_node   a survivor that has everything the others received from the lost nodes. If none has, it is
-#                 any when the database $is_repaired, or else null
+#                 any survivor if the script $will_repair them, or else null
 #   losses        what each of the others has missed, or null if that is unknown
 #   findings      a sentence for each lost node on which the survivors differ or could not be compared
 jq_compare_progress() {
@@ -3554,7 +3554,7 @@ jq_compare_progress() {
         else empty end;
 
     [compare($lost / "," | .[])] as $results
-    | {source_node: ((map(.node) - [$results[].incomplete[].node])[0] // (select($is_repaired) | .[0].node) // null),
+    | {source_node: ((map(.node) - [$results[].incomplete[].node])[0] // (select($will_repair) | .[0].node) // null),
       findings: [$results[].finding],
       losses: (if any($results[]; .is_unknown) then null else [$results[].losses[]] end)}' "$@"
 }

@@ -1520,7 +1520,7 @@ die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RE
 # Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
 get_instances() {
   local root values value
-  root="${KEY_ROOT-$(get_key_root 2>/dev/null || get_key_root)}" || die_etcd_unreadable
+  root="${KEY_ROOT-$(retry_once get_key_root)}" || die_etcd_unreadable
   values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
   for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
@@ -3536,19 +3536,19 @@ probe_primaries() {
 # Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to comparison.json.
 compare_survivors() {
   local database="$1"
-  local directory lost_nodes is_repaired=true
+  local directory lost_nodes will_repair=true
   local -a survivors
   directory=$(get_database_directory "${database}")
   get_database "${database}" >"${directory}/status.json"
   mapfile -t survivors < <(jq -r '.spec.nodes[].name' "${directory}/removal.json")
   lost_nodes=$(get_dropped_nodes "${directory}")
-  if is_divergence_accepted "${database}"; then is_repaired=false; fi
+  if is_divergence_accepted "${database}"; then will_repair=false; fi
 
   if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)); then
     jq -n --arg node "${survivors[0]}" '{source_node: $node, findings: [], losses: []}'
   else
     get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" \
-      | jq_compare_progress -sc --arg lost "${lost_nodes}" --argjson is_repaired "${is_repaired}"
+      | jq_compare_progress -sc --arg lost "${lost_nodes}" --argjson will_repair "${will_repair}"
   fi >"${directory}/comparison.json"
 }
 
@@ -3851,7 +3851,7 @@ jq_build_first_update() {
 
 # Reads the output of get_survivor_progress as an array, and compares it for the nodes in $lost. Prints:
 #   source_node   a survivor that has everything the others received from the lost nodes. If none has, it is
-#                 any when the database $is_repaired, or else null
+#                 any survivor if the script $will_repair them, or else null
 #   losses        what each of the others has missed, or null if that is unknown
 #   findings      a sentence for each lost node on which the survivors differ or could not be compared
 jq_compare_progress() {
@@ -3882,7 +3882,7 @@ jq_compare_progress() {
         else empty end;
 
     [compare($lost / "," | .[])] as $results
-    | {source_node: ((map(.node) - [$results[].incomplete[].node])[0] // (select($is_repaired) | .[0].node) // null),
+    | {source_node: ((map(.node) - [$results[].incomplete[].node])[0] // (select($will_repair) | .[0].node) // null),
       findings: [$results[].finding],
       losses: (if any($results[]; .is_unknown) then null else [$results[].losses[]] end)}' "$@"
 }

@@ -1,6 +1,6 @@
 # Reads the output of get_survivor_progress as an array, and compares it for the nodes in $lost. Prints:
 #   source_node   a survivor that has everything the others received from the lost nodes. If none has, it is
-#                 any when the database $is_repaired, or else null
+#                 any survivor if the script $will_repair them, or else null
 #   losses        what each of the others has missed, or null if that is unknown
 #   findings      a sentence for each lost node on which the survivors differ or could not be compared
 def names: map(.node) | join(", ");
@@ -29,6 +29,6 @@ def compare($lost):
     else empty end;
 
 [compare($lost / "," | .[])] as $results
-| {source_node: ((map(.node) - [$results[].incomplete[].node])[0] // (select($is_repaired) | .[0].node) // null),
+| {source_node: ((map(.node) - [$results[].incomplete[].node])[0] // (select($will_repair) | .[0].node) // null),
   findings: [$results[].finding],
   losses: (if any($results[]; .is_unknown) then null else [$results[].losses[]] end)}

@@ -31,19 +31,19 @@ probe_primaries() {
 # Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to comparison.json.
 compare_survivors() {
   local database="$1"
-  local directory lost_nodes is_repaired=true
+  local directory lost_nodes will_repair=true
   local -a survivors
   directory=$(get_database_directory "${database}")
   get_database "${database}" >"${directory}/status.json"
   mapfile -t survivors < <(jq -r '.spec.nodes[].name' "${directory}/removal.json")
   lost_nodes=$(get_dropped_nodes "${directory}")
-  if is_divergence_accepted "${database}"; then is_repaired=false; fi
+  if is_divergence_accepted "${database}"; then will_repair=false; fi
 
   if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)); then
     jq -n --arg node "${survivors[0]}" '{source_node: $node, findings: [], losses: []}'
   else
     get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" \
-      | jq_compare_progress -sc --arg lost "${lost_nodes}" --argjson is_repaired "${is_repaired}"
+      | jq_compare_progress -sc --arg lost "${lost_nodes}" --argjson will_repair "${will_repair}"
   fi >"${directory}/comparison.json"
 }
 

@@ -9,7 +9,7 @@ const runBash = (code: string) => $({ input: `${library.swarm}\n${code}` })`bash
 test('a jq file becomes a function that passes its arguments to jq', async () => {
   const survivor = JSON.stringify({ node: 'n1', progress: { n3: { lsn: 1 } } });
   const output = await runBash(
-    `jq_compare_progress -sc --arg lost n3 --argjson is_repaired true <<<'${survivor}'`,
+    `jq_compare_progress -sc --arg lost n3 --argjson will_repair true <<<'${survivor}'`,
   );
   expect(JSON.parse(output)).toEqual({ source_node: 'n1', findings: [], losses: [] });
 });
