@@ -3,7 +3,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { $ } from 'zx';
+import { $, sleep } from 'zx';
 import { expectExit } from '../host.ts';
 import { hasSpock, idOf, startNodes } from './nodes.ts';
 
@@ -44,10 +44,14 @@ async function startWithLaggingReplica(slots: 'with slots' | 'without slots') {
 test.each(hasSpock ? (['with slots', 'without slots'] as const) : (['without slots'] as const))(
   'a subscriber that is ahead, and away at the promotion of a replica %s, skips no new row',
   async (slots) => {
-    const { sql, replicate, start, stop, promote, finish, verify, waitUntil } =
+    const { sql, replicate, applyFrom, start, stop, promote, finish, verify, waitUntil } =
       await startWithLaggingReplica(slots);
-    await replicate('n1', insert(1, 5000));
-    if (!hasSpock) sql('n2', `SELECT pg_replication_origin_advance('${slot}', '1/0')`);
+    const deliver = (statement: string) => applyFrom('n1', 'n2', Date.now() / 1000, statement);
+    if (hasSpock) await replicate('n1', insert(1, 5000));
+    else {
+      deliver(insert(1, 5000));
+      sql('n2', `SELECT pg_replication_origin_advance('${slot}', '1/0')`);
+    }
     sql('n2', flushWal);
     // After a crash, only its commits show how far it had got.
     stop('n2', hasSpock && slots === 'without slots' ? 'immediate' : 'fast');
@@ -58,11 +62,10 @@ test.each(hasSpock ? (['with slots', 'without slots'] as const) : (['without slo
 
     start('n2');
     expectExit(await finish(), 0, 'n2 has the last commits of the old primary');
-    if (hasSpock) await waitUntil('n2', 'SELECT count(*) FROM t WHERE id > 6000', '10');
+    if (!hasSpock) deliver(insert(6001, 6010));
+    await waitUntil('n2', 'SELECT count(*) FROM t WHERE id > 6000', '10');
     expect(sql('n1b', 'SELECT slot_name FROM pg_replication_slots')).toBe(slot);
-    // The stand-in gives no row an origin, so it cannot explain the difference.
-    const verdict = hasSpock ? /on n1 \(5000 inserts\).*db1 +ok +2\/2 +- +2\/2/su : /db1 +REPAIR/u;
-    expectExit(await verify(), 0, verdict);
+    expectExit(await verify(), 0, 'on n1 (5000 inserts)', /db1 +ok +2\/2 +- +2\/2/u);
   },
   240_000,
 );
@@ -91,6 +94,7 @@ test('rows that only the old primary had received from a provider are copied aga
       't',
     );
   await promote();
+  await sleep(5000); // later commits count as still on their way
   expectExit(await finish(), 0);
   expect(sql('n1b', 'SELECT count(*) FROM t')).toBe('0');
   expectExit(await verify(), 0, 'on n1 (10 inserts)', /db1 +ok/u);
