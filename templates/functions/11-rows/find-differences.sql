@@ -87,24 +87,11 @@ CREATE FUNCTION pg_temp.judge_rows(t tables, keys text[]) RETURNS void LANGUAGE 
     WHEN t.has_deletes THEN 'unexplained' END AS action) AS decision
   WHERE action IS NOT NULL $$;
 
--- It takes 20,000 buckets at a time, which limits the temporary files.
-CREATE FUNCTION pg_temp.compare_table(t tables) RETURNS void LANGUAGE plpgsql AS $$
-DECLARE buckets int[]; keys text[];
+CREATE FUNCTION pg_temp.compare_buckets(t tables, buckets int[]) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE keys text[];
 BEGIN
-  SELECT array_agg(DISTINCT bucket) INTO buckets FROM (
-    SELECT (answer->'bucket')::int AS bucket FROM pg_temp.ask(format(
-      'SELECT bucket, sum(hashtextextended(key, hash)) FROM (%s) AS rows WHERE is_shared GROUP BY 1',
-      pg_temp.select_rows(t)))
-    GROUP BY answer HAVING count(*) < (SELECT count(*) FROM nodes)) AS differing;
-  IF buckets IS NULL THEN RETURN; END IF;
-  IF cardinality(buckets) > 20000 AND t.has_deletes THEN
-    INSERT INTO differences (name, action) VALUES (t.name, 'more');
-  ELSIF cardinality(buckets) > 20000 THEN
-    INSERT INTO skipped VALUES (t.name); -- each node may have purged it at another time
-  END IF;
-
   TRUNCATE readings;
-  keys := pg_temp.read_rows(t, 1, format('bucket = ANY (%L::int[])', buckets[:20000]));
+  keys := pg_temp.read_rows(t, 1, format('bucket = ANY (%L::int[])', buckets));
   FOR number IN 2..3 LOOP
     IF keys IS NULL THEN RETURN; END IF;
     PERFORM pg_temp.catch_up();
@@ -113,6 +100,25 @@ BEGIN
   END LOOP;
   ANALYZE readings;
   PERFORM pg_temp.judge_rows(t, keys);
+END $$;
+
+-- It reads 20,000 buckets at a time, and stops at a million differences. That limits the temporary files.
+CREATE FUNCTION pg_temp.compare_table(t tables) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE buckets int[];
+BEGIN
+  SELECT array_agg(DISTINCT bucket) INTO buckets FROM (
+    SELECT (answer->'bucket')::int AS bucket FROM pg_temp.ask(format(
+      'SELECT bucket, sum(hashtextextended(key, hash)) FROM (%s) AS rows WHERE is_shared GROUP BY 1',
+      pg_temp.select_rows(t)))
+    GROUP BY answer HAVING count(*) < (SELECT count(*) FROM nodes)) AS differing;
+  WHILE cardinality(buckets) > 0 LOOP
+    IF count(*) >= 1000000 FROM differences WHERE name = t.name THEN
+      INSERT INTO differences (name, action) VALUES (t.name, 'more');
+      RETURN;
+    END IF;
+    PERFORM pg_temp.compare_buckets(t, buckets[:20000]);
+    buckets := buckets[20001:];
+  END LOOP;
 END $$;
 
 CREATE FUNCTION pg_temp.compare() RETURNS void LANGUAGE plpgsql AS $$

@@ -97,6 +97,16 @@ test('a difference that no loss explains is reported and left alone, until someb
   expectExit(await verify(), 0, /db1 +ok/u);
 }, 240_000);
 
+test('missed rows are found in a large table that only one node has purged', async () => {
+  const { sql, receive, lose, verify } = await startSurvivors();
+  receive(['n2'], 1, 'INSERT INTO log SELECT generate_series(1, 25000)');
+  receive(['n1'], 3, "INSERT INTO log SELECT 'missed ' || generate_series(1, 100)");
+  // With this estimate, nearly every row has a bucket of its own.
+  sql('n2', "UPDATE pg_class SET reltuples = 1e9 WHERE relname = 'log'");
+  lose('n2', 2, 5);
+  expectExit(await verify(), 0, 'on n2 (100 inserts)', /db1 +ok/u);
+}, 240_000);
+
 test('a row that cannot be repaired is named with the reason, and its loss is kept', async () => {
   const { sql, receive, lose, verify, cluster } = await startSurvivors();
   receive(['n1'], 3, line(1, "'private'"));
