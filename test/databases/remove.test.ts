@@ -312,6 +312,17 @@ test('without a local instance, a temporary service runs the query', async () =>
   expect(cluster.commands.at(-1)).toBe('docker service rm plan-recovery-query-db1');
 });
 
+test('a temporary service that never starts is given up, however long its query may take', async () => {
+  const { cluster, call } = await loseHost2();
+  cluster.docker = {
+    'service inspect': JSON.stringify(readRecording('swarm-services')),
+    'service ps': 'Pending 1 second ago',
+  };
+  const query = 'query_seconds=86400 run_beside_instance db1 db1-n3 psql || echo "status $?"';
+  expectExit(await call('remove-host-2', query), 0, 'status 1');
+  expect(cluster.commands.at(-1)).toBe('docker service rm plan-recovery-query-db1');
+});
+
 test('with systemd, the local psql runs the query', async () => {
   const { cluster, run } = await loseHost2('systemd');
   storeCertificates(cluster);
