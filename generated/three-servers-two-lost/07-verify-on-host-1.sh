@@ -24,8 +24,8 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
 #       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  [if a database has several nodes]  @run_comparison:12
@@ -36,8 +36,8 @@
 #       POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]  @create_swarm_object:6
 #       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]  @repin_database_services:10
 #   finish_promotions:  [if a replica has been promoted while another node was away]
-#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       psql SELECT pg_create_logical_replication_slot(...)  [rarely, if the replica has no copy of a slot yet]  @open_promoted_node:16
 #     ! psql SELECT setval(...)  (skips up to 10,000 keys that the old primary may have used)  [if an instance is left out]  @open_promoted_node:21
 #       psql ALTER SYSTEM ... default_transaction_read_only  (on, until the new primary is prepared)  [if an instance is left out, or the replica has no copy of a slot yet]  @set_read_only:6
@@ -49,8 +49,8 @@
 #       psql SELECT pg_copy_logical_replication_slot(...)  (gives a subscriber its slot back)  @resume_subscriber:16
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data)  @catch_up:6
 #   verify_databases:
-#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
 #     ! psql INSERT ... UPDATE ... DELETE ...  (the changes that a node has missed; keeps the rows that they replace)  [if a database has several nodes]  @repair_rows:6
@@ -1840,7 +1840,7 @@ get_baseline() {
 
 # Reads profiles, and prints them with the baseline as {profiles, baseline, rebuilt}. A node that was restored from its
 # own backups looks like an original one, so it has to be named as rebuilt.
-load_comparison() {
+add_baseline() {
   local database="$1" rebuilt="${2:-}"
   { cat && get_baseline "${database}" </dev/null; } \
     | jq -nc --arg rebuilt "${rebuilt}" '{profiles: input, baseline: input, $rebuilt}'
@@ -2031,7 +2031,8 @@ query_instance() {
 # and certificates but not its data. Ordinary containers cannot attach to a database's network.
 run_beside_instance() (
   local database="$1" instance="$2" program="$3" arguments=("${@:4}")
-  local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
+  local service="plan-recovery-query-${database}" ended='Complete|Failed|Rejected'
+  local instance_service option_lines lock status=0
   local -a options
   instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
   option_lines=$(docker_retry service inspect "${instance_service}" | jq_list_query_options -r) || return
@@ -2044,8 +2045,8 @@ run_beside_instance() (
   # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
-  poll_until "$((DEADLINE_SWARM + ${query_seconds:-0}))" "the query on ${instance}" 'Complete|Failed|Rejected' \
-    probe_service_task "${service}" \
+  poll_until "${DEADLINE_SWARM}" "a container beside ${instance}" "Running|${ended}" probe_service_task "${service}" \
+    && poll_until "${query_seconds:-30}" "the query on ${instance}" "${ended}" probe_service_task "${service}" \
     && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"
@@ -2129,7 +2130,7 @@ create_swarm_object() {
 
 # == find-gaps.jq
 
-# Reads a comparison (see load_comparison), and prints what the nodes lack, as an array in the order to fix it:
+# Reads profiles (see add_baseline), and prints what the nodes lack, as an array in the order to fix it:
 #   node, kind, text   where and what it is
 #   sql                the statement that closes the gap, on that node
 #   is_certain         the statement needs no decision
@@ -2137,7 +2138,7 @@ create_swarm_object() {
 #   repair             which rows may be missing because of it
 jq_find_gaps() {
   jq '
-    # What each node should be like. The input is {profiles, baseline, rebuilt}: see load_comparison.
+    # What each node should be like. The input is {profiles, baseline, rebuilt}: see add_baseline.
     def nodes: .profiles | keys[];
 
     # A baseline that no node comes from is of an earlier database with the same id.
@@ -2260,9 +2261,9 @@ jq_find_gaps() {
       | {$node, kind: "extension", is_certain: true, text: "\($node) lacks the extension \(.)",
         sql: ("CREATE EXTENSION IF NOT EXISTS \(.) CASCADE;" | locally)};
 
-    drop_foreign_baseline | . as $comparison
+    drop_foreign_baseline | . as $all
     | [extension_gaps, set_gaps, table_gaps, missing_tables, subscription_gaps, sequence_gaps, view_gaps]
-    | map(.node as $node | .is_of_rebuilt //= ($comparison | is_rebuilt($node)))' "$@"
+    | map(.node as $node | .is_of_rebuilt //= ($all | is_rebuilt($node)))' "$@"
 }
 
 # == has-commits.sql
@@ -2881,24 +2882,11 @@ sql_find_differences() {
         WHEN t.has_deletes THEN 'unexplained' END AS action) AS decision
       WHERE action IS NOT NULL $$;
 
-    -- It takes 20,000 buckets at a time, which limits the temporary files.
-    CREATE FUNCTION pg_temp.compare_table(t tables) RETURNS void LANGUAGE plpgsql AS $$
-    DECLARE buckets int[]; keys text[];
+    CREATE FUNCTION pg_temp.compare_buckets(t tables, buckets int[]) RETURNS void LANGUAGE plpgsql AS $$
+    DECLARE keys text[];
     BEGIN
-      SELECT array_agg(DISTINCT bucket) INTO buckets FROM (
-        SELECT (answer->'bucket')::int AS bucket FROM pg_temp.ask(format(
-          'SELECT bucket, sum(hashtextextended(key, hash)) FROM (%s) AS rows WHERE is_shared GROUP BY 1',
-          pg_temp.select_rows(t)))
-        GROUP BY answer HAVING count(*) < (SELECT count(*) FROM nodes)) AS differing;
-      IF buckets IS NULL THEN RETURN; END IF;
-      IF cardinality(buckets) > 20000 AND t.has_deletes THEN
-        INSERT INTO differences (name, action) VALUES (t.name, 'more');
-      ELSIF cardinality(buckets) > 20000 THEN
-        INSERT INTO skipped VALUES (t.name); -- each node may have purged it at another time
-      END IF;
-
       TRUNCATE readings;
-      keys := pg_temp.read_rows(t, 1, format('bucket = ANY (%L::int[])', buckets[:20000]));
+      keys := pg_temp.read_rows(t, 1, format('bucket = ANY (%L::int[])', buckets));
       FOR number IN 2..3 LOOP
         IF keys IS NULL THEN RETURN; END IF;
         PERFORM pg_temp.catch_up();
@@ -2907,6 +2895,25 @@ sql_find_differences() {
       END LOOP;
       ANALYZE readings;
       PERFORM pg_temp.judge_rows(t, keys);
+    END $$;
+
+    -- It reads 20,000 buckets at a time, and stops at a million differences. That limits the temporary files.
+    CREATE FUNCTION pg_temp.compare_table(t tables) RETURNS void LANGUAGE plpgsql AS $$
+    DECLARE buckets int[];
+    BEGIN
+      SELECT array_agg(DISTINCT bucket) INTO buckets FROM (
+        SELECT (answer->'bucket')::int AS bucket FROM pg_temp.ask(format(
+          'SELECT bucket, sum(hashtextextended(key, hash)) FROM (%s) AS rows WHERE is_shared GROUP BY 1',
+          pg_temp.select_rows(t)))
+        GROUP BY answer HAVING count(*) < (SELECT count(*) FROM nodes)) AS differing;
+      WHILE cardinality(buckets) > 0 LOOP
+        IF count(*) >= 1000000 FROM differences WHERE name = t.name THEN
+          INSERT INTO differences (name, action) VALUES (t.name, 'more');
+          RETURN;
+        END IF;
+        PERFORM pg_temp.compare_buckets(t, buckets[:20000]);
+        buckets := buckets[20001:];
+      END LOOP;
     END $$;
 
     CREATE FUNCTION pg_temp.compare() RETURNS void LANGUAGE plpgsql AS $$
@@ -3845,7 +3852,7 @@ get_gaps() {
   if [[ -z "${profiles}" ]]; then
     echo '[]'
   else
-    load_comparison "${database}" <<<"${profiles}" | jq_find_gaps -c
+    add_baseline "${database}" <<<"${profiles}" | jq_find_gaps -c
   fi
 }
 

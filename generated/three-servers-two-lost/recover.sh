@@ -40,7 +40,7 @@
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #
 # Databases:
-#   --accept-divergence DB,DB   do not repair the rows in which the surviving nodes of these databases differ
+#   --accept-divergence DB,DB   remove their lost nodes without first making the surviving ones equal
 #   --restore-database DB,DB   if none of their nodes has survived, restore these databases from their backups
 #   --delete-database DB,DB   delete these databases if none of their nodes has survived
 #   --release DB,DB   cancel a stuck operation of these databases, and update them even if a node has no primary
@@ -596,7 +596,10 @@ record_achievement() {
   case "${role}" in
     prepare | restore | rewrite) return ;;
     start) achievement='restored quorum' ;;
-    remove) achievement="removed ${subject}" ;;
+    remove)
+      achievement="removed ${subject}"
+      if is_listed "${subject}" "${OPTIONS[--reattach]:-}"; then achievement+=' from etcd'; fi
+      ;;
     re-add) achievement='rebuilt database instances' ;;
     verify) achievement='verified the cluster' ;;
     clients) achievement='started the client hosts' ;;

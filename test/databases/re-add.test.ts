@@ -274,7 +274,7 @@ test('a copy is waited for while it grows, and reported when it stalls', async (
   expectExit(
     await call('re-add-host-2', `load_databases; wait_for_task copy ${path} db1`),
     75,
-    '(180 s): running, database.subscription at TIME, n2 has written 180 MB',
+    '(180 s): running, working on a subscription since TIME, n2 has written 180 MB',
     'n2 has written 240 MB, no progress for 600 s',
   );
 
@@ -283,7 +283,7 @@ test('a copy is waited for while it grows, and reported when it stalls', async (
   expectExit(
     await call('re-add-host-2', `load_databases; wait_for_task copy ${path} db1`),
     75,
-    'database.subscription at TIME, no progress for 600 s',
+    'working on a subscription since TIME, no progress for 600 s',
   );
 });
 
@@ -365,4 +365,6 @@ test('warns if a survivor may not have room for the WAL that it retains', async 
     'n1-689qacsi has 1024 MB free, but may have to retain 1420 MB',
   );
   expect(JSON.parse(cluster.etcd.get('plan-recovery/removed/db1') ?? '').size).toBe(50_331_648);
+  cluster.postgres['db1-n1-689qacsi'] = { disk: { free: null } };
+  expectExit(await run('re-add-host-2'), 3, 'could not check the free disk space of db1-n1');
 });

@@ -118,6 +118,7 @@ load case
   bundle='before-the-incident'
   stop_container host-3
   recovered host-1 'Log in to host-3' --reattach host-3
+  assert_output --partial 'Done: removed host-3 from etcd'
   recovered host-3 'Log in to host-1'
   recovered host-1 'The recovery is finished'
   assert_equal "$(jq '.instances | length' "${WORLD}/state/database/app.json")" 3

@@ -22,8 +22,8 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   record_baselines:
-#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       etcdctl put plan-recovery/baselines/<database>  @save_baseline:6
 #   create_backup:
 #       etcdctl snapshot save <file>  (for a new archive in plan-recovery/snapshots)  @create_backup:14
@@ -1318,7 +1318,7 @@ save_baseline() {
 
 # Reads profiles, and prints them with the baseline as {profiles, baseline, rebuilt}. A node that was restored from its
 # own backups looks like an original one, so it has to be named as rebuilt.
-load_comparison() {
+add_baseline() {
   local database="$1" rebuilt="${2:-}"
   { cat && get_baseline "${database}" </dev/null; } \
     | jq -nc --arg rebuilt "${rebuilt}" '{profiles: input, baseline: input, $rebuilt}'
@@ -1387,7 +1387,8 @@ query_instance() {
 # and certificates but not its data. Ordinary containers cannot attach to a database's network.
 run_beside_instance() (
   local database="$1" instance="$2" program="$3" arguments=("${@:4}")
-  local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
+  local service="plan-recovery-query-${database}" ended='Complete|Failed|Rejected'
+  local instance_service option_lines lock status=0
   local -a options
   instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
   option_lines=$(docker_retry service inspect "${instance_service}" | jq_list_query_options -r) || return
@@ -1400,8 +1401,8 @@ run_beside_instance() (
   # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
-  poll_until "$((DEADLINE_SWARM + ${query_seconds:-0}))" "the query on ${instance}" 'Complete|Failed|Rejected' \
-    probe_service_task "${service}" \
+  poll_until "${DEADLINE_SWARM}" "a container beside ${instance}" "Running|${ended}" probe_service_task "${service}" \
+    && poll_until "${query_seconds:-30}" "the query on ${instance}" "${ended}" probe_service_task "${service}" \
     && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"
@@ -1416,7 +1417,7 @@ probe_service_task() {
 
 # == find-gaps.jq
 
-# Reads a comparison (see load_comparison), and prints what the nodes lack, as an array in the order to fix it:
+# Reads profiles (see add_baseline), and prints what the nodes lack, as an array in the order to fix it:
 #   node, kind, text   where and what it is
 #   sql                the statement that closes the gap, on that node
 #   is_certain         the statement needs no decision
@@ -1424,7 +1425,7 @@ probe_service_task() {
 #   repair             which rows may be missing because of it
 jq_find_gaps() {
   jq '
-    # What each node should be like. The input is {profiles, baseline, rebuilt}: see load_comparison.
+    # What each node should be like. The input is {profiles, baseline, rebuilt}: see add_baseline.
     def nodes: .profiles | keys[];
 
     # A baseline that no node comes from is of an earlier database with the same id.
@@ -1547,9 +1548,9 @@ jq_find_gaps() {
       | {$node, kind: "extension", is_certain: true, text: "\($node) lacks the extension \(.)",
         sql: ("CREATE EXTENSION IF NOT EXISTS \(.) CASCADE;" | locally)};
 
-    drop_foreign_baseline | . as $comparison
+    drop_foreign_baseline | . as $all
     | [extension_gaps, set_gaps, table_gaps, missing_tables, subscription_gaps, sequence_gaps, view_gaps]
-    | map(.node as $node | .is_of_rebuilt //= ($comparison | is_rebuilt($node)))' "$@"
+    | map(.node as $node | .is_of_rebuilt //= ($all | is_rebuilt($node)))' "$@"
 }
 
 # == node-profile.sql
@@ -1681,13 +1682,13 @@ list_databases_to_record() {
 # A rebuilt node that is not complete yet must not become its own model.
 record_baseline() {
   local database="$1"
-  local database_file="${SCRATCH}/baseline-database.json" comparison gaps baseline
+  local database_file="${SCRATCH}/baseline-database.json" profiles gaps baseline
   get_database "${database}" >"${database_file}" || return
   can_query_database "${database_file}" || return 0
-  comparison=$(get_profiles "${database}" "${database_file}" | load_comparison "${database}") || return
-  jq -e '.profiles != {}' <<<"${comparison}" >/dev/null || return
-  gaps=$(jq_find_gaps -c <<<"${comparison}") || return
-  baseline=$(jq_merge_baseline -nc <<<"${comparison} ${gaps}") || return
+  profiles=$(get_profiles "${database}" "${database_file}" | add_baseline "${database}") || return
+  jq -e '.profiles != {}' <<<"${profiles}" >/dev/null || return
+  gaps=$(jq_find_gaps -c <<<"${profiles}") || return
+  baseline=$(jq_merge_baseline -nc <<<"${profiles} ${gaps}") || return
   if [[ -n "${baseline}" ]]; then save_baseline "${database}" <<<"${baseline}"; fi
 }
 
@@ -2115,7 +2116,7 @@ jq_list_databases_to_record() {
 
 # == merge-baseline.jq
 
-# Reads a comparison and its gaps, and prints the new baseline, or nothing while a node that the old one knows has been
+# Reads profiles and their gaps, and prints the new baseline, or nothing while a node that the old one knows has been
 # rebuilt and is not complete. What is recorded about a node that is away, and the subscriptions to it, are kept.
 jq_merge_baseline() {
   jq '

@@ -16,7 +16,7 @@
 #   --retire HOST,HOST   no machine will replace these hosts
 #   --reattach HOST,HOST   only the etcd data of these servers is bad: drop their membership, and keep their databases
 #   --quorum-intact   the cluster has kept its quorum, so phases 1 to 4 have not run
-#   --accept-divergence DB,DB   do not repair the rows in which the surviving nodes of these databases differ
+#   --accept-divergence DB,DB   remove their lost nodes without first making the surviving ones equal
 #   --restore-database DB,DB   if none of their nodes has survived, restore these databases from their backups
 #   --delete-database DB,DB   delete these databases if none of their nodes has survived
 #   --release DB,DB   cancel a stuck operation of these databases, and update them even if a node has no primary
@@ -34,8 +34,8 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  @run_comparison:12
 #   announce:  [rarely, if the cluster has kept its quorum]
 #       etcdctl put plan-recovery ...  @announce_replacement:7
@@ -52,16 +52,16 @@
 #       etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]  @drop_hold:8
 #       etcdctl del plan-recovery/holds/<node>  @forget_hold:3
 #   remove_database_hosts:
-#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  @run_comparison:12
 #       etcdctl del --prefix plan-recovery/losses/<database>/  [if a replica has been promoted]  @forget_losses:7
 #     ! psql INSERT ... UPDATE ... DELETE ...  (the changes that a node has missed; keeps the rows that they replace)  [if a surviving node has missed commits]  @repair_rows:6
-#       docker service rm plan-recovery-query-$database  [if a surviving node has missed commits]  [rarely, if the database has no instance on this host]  @run_beside_instance:13
-#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [if a surviving node has missed commits]  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       docker service rm plan-recovery-query-$database  [if a surviving node has missed commits]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [if a surviving node has missed commits]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       psql CREATE TEMP TABLE disk  (for the output of df, even in a dry run)  @get_disk_usage:7
-#       docker service rm plan-recovery-query-$database  [rarely, if the database has no instance on this host]  @run_beside_instance:13
-#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       docker service rm plan-recovery-query-$database  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #     ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  @remove_database_hosts:14
 #     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]  @release_database:10
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]  @release_database:19
@@ -1850,7 +1850,8 @@ query_instance() {
 # and certificates but not its data. Ordinary containers cannot attach to a database's network.
 run_beside_instance() (
   local database="$1" instance="$2" program="$3" arguments=("${@:4}")
-  local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
+  local service="plan-recovery-query-${database}" ended='Complete|Failed|Rejected'
+  local instance_service option_lines lock status=0
   local -a options
   instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
   option_lines=$(docker_retry service inspect "${instance_service}" | jq_list_query_options -r) || return
@@ -1863,8 +1864,8 @@ run_beside_instance() (
   # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
-  poll_until "$((DEADLINE_SWARM + ${query_seconds:-0}))" "the query on ${instance}" 'Complete|Failed|Rejected' \
-    probe_service_task "${service}" \
+  poll_until "${DEADLINE_SWARM}" "a container beside ${instance}" "Running|${ended}" probe_service_task "${service}" \
+    && poll_until "${query_seconds:-30}" "the query on ${instance}" "${ended}" probe_service_task "${service}" \
     && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"
@@ -1906,12 +1907,20 @@ jq_build_update_request() {
 # because other messages quote the command lines of pgBackRest.
 jq_describe_task_progress() {
   jq '
+    def describe_resource: {
+        postgres_service: "a Postgres service", unit: "a systemd unit", instance: "an instance", node: "a node'\''s primary",
+        patroni_config: "Patroni'\''s configuration", postgres_database: "the Postgres database",
+        pgbackrest_stanza: "a backup repository", pgbackrest_restore: "a restore", subscription: "a subscription",
+        wait_for_sync_event: "the replication backlog", peer_catchup: "the replication backlog"
+      }[sub(".*[.]"; "")] // .;
+
     (input.entries // []) as $entries | $entries[-1] as $entry | (input | to_entries) as $keys
     # Once its copy is over, a node that follows a busy source keeps writing, even if the task hangs.
     | [$entries[].fields | select(.resource_type | IN("database.subscription", "database.wait_for_sync_event",
       "database.peer_catchup"))]
     | any(group_by([.resource_type, .resource_id])[]; last.duration_ms == null) as $is_copying
-    | [($entry | values | "\(.fields.resource_type // "last message") at \(.timestamp)"),
+    | [($entry | values | (.fields.resource_type | values | "working on \(describe_resource) since") // "last message at"
+        | "\(.) \($entry.timestamp)"),
       (select($is_copying) | $copied[] as $node
         | [$keys[] | select(.key | startswith("\($node)/members/")).value.xlog_location? | numbers] | max | values
         | "\($node) has written \(. / 1000000 | floor) MB")]
@@ -2455,24 +2464,11 @@ sql_find_differences() {
         WHEN t.has_deletes THEN 'unexplained' END AS action) AS decision
       WHERE action IS NOT NULL $$;
 
-    -- It takes 20,000 buckets at a time, which limits the temporary files.
-    CREATE FUNCTION pg_temp.compare_table(t tables) RETURNS void LANGUAGE plpgsql AS $$
-    DECLARE buckets int[]; keys text[];
+    CREATE FUNCTION pg_temp.compare_buckets(t tables, buckets int[]) RETURNS void LANGUAGE plpgsql AS $$
+    DECLARE keys text[];
     BEGIN
-      SELECT array_agg(DISTINCT bucket) INTO buckets FROM (
-        SELECT (answer->'bucket')::int AS bucket FROM pg_temp.ask(format(
-          'SELECT bucket, sum(hashtextextended(key, hash)) FROM (%s) AS rows WHERE is_shared GROUP BY 1',
-          pg_temp.select_rows(t)))
-        GROUP BY answer HAVING count(*) < (SELECT count(*) FROM nodes)) AS differing;
-      IF buckets IS NULL THEN RETURN; END IF;
-      IF cardinality(buckets) > 20000 AND t.has_deletes THEN
-        INSERT INTO differences (name, action) VALUES (t.name, 'more');
-      ELSIF cardinality(buckets) > 20000 THEN
-        INSERT INTO skipped VALUES (t.name); -- each node may have purged it at another time
-      END IF;
-
       TRUNCATE readings;
-      keys := pg_temp.read_rows(t, 1, format('bucket = ANY (%L::int[])', buckets[:20000]));
+      keys := pg_temp.read_rows(t, 1, format('bucket = ANY (%L::int[])', buckets));
       FOR number IN 2..3 LOOP
         IF keys IS NULL THEN RETURN; END IF;
         PERFORM pg_temp.catch_up();
@@ -2481,6 +2477,25 @@ sql_find_differences() {
       END LOOP;
       ANALYZE readings;
       PERFORM pg_temp.judge_rows(t, keys);
+    END $$;
+
+    -- It reads 20,000 buckets at a time, and stops at a million differences. That limits the temporary files.
+    CREATE FUNCTION pg_temp.compare_table(t tables) RETURNS void LANGUAGE plpgsql AS $$
+    DECLARE buckets int[];
+    BEGIN
+      SELECT array_agg(DISTINCT bucket) INTO buckets FROM (
+        SELECT (answer->'bucket')::int AS bucket FROM pg_temp.ask(format(
+          'SELECT bucket, sum(hashtextextended(key, hash)) FROM (%s) AS rows WHERE is_shared GROUP BY 1',
+          pg_temp.select_rows(t)))
+        GROUP BY answer HAVING count(*) < (SELECT count(*) FROM nodes)) AS differing;
+      WHILE cardinality(buckets) > 0 LOOP
+        IF count(*) >= 1000000 FROM differences WHERE name = t.name THEN
+          INSERT INTO differences (name, action) VALUES (t.name, 'more');
+          RETURN;
+        END IF;
+        PERFORM pg_temp.compare_buckets(t, buckets[:20000]);
+        buckets := buckets[20001:];
+      END LOOP;
     END $$;
 
     CREATE FUNCTION pg_temp.compare() RETURNS void LANGUAGE plpgsql AS $$
@@ -3049,7 +3064,7 @@ plan_removal_record() {
   get_request_with_ports "${database}" >"${directory}/with-ports.json" || die_unreadable "${database}"
   size=$(get_disk_usage "${database}" | jq 'map(.size) | max')
   record=$(jq_record_removed_hosts -nc --arg hosts "${hosts}" --arg voters "${voters}" --argjson size "${size}" \
-    "${directory}"/{with-ports,database,comparison,record}.json)
+    "${directory}"/{with-ports,database,progress,record}.json)
   echo "${record}" >"${directory}/record.json"
 }
 
@@ -3094,7 +3109,7 @@ remove_database_hosts() {
   local directory hosts others nodes
   directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/removed-hosts")
-  if [[ ! -e "${directory}/comparison.json" ]]; then
+  if [[ ! -e "${directory}/progress.json" ]]; then
     wait_for_primaries "${database}"
     require_comparable_survivors "${database}"
   fi
@@ -3287,7 +3302,7 @@ probe_primaries() {
     || echo unknown
 }
 
-# Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to comparison.json.
+# Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to progress.json.
 compare_survivors() {
   local database="$1"
   local directory lost_nodes will_repair=true
@@ -3303,7 +3318,7 @@ compare_survivors() {
   else
     get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" \
       | jq_compare_progress -sc --arg lost "${lost_nodes}" --argjson will_repair "${will_repair}"
-  fi >"${directory}/comparison.json"
+  fi >"${directory}/progress.json"
 }
 
 # Reports every difference between survivors. Exits if one can neither be repaired nor has been accepted.
@@ -3313,12 +3328,12 @@ require_comparable_survivors() {
   for database in "${databases[@]}"; do
     directory=$(get_database_directory "${database}")
     compare_survivors "${database}"
-    findings=$(jq -r '.findings[]' "${directory}/comparison.json")
+    findings=$(jq -r '.findings[]' "${directory}/progress.json")
     if [[ -z "${findings}" ]]; then continue; fi
     while read -r finding; do info "Database ${database}: ${finding}"; done <<<"${findings}"
     if is_divergence_accepted "${database}"; then
       report_accepted_divergence "${database}"
-    elif jq -e '.losses == null' "${directory}/comparison.json" >/dev/null; then
+    elif jq -e '.losses == null' "${directory}/progress.json" >/dev/null; then
       unknown+="${unknown:+,}${database}"
     else
       info "Before the removal, each surviving node of ${database} gets the rows that it has missed"
@@ -3340,7 +3355,7 @@ report_accepted_divergence() {
   local directory nodes losses difference
   directory=$(get_database_directory "${database}")
   nodes=$(jq -c '[.spec.nodes[].name]' "${directory}/removal.json")
-  losses=$(jq -c '.losses // []' "${directory}/comparison.json")
+  losses=$(jq -c '.losses // []' "${directory}/progress.json")
   difference=$(compare_rows "${database}" "${nodes}" "${losses}" | describe_comparison differing)
   if [[ -n "${difference}" ]]; then warn "database ${database}: ${difference}. You have accepted that"; fi
 }
@@ -3353,12 +3368,12 @@ converge_survivors() {
   nodes=$(jq -c '[.spec.nodes[].name]' "${directory}/removal.json")
   # A node that is copied later would inherit a loss that nothing records for it.
   if is_divergence_accepted "${database}" || jq -e 'length == 1' <<<"${nodes}" >/dev/null; then
-    findings=$(jq -r '.findings[]' "${directory}/comparison.json")
+    findings=$(jq -r '.findings[]' "${directory}/progress.json")
     if [[ -n "${findings}" ]]; then add_repair_note "${database}" "${findings}"; fi
     forget_losses "${database}"
     return
   fi
-  losses=$(jq -c .losses "${directory}/comparison.json")
+  losses=$(jq -c .losses "${directory}/progress.json")
   recorded=$(get_losses "${database}") || die_unreadable "${database}"
   if [[ "${losses}" == '[]' && "${recorded}" == '[]' ]]; then return 0; fi
   # When: a surviving node has missed commits
@@ -3666,7 +3681,7 @@ jq_order_restoration() {
 
 # == record-removed-hosts.jq
 
-# Reads a database's request, its description, the comparison of its survivors and its removal record. Prints the record
+# Reads a database's request, its description, the progress of its survivors and its removal record. Prints the record
 # with an entry for each of $hosts. After a failed update the spec no longer lists them, so a retry keeps the first entries.
 jq_record_removed_hosts() {
   jq '

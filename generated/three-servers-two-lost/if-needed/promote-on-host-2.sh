@@ -25,8 +25,8 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #   promote_held_nodes:
 #       etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]  @hold_node:9
 #       etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]  @hold_node:11
@@ -38,8 +38,8 @@
 #       mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]  @set_aside_instance:12
 #       etcdctl user grant-role instance-<instance> ...  @readmit_instances:19
 #       etcdctl del plan-recovery/quarantine/<instance>  @readmit_instances:21
-#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]  @drop_hold:8
 #       etcdctl del plan-recovery/holds/<node>  @forget_hold:3
 #       etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]  @quarantine_instance:9
@@ -1190,7 +1190,8 @@ query_instance() {
 # and certificates but not its data. Ordinary containers cannot attach to a database's network.
 run_beside_instance() (
   local database="$1" instance="$2" program="$3" arguments=("${@:4}")
-  local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
+  local service="plan-recovery-query-${database}" ended='Complete|Failed|Rejected'
+  local instance_service option_lines lock status=0
   local -a options
   instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
   option_lines=$(docker_retry service inspect "${instance_service}" | jq_list_query_options -r) || return
@@ -1203,8 +1204,8 @@ run_beside_instance() (
   # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
-  poll_until "$((DEADLINE_SWARM + ${query_seconds:-0}))" "the query on ${instance}" 'Complete|Failed|Rejected' \
-    probe_service_task "${service}" \
+  poll_until "${DEADLINE_SWARM}" "a container beside ${instance}" "Running|${ended}" probe_service_task "${service}" \
+    && poll_until "${query_seconds:-30}" "the query on ${instance}" "${ended}" probe_service_task "${service}" \
     && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"

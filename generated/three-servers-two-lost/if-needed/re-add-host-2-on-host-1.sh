@@ -34,19 +34,19 @@
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
 #       psql CREATE TEMP TABLE disk  (for the output of df, even in a dry run)  @get_disk_usage:7
-#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #   extend_database:
-#       docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:13
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  [rarely, if the recovery host is a new machine]  @run_comparison:12
 #       etcdctl del --prefix plan-recovery/losses/<database>/  [rarely, if the recovery host is a new machine]  [if a replica has been promoted]  @forget_losses:7
 #     ! psql INSERT ... UPDATE ... DELETE ...  (the changes that a node has missed; keeps the rows that they replace)  [rarely, if the recovery host is a new machine]  [if a surviving node has missed commits]  @repair_rows:6
-#       docker service rm plan-recovery-query-$database  [rarely, if the recovery host is a new machine]  [if a surviving node has missed commits]  [rarely, if the database has no instance on this host]  @run_beside_instance:13
-#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [if a surviving node has missed commits]  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       docker service rm plan-recovery-query-$database  [rarely, if the recovery host is a new machine]  [if a surviving node has missed commits]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [if a surviving node has missed commits]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       psql CREATE TEMP TABLE disk  (for the output of df, even in a dry run)  [rarely, if the recovery host is a new machine]  @get_disk_usage:7
-#       docker service rm plan-recovery-query-$database  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:13
-#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       docker service rm plan-recovery-query-$database  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #     ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]  @remove_database_hosts:14
 #     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]  @release_database:10
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]  @release_database:19
@@ -63,8 +63,8 @@
 #       POST http://192.168.104.1:3000/v1/databases/$database?force_update=true  @add_database_hosts:24
 #     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]  @release_database:10
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]  @release_database:19
-#       docker service rm plan-recovery-query-$database  [if a node is copied]  [rarely, if the database has no instance on this host]  @run_beside_instance:13
-#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [if a node is copied]  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       docker service rm plan-recovery-query-$database  [if a node is copied]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [if a node is copied]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       etcdctl put plan-recovery/baselines/$database  [if a node is copied]  @save_baseline:6
 #       psql ...  (the replication sets, subscriptions, extensions and materialized views that the rebuilt node had)  [if a node is copied]  @close_gaps:10
 #       psql SELECT spock.sub_disable(...)  (on the rebuilt node, until its tables are copied)  [if a node is copied]  @copy_own_sets:13
@@ -75,14 +75,14 @@
 #     ! psql INSERT ... UPDATE ... DELETE ...  (the changes that a node has missed; keeps the rows that they replace)  [if a node is copied]  @repair_rows:6
 #       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  [if a node is copied]  @run_comparison:12
 #       etcdctl del --prefix plan-recovery/losses/<database>/  [if a node is copied]  [if a replica has been promoted]  @forget_losses:7
-#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
 #       POST http://192.168.104.1:3000/v1/databases/$database  (opens the new nodes, and adds their replicas and services)  [if a node is copied]  @open_database:14
 #   verify_databases:
-#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:13
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:15
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
 #     ! psql INSERT ... UPDATE ... DELETE ...  (the changes that a node has missed; keeps the rows that they replace)  [if a database has several nodes]  @repair_rows:6
@@ -1465,7 +1465,7 @@ save_baseline() {
 
 # Reads profiles, and prints them with the baseline as {profiles, baseline, rebuilt}. A node that was restored from its
 # own backups looks like an original one, so it has to be named as rebuilt.
-load_comparison() {
+add_baseline() {
   local database="$1" rebuilt="${2:-}"
   { cat && get_baseline "${database}" </dev/null; } \
     | jq -nc --arg rebuilt "${rebuilt}" '{profiles: input, baseline: input, $rebuilt}'
@@ -1638,7 +1638,8 @@ query_instance() {
 # and certificates but not its data. Ordinary containers cannot attach to a database's network.
 run_beside_instance() (
   local database="$1" instance="$2" program="$3" arguments=("${@:4}")
-  local service="plan-recovery-query-${database}" instance_service option_lines lock status=0
+  local service="plan-recovery-query-${database}" ended='Complete|Failed|Rejected'
+  local instance_service option_lines lock status=0
   local -a options
   instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
   option_lines=$(docker_retry service inspect "${instance_service}" | jq_list_query_options -r) || return
@@ -1651,8 +1652,8 @@ run_beside_instance() (
   # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
-  poll_until "$((DEADLINE_SWARM + ${query_seconds:-0}))" "the query on ${instance}" 'Complete|Failed|Rejected' \
-    probe_service_task "${service}" \
+  poll_until "${DEADLINE_SWARM}" "a container beside ${instance}" "Running|${ended}" probe_service_task "${service}" \
+    && poll_until "${query_seconds:-30}" "the query on ${instance}" "${ended}" probe_service_task "${service}" \
     && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"
@@ -1694,12 +1695,20 @@ jq_build_update_request() {
 # because other messages quote the command lines of pgBackRest.
 jq_describe_task_progress() {
   jq '
+    def describe_resource: {
+        postgres_service: "a Postgres service", unit: "a systemd unit", instance: "an instance", node: "a node'\''s primary",
+        patroni_config: "Patroni'\''s configuration", postgres_database: "the Postgres database",
+        pgbackrest_stanza: "a backup repository", pgbackrest_restore: "a restore", subscription: "a subscription",
+        wait_for_sync_event: "the replication backlog", peer_catchup: "the replication backlog"
+      }[sub(".*[.]"; "")] // .;
+
     (input.entries // []) as $entries | $entries[-1] as $entry | (input | to_entries) as $keys
     # Once its copy is over, a node that follows a busy source keeps writing, even if the task hangs.
     | [$entries[].fields | select(.resource_type | IN("database.subscription", "database.wait_for_sync_event",
       "database.peer_catchup"))]
     | any(group_by([.resource_type, .resource_id])[]; last.duration_ms == null) as $is_copying
-    | [($entry | values | "\(.fields.resource_type // "last message") at \(.timestamp)"),
+    | [($entry | values | (.fields.resource_type | values | "working on \(describe_resource) since") // "last message at"
+        | "\(.) \($entry.timestamp)"),
       (select($is_copying) | $copied[] as $node
         | [$keys[] | select(.key | startswith("\($node)/members/")).value.xlog_location? | numbers] | max | values
         | "\($node) has written \(. / 1000000 | floor) MB")]
@@ -1708,7 +1717,7 @@ jq_describe_task_progress() {
 
 # == find-gaps.jq
 
-# Reads a comparison (see load_comparison), and prints what the nodes lack, as an array in the order to fix it:
+# Reads profiles (see add_baseline), and prints what the nodes lack, as an array in the order to fix it:
 #   node, kind, text   where and what it is
 #   sql                the statement that closes the gap, on that node
 #   is_certain         the statement needs no decision
@@ -1716,7 +1725,7 @@ jq_describe_task_progress() {
 #   repair             which rows may be missing because of it
 jq_find_gaps() {
   jq '
-    # What each node should be like. The input is {profiles, baseline, rebuilt}: see load_comparison.
+    # What each node should be like. The input is {profiles, baseline, rebuilt}: see add_baseline.
     def nodes: .profiles | keys[];
 
     # A baseline that no node comes from is of an earlier database with the same id.
@@ -1839,9 +1848,9 @@ jq_find_gaps() {
       | {$node, kind: "extension", is_certain: true, text: "\($node) lacks the extension \(.)",
         sql: ("CREATE EXTENSION IF NOT EXISTS \(.) CASCADE;" | locally)};
 
-    drop_foreign_baseline | . as $comparison
+    drop_foreign_baseline | . as $all
     | [extension_gaps, set_gaps, table_gaps, missing_tables, subscription_gaps, sequence_gaps, view_gaps]
-    | map(.node as $node | .is_of_rebuilt //= ($comparison | is_rebuilt($node)))' "$@"
+    | map(.node as $node | .is_of_rebuilt //= ($all | is_rebuilt($node)))' "$@"
 }
 
 # == has-commits.sql
@@ -2004,11 +2013,11 @@ SQL
 
 # == plan-sequences.jq
 
-# Reads a comparison, and prints a line for each sequence of the rebuilt node that restore-sequence.sql can put right.
+# Reads profiles, and prints a line for each sequence of the rebuilt node that restore-sequence.sql can put right.
 # That takes a baseline and, if the sequence was in use, a column that shows how far it has got since.
 jq_plan_sequences() {
   jq '
-    # What each node should be like. The input is {profiles, baseline, rebuilt}: see load_comparison.
+    # What each node should be like. The input is {profiles, baseline, rebuilt}: see add_baseline.
     def nodes: .profiles | keys[];
 
     # A baseline that no node comes from is of an earlier database with the same id.
@@ -2483,24 +2492,11 @@ sql_find_differences() {
         WHEN t.has_deletes THEN 'unexplained' END AS action) AS decision
       WHERE action IS NOT NULL $$;
 
-    -- It takes 20,000 buckets at a time, which limits the temporary files.
-    CREATE FUNCTION pg_temp.compare_table(t tables) RETURNS void LANGUAGE plpgsql AS $$
-    DECLARE buckets int[]; keys text[];
+    CREATE FUNCTION pg_temp.compare_buckets(t tables, buckets int[]) RETURNS void LANGUAGE plpgsql AS $$
+    DECLARE keys text[];
     BEGIN
-      SELECT array_agg(DISTINCT bucket) INTO buckets FROM (
-        SELECT (answer->'bucket')::int AS bucket FROM pg_temp.ask(format(
-          'SELECT bucket, sum(hashtextextended(key, hash)) FROM (%s) AS rows WHERE is_shared GROUP BY 1',
-          pg_temp.select_rows(t)))
-        GROUP BY answer HAVING count(*) < (SELECT count(*) FROM nodes)) AS differing;
-      IF buckets IS NULL THEN RETURN; END IF;
-      IF cardinality(buckets) > 20000 AND t.has_deletes THEN
-        INSERT INTO differences (name, action) VALUES (t.name, 'more');
-      ELSIF cardinality(buckets) > 20000 THEN
-        INSERT INTO skipped VALUES (t.name); -- each node may have purged it at another time
-      END IF;
-
       TRUNCATE readings;
-      keys := pg_temp.read_rows(t, 1, format('bucket = ANY (%L::int[])', buckets[:20000]));
+      keys := pg_temp.read_rows(t, 1, format('bucket = ANY (%L::int[])', buckets));
       FOR number IN 2..3 LOOP
         IF keys IS NULL THEN RETURN; END IF;
         PERFORM pg_temp.catch_up();
@@ -2509,6 +2505,25 @@ sql_find_differences() {
       END LOOP;
       ANALYZE readings;
       PERFORM pg_temp.judge_rows(t, keys);
+    END $$;
+
+    -- It reads 20,000 buckets at a time, and stops at a million differences. That limits the temporary files.
+    CREATE FUNCTION pg_temp.compare_table(t tables) RETURNS void LANGUAGE plpgsql AS $$
+    DECLARE buckets int[];
+    BEGIN
+      SELECT array_agg(DISTINCT bucket) INTO buckets FROM (
+        SELECT (answer->'bucket')::int AS bucket FROM pg_temp.ask(format(
+          'SELECT bucket, sum(hashtextextended(key, hash)) FROM (%s) AS rows WHERE is_shared GROUP BY 1',
+          pg_temp.select_rows(t)))
+        GROUP BY answer HAVING count(*) < (SELECT count(*) FROM nodes)) AS differing;
+      WHILE cardinality(buckets) > 0 LOOP
+        IF count(*) >= 1000000 FROM differences WHERE name = t.name THEN
+          INSERT INTO differences (name, action) VALUES (t.name, 'more');
+          RETURN;
+        END IF;
+        PERFORM pg_temp.compare_buckets(t, buckets[:20000]);
+        buckets := buckets[20001:];
+      END LOOP;
     END $$;
 
     CREATE FUNCTION pg_temp.compare() RETURNS void LANGUAGE plpgsql AS $$
@@ -2694,7 +2709,7 @@ get_quarantined_instances() {
 complete_node() {
   local database="$1" node="$2"
   get_database "${database}" >"${SCRATCH}/completion.json" || die_unreadable "${database}"
-  wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_comparison "${database}" "${node}"
+  wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_profiles "${database}" "${node}"
   mark_as_rebuilt "${database}" "${node}"
   close_gaps "${database}" "${node}" extension,set,table
   copy_own_sets "${database}" "${node}"
@@ -2704,27 +2719,27 @@ complete_node() {
   report_uncopied_data "${database}" "${node}"
 }
 
-# Prints ready if every node has answered, and has copied all its tables. Writes the node's comparison to a file.
-probe_comparison() {
+# Prints ready if every node has answered, and has copied all its tables. Writes their profiles to a file.
+probe_profiles() {
   local database="$1" node="$2"
-  local comparison_file="${SCRATCH}/comparison-${node}.json"
+  local profiles_file="${SCRATCH}/profiles-${node}.json"
   get_profiles "${database}" "${SCRATCH}/completion.json" \
-    | load_comparison "${database}" "${node}" >"${comparison_file}" \
-    && jq_describe_readiness -nr "${SCRATCH}/completion.json" "${comparison_file}" || echo unknown
+    | add_baseline "${database}" "${node}" >"${profiles_file}" \
+    && jq_describe_readiness -nr "${SCRATCH}/completion.json" "${profiles_file}" || echo unknown
 }
 
-# Prints part of the comparison that probe_comparison has written for a node.
-read_comparison() {
+# Prints part of the profiles that probe_profiles has written for a node.
+read_profiles() {
   local node="$1" filter="$2"
-  jq -r "${filter}" "${SCRATCH}/comparison-${node}.json"
+  jq -r "${filter}" "${SCRATCH}/profiles-${node}.json"
 }
 
-# Runs statements on the primary of a node in the comparison.
+# Runs statements on the primary of the target, as the profiles of a node name it.
 change_node() {
   local database="$1" node="$2" target="$3" sql="$4"
   local name instance
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
-  instance=$(read_comparison "${node}" ".profiles[\"${target}\"].instance")
+  instance=$(read_profiles "${node}" ".profiles[\"${target}\"].instance")
   run query_instance "${database}" "${instance}" "${name}" "${sql}" </dev/null
 }
 
@@ -2732,17 +2747,17 @@ change_node() {
 mark_as_rebuilt() {
   local database="$1" node="$2"
   local baseline
-  baseline=$(jq_mark_as_rebuilt -c "${SCRATCH}/comparison-${node}.json")
+  baseline=$(jq_mark_as_rebuilt -c "${SCRATCH}/profiles-${node}.json")
   if [[ -z "${baseline}" ]]; then return 0; fi
   save_baseline "${database}" <<<"${baseline}"
-  wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_comparison "${database}" "${node}"
+  wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_profiles "${database}" "${node}"
 }
 
 # Closes the gaps of these kinds that concern a node and need no decision. One that stays open fails verification.
 close_gaps() {
   local database="$1" node="$2" kinds="$3"
   local batches target sql
-  batches=$(jq_find_gaps -c "${SCRATCH}/comparison-${node}.json" \
+  batches=$(jq_find_gaps -c "${SCRATCH}/profiles-${node}.json" \
     | jq_batch_statements -r --arg node "${node}" --arg kinds "${kinds}")
   if [[ -z "${batches}" ]]; then return 0; fi
   while read -r target sql; do
@@ -2750,7 +2765,7 @@ close_gaps() {
     # Change: psql ... (the replication sets, subscriptions, extensions and materialized views that the rebuilt node had)
     change_node "${database}" "${node}" "${target}" "${sql}" || warn_failed_statement "${database}" "${target}"
   done <<<"${batches}"
-  wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_comparison "${database}" "${node}"
+  wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_profiles "${database}" "${node}"
 }
 
 warn_failed_statement() {
@@ -2765,8 +2780,8 @@ warn_failed_statement() {
 copy_own_sets() {
   local database="$1" node="$2"
   local order source providers provider sql
-  order=$(jq_find_gaps -c "${SCRATCH}/comparison-${node}.json" \
-    | jq_plan_table_copy -nc "${SCRATCH}/comparison-${node}.json" -)
+  order=$(jq_find_gaps -c "${SCRATCH}/profiles-${node}.json" \
+    | jq_plan_table_copy -nc "${SCRATCH}/profiles-${node}.json" -)
   if [[ -n "${order}" ]]; then
     source=$(jq -r .source <<<"${order}")
     providers=$(jq -r '.others[]' <<<"${order}")
@@ -2778,16 +2793,16 @@ copy_own_sets() {
     sql=$(sql_copy_tables order="${order}")
     # Change: psql SELECT spock.sub_resync_table(...) (on the rebuilt node)
     change_node "${database}" "${node}" "${node}" "${sql}"
-    wait_for "${DEADLINE_TASK}" "the tables of ${node} in ${database}" ready probe_comparison "${database}" "${node}"
+    wait_for "${DEADLINE_TASK}" "the tables of ${node} in ${database}" ready probe_profiles "${database}" "${node}"
   fi
-  if jq -e '.profiles[.rebuilt].subscriptions | all(.is_enabled)' "${SCRATCH}/comparison-${node}.json" >/dev/null; then
+  if jq -e '.profiles[.rebuilt].subscriptions | all(.is_enabled)' "${SCRATCH}/profiles-${node}.json" >/dev/null; then
     return 0
   fi
   close_gaps "${database}" "${node}" subscription
   sql=$(sql_enable_subscriptions)
   # Change: psql SELECT spock.sub_enable(...) (on the rebuilt node)
   change_node "${database}" "${node}" "${node}" "${sql}"
-  providers=$(read_comparison "${node}" '.profiles[.rebuilt].subscriptions | keys[]')
+  providers=$(read_profiles "${node}" '.profiles[.rebuilt].subscriptions | keys[]')
   for provider in ${providers}; do wait_until_received "${database}" "${node}" "${node}" "${provider}"; done
 }
 
@@ -2795,8 +2810,8 @@ wait_until_received() {
   local database="$1" node="$2" subscriber="$3" provider="$4"
   local name from to
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
-  from=$(read_comparison "${node}" ".profiles[\"${provider}\"].instance")
-  to=$(read_comparison "${node}" ".profiles[\"${subscriber}\"].instance")
+  from=$(read_profiles "${node}" ".profiles[\"${provider}\"].instance")
+  to=$(read_profiles "${node}" ".profiles[\"${subscriber}\"].instance")
   if ! catch_up "${database}" "${name}" "${provider}" "${from}" "${to}"; then
     die 75 "node ${subscriber} of database ${database} does not catch up with ${provider}" \
       "check the Postgres log of ${to}, then run this script again"
@@ -2806,7 +2821,7 @@ wait_until_received() {
 restore_sequences() {
   local database="$1" node="$2"
   local sequences sequence sql
-  sequences=$(jq_plan_sequences -c "${SCRATCH}/comparison-${node}.json")
+  sequences=$(jq_plan_sequences -c "${SCRATCH}/profiles-${node}.json")
   if [[ -z "${sequences}" ]]; then return 0; fi
   while read -r sequence; do
     sql=$(sql_restore_sequence sequence="${sequence}")
@@ -2819,7 +2834,7 @@ restore_sequences() {
 report_uncopied_data() {
   local database="$1" node="$2"
   local findings kind text
-  findings=$(jq_describe_uncopied_data -r "${SCRATCH}/comparison-${node}.json")
+  findings=$(jq_describe_uncopied_data -r "${SCRATCH}/profiles-${node}.json")
   if [[ -z "${findings}" ]]; then return 0; fi
   while read -r kind text; do
     warn "database ${database}: ${text}"
@@ -2834,7 +2849,7 @@ repair_copies() {
   local node nodes losses
   nodes=$(jq -c '[.spec.nodes[].name]' "${SCRATCH}/completion.json")
   losses=$(for node in ${copied}; do
-    read_comparison "${node}" 'select(.profiles[.rebuilt].source) | {node: .rebuilt}'
+    read_profiles "${node}" 'select(.profiles[.rebuilt].source) | {node: .rebuilt}'
   done | jq -sc .)
   if [[ "${losses}" != '[]' ]]; then repair_rows "${database}" "${nodes}" "${losses}" >/dev/null; fi
 }
@@ -3355,7 +3370,7 @@ plan_removal_record() {
   get_request_with_ports "${database}" >"${directory}/with-ports.json" || die_unreadable "${database}"
   size=$(get_disk_usage "${database}" | jq 'map(.size) | max')
   record=$(jq_record_removed_hosts -nc --arg hosts "${hosts}" --arg voters "${voters}" --argjson size "${size}" \
-    "${directory}"/{with-ports,database,comparison,record}.json)
+    "${directory}"/{with-ports,database,progress,record}.json)
   echo "${record}" >"${directory}/record.json"
 }
 
@@ -3387,7 +3402,7 @@ remove_database_hosts() {
   local directory hosts others nodes
   directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/removed-hosts")
-  if [[ ! -e "${directory}/comparison.json" ]]; then
+  if [[ ! -e "${directory}/progress.json" ]]; then
     wait_for_primaries "${database}"
     require_comparable_survivors "${database}"
   fi
@@ -3533,7 +3548,7 @@ probe_primaries() {
     || echo unknown
 }
 
-# Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to comparison.json.
+# Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to progress.json.
 compare_survivors() {
   local database="$1"
   local directory lost_nodes will_repair=true
@@ -3549,7 +3564,7 @@ compare_survivors() {
   else
     get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" \
       | jq_compare_progress -sc --arg lost "${lost_nodes}" --argjson will_repair "${will_repair}"
-  fi >"${directory}/comparison.json"
+  fi >"${directory}/progress.json"
 }
 
 # Reports every difference between survivors. Exits if one can neither be repaired nor has been accepted.
@@ -3559,12 +3574,12 @@ require_comparable_survivors() {
   for database in "${databases[@]}"; do
     directory=$(get_database_directory "${database}")
     compare_survivors "${database}"
-    findings=$(jq -r '.findings[]' "${directory}/comparison.json")
+    findings=$(jq -r '.findings[]' "${directory}/progress.json")
     if [[ -z "${findings}" ]]; then continue; fi
     while read -r finding; do info "Database ${database}: ${finding}"; done <<<"${findings}"
     if is_divergence_accepted "${database}"; then
       report_accepted_divergence "${database}"
-    elif jq -e '.losses == null' "${directory}/comparison.json" >/dev/null; then
+    elif jq -e '.losses == null' "${directory}/progress.json" >/dev/null; then
       unknown+="${unknown:+,}${database}"
     else
       info "Before the removal, each surviving node of ${database} gets the rows that it has missed"
@@ -3586,7 +3601,7 @@ report_accepted_divergence() {
   local directory nodes losses difference
   directory=$(get_database_directory "${database}")
   nodes=$(jq -c '[.spec.nodes[].name]' "${directory}/removal.json")
-  losses=$(jq -c '.losses // []' "${directory}/comparison.json")
+  losses=$(jq -c '.losses // []' "${directory}/progress.json")
   difference=$(compare_rows "${database}" "${nodes}" "${losses}" | describe_comparison differing)
   if [[ -n "${difference}" ]]; then warn "database ${database}: ${difference}. You have accepted that"; fi
 }
@@ -3599,12 +3614,12 @@ converge_survivors() {
   nodes=$(jq -c '[.spec.nodes[].name]' "${directory}/removal.json")
   # A node that is copied later would inherit a loss that nothing records for it.
   if is_divergence_accepted "${database}" || jq -e 'length == 1' <<<"${nodes}" >/dev/null; then
-    findings=$(jq -r '.findings[]' "${directory}/comparison.json")
+    findings=$(jq -r '.findings[]' "${directory}/progress.json")
     if [[ -n "${findings}" ]]; then add_repair_note "${database}" "${findings}"; fi
     forget_losses "${database}"
     return
   fi
-  losses=$(jq -c .losses "${directory}/comparison.json")
+  losses=$(jq -c .losses "${directory}/progress.json")
   recorded=$(get_losses "${database}") || die_unreadable "${database}"
   if [[ "${losses}" == '[]' && "${recorded}" == '[]' ]]; then return 0; fi
   # When: a surviving node has missed commits
@@ -3928,7 +3943,7 @@ jq_describe_primaries() {
 
 # == describe-readiness.jq
 
-# Reads a database and then a comparison of its nodes. Prints ready, or what complete_node has to wait for.
+# Reads a database and then the profiles of its nodes. Prints ready, or what complete_node has to wait for.
 jq_describe_readiness() {
   jq '
     input as $database | input as {$profiles, $rebuilt}
@@ -3940,7 +3955,7 @@ jq_describe_readiness() {
 
 # == describe-uncopied-data.jq
 
-# Reads a comparison, and prints what a copied node does not have, each as a line that starts with `repair` or `note`.
+# Reads profiles, and prints what a copied node does not have, each as a line that starts with `repair` or `note`.
 jq_describe_uncopied_data() {
   jq '
     def list: (.[:3] | join(", ")) + if length > 3 then " and \(length - 3) more" else "" end;
@@ -3988,8 +4003,11 @@ jq_find_full_disks() {
     def megabytes: "\(. / 1048576 | ceil) MB";
 
     (map(.size) | max / 10485760 + 600) as $seconds
-    | .[] | (.wal_rate * $seconds) as $wal | select(.free and $wal > .free)
-    | "\(.id) has \(.free | megabytes) free, but may have to retain \($wal | megabytes) of WAL during the copy. Make room first"' "$@"
+    | .[] | (.wal_rate * $seconds) as $wal
+    | if .free == null then "could not check the free disk space of \(.id)"
+      elif $wal <= .free then empty
+      else "\(.id) has \(.free | megabytes) free, but may have to retain \($wal | megabytes) of WAL during the copy. "
+        + "Make room first" end' "$@"
 }
 
 # == find-update-to-resume.jq
@@ -4050,7 +4068,7 @@ jq_list_missing_redundancy() {
 
 # == mark-as-rebuilt.jq
 
-# Reads a comparison, and prints a baseline in which the rebuilt node has an entry, or nothing if it has one. A baseline
+# Reads profiles, and prints a baseline in which the rebuilt node has an entry, or nothing if it has one. A baseline
 # counts only if some node comes from it, so the source gets an entry too.
 jq_mark_as_rebuilt() {
   jq '
@@ -4074,7 +4092,7 @@ jq_note_new_nodes() {
 
 # == plan-table-copy.jq
 
-# Reads a comparison and then its gaps. If the rebuilt node does not subscribe to a set of its source yet, prints:
+# Reads profiles and then their gaps. If the rebuilt node does not subscribe to a set of its source yet, prints:
 #   source, others       its providers
 #   subscription, sets   the subscription to the source, and what it lacks
 #   tables               those that only these sets replicate. Partitions are copied with their parent
@@ -4091,7 +4109,7 @@ jq_plan_table_copy() {
 
 # == record-removed-hosts.jq
 
-# Reads a database's request, its description, the comparison of its survivors and its removal record. Prints the record
+# Reads a database's request, its description, the progress of its survivors and its removal record. Prints the record
 # with an entry for each of $hosts. After a failed update the spec no longer lists them, so a retry keeps the first entries.
 jq_record_removed_hosts() {
   jq '
@@ -4474,7 +4492,7 @@ get_gaps() {
   if [[ -z "${profiles}" ]]; then
     echo '[]'
   else
-    load_comparison "${database}" <<<"${profiles}" | jq_find_gaps -c
+    add_baseline "${database}" <<<"${profiles}" | jq_find_gaps -c
   fi
 }
 

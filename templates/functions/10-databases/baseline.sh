@@ -38,7 +38,7 @@ save_baseline() {
 
 # Reads profiles, and prints them with the baseline as {profiles, baseline, rebuilt}. A node that was restored from its
 # own backups looks like an original one, so it has to be named as rebuilt.
-load_comparison() {
+add_baseline() {
   local database="$1" rebuilt="${2:-}"
   { cat && get_baseline "${database}" </dev/null; } \
     | jq -nc --arg rebuilt "${rebuilt}" '{profiles: input, baseline: input, $rebuilt}'

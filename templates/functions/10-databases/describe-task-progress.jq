@@ -1,12 +1,20 @@
 # Reads a task's log and then the Patroni keys of its database. Prints the latest step, and the amount of WAL of each of
 # the $copied nodes, which grows with the rows and indexes that arrive there. Only the names of resources are shown,
 # because other messages quote the command lines of pgBackRest.
+def describe_resource: {
+    postgres_service: "a Postgres service", unit: "a systemd unit", instance: "an instance", node: "a node's primary",
+    patroni_config: "Patroni's configuration", postgres_database: "the Postgres database",
+    pgbackrest_stanza: "a backup repository", pgbackrest_restore: "a restore", subscription: "a subscription",
+    wait_for_sync_event: "the replication backlog", peer_catchup: "the replication backlog"
+  }[sub(".*[.]"; "")] // .;
+
 (input.entries // []) as $entries | $entries[-1] as $entry | (input | to_entries) as $keys
 # Once its copy is over, a node that follows a busy source keeps writing, even if the task hangs.
 | [$entries[].fields | select(.resource_type | IN("database.subscription", "database.wait_for_sync_event",
   "database.peer_catchup"))]
 | any(group_by([.resource_type, .resource_id])[]; last.duration_ms == null) as $is_copying
-| [($entry | values | "\(.fields.resource_type // "last message") at \(.timestamp)"),
+| [($entry | values | (.fields.resource_type | values | "working on \(describe_resource) since") // "last message at"
+    | "\(.) \($entry.timestamp)"),
   (select($is_copying) | $copied[] as $node
     | [$keys[] | select(.key | startswith("\($node)/members/")).value.xlog_location? | numbers] | max | values
     | "\($node) has written \(. / 1000000 | floor) MB")]

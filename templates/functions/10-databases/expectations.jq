@@ -1,4 +1,4 @@
-# What each node should be like. The input is {profiles, baseline, rebuilt}: see load_comparison.
+# What each node should be like. The input is {profiles, baseline, rebuilt}: see add_baseline.
 def nodes: .profiles | keys[];
 
 # A baseline that no node comes from is of an earlier database with the same id.

@@ -1,4 +1,4 @@
-# Reads a comparison (see load_comparison), and prints what the nodes lack, as an array in the order to fix it:
+# Reads profiles (see add_baseline), and prints what the nodes lack, as an array in the order to fix it:
 #   node, kind, text   where and what it is
 #   sql                the statement that closes the gap, on that node
 #   is_certain         the statement needs no decision
@@ -100,6 +100,6 @@ def extension_gaps: rebuilt_nodes as $node
   | {$node, kind: "extension", is_certain: true, text: "\($node) lacks the extension \(.)",
     sql: ("CREATE EXTENSION IF NOT EXISTS \(.) CASCADE;" | locally)};
 
-drop_foreign_baseline | . as $comparison
+drop_foreign_baseline | . as $all
 | [extension_gaps, set_gaps, table_gaps, missing_tables, subscription_gaps, sequence_gaps, view_gaps]
-| map(.node as $node | .is_of_rebuilt //= ($comparison | is_rebuilt($node)))
+| map(.node as $node | .is_of_rebuilt //= ($all | is_rebuilt($node)))

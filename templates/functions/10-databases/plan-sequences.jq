@@ -1,4 +1,4 @@
-# Reads a comparison, and prints a line for each sequence of the rebuilt node that restore-sequence.sql can put right.
+# Reads profiles, and prints a line for each sequence of the rebuilt node that restore-sequence.sql can put right.
 # That takes a baseline and, if the sequence was in use, a column that shows how far it has got since.
 include "expectations";
 

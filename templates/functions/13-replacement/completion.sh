@@ -6,7 +6,7 @@
 complete_node() {
   local database="$1" node="$2"
   get_database "${database}" >"${SCRATCH}/completion.json" || die_unreadable "${database}"
-  wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_comparison "${database}" "${node}"
+  wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_profiles "${database}" "${node}"
   mark_as_rebuilt "${database}" "${node}"
   close_gaps "${database}" "${node}" extension,set,table
   copy_own_sets "${database}" "${node}"
@@ -16,27 +16,27 @@ complete_node() {
   report_uncopied_data "${database}" "${node}"
 }
 
-# Prints ready if every node has answered, and has copied all its tables. Writes the node's comparison to a file.
-probe_comparison() {
+# Prints ready if every node has answered, and has copied all its tables. Writes their profiles to a file.
+probe_profiles() {
   local database="$1" node="$2"
-  local comparison_file="${SCRATCH}/comparison-${node}.json"
+  local profiles_file="${SCRATCH}/profiles-${node}.json"
   get_profiles "${database}" "${SCRATCH}/completion.json" \
-    | load_comparison "${database}" "${node}" >"${comparison_file}" \
-    && jq_describe_readiness -nr "${SCRATCH}/completion.json" "${comparison_file}" || echo unknown
+    | add_baseline "${database}" "${node}" >"${profiles_file}" \
+    && jq_describe_readiness -nr "${SCRATCH}/completion.json" "${profiles_file}" || echo unknown
 }
 
-# Prints part of the comparison that probe_comparison has written for a node.
-read_comparison() {
+# Prints part of the profiles that probe_profiles has written for a node.
+read_profiles() {
   local node="$1" filter="$2"
-  jq -r "${filter}" "${SCRATCH}/comparison-${node}.json"
+  jq -r "${filter}" "${SCRATCH}/profiles-${node}.json"
 }
 
-# Runs statements on the primary of a node in the comparison.
+# Runs statements on the primary of the target, as the profiles of a node name it.
 change_node() {
   local database="$1" node="$2" target="$3" sql="$4"
   local name instance
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
-  instance=$(read_comparison "${node}" ".profiles[\"${target}\"].instance")
+  instance=$(read_profiles "${node}" ".profiles[\"${target}\"].instance")
   run query_instance "${database}" "${instance}" "${name}" "${sql}" </dev/null
 }
 
@@ -44,17 +44,17 @@ change_node() {
 mark_as_rebuilt() {
   local database="$1" node="$2"
   local baseline
-  baseline=$(jq_mark_as_rebuilt -c "${SCRATCH}/comparison-${node}.json")
+  baseline=$(jq_mark_as_rebuilt -c "${SCRATCH}/profiles-${node}.json")
   if [[ -z "${baseline}" ]]; then return 0; fi
   save_baseline "${database}" <<<"${baseline}"
-  wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_comparison "${database}" "${node}"
+  wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_profiles "${database}" "${node}"
 }
 
 # Closes the gaps of these kinds that concern a node and need no decision. One that stays open fails verification.
 close_gaps() {
   local database="$1" node="$2" kinds="$3"
   local batches target sql
-  batches=$(jq_find_gaps -c "${SCRATCH}/comparison-${node}.json" \
+  batches=$(jq_find_gaps -c "${SCRATCH}/profiles-${node}.json" \
     | jq_batch_statements -r --arg node "${node}" --arg kinds "${kinds}")
   if [[ -z "${batches}" ]]; then return 0; fi
   while read -r target sql; do
@@ -62,7 +62,7 @@ close_gaps() {
     # Change: psql ... (the replication sets, subscriptions, extensions and materialized views that the rebuilt node had)
     change_node "${database}" "${node}" "${target}" "${sql}" || warn_failed_statement "${database}" "${target}"
   done <<<"${batches}"
-  wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_comparison "${database}" "${node}"
+  wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_profiles "${database}" "${node}"
 }
 
 warn_failed_statement() {
@@ -77,8 +77,8 @@ warn_failed_statement() {
 copy_own_sets() {
   local database="$1" node="$2"
   local order source providers provider sql
-  order=$(jq_find_gaps -c "${SCRATCH}/comparison-${node}.json" \
-    | jq_plan_table_copy -nc "${SCRATCH}/comparison-${node}.json" -)
+  order=$(jq_find_gaps -c "${SCRATCH}/profiles-${node}.json" \
+    | jq_plan_table_copy -nc "${SCRATCH}/profiles-${node}.json" -)
   if [[ -n "${order}" ]]; then
     source=$(jq -r .source <<<"${order}")
     providers=$(jq -r '.others[]' <<<"${order}")
@@ -90,16 +90,16 @@ copy_own_sets() {
     sql=$(sql_copy_tables order="${order}")
     # Change: psql SELECT spock.sub_resync_table(...) (on the rebuilt node)
     change_node "${database}" "${node}" "${node}" "${sql}"
-    wait_for "${DEADLINE_TASK}" "the tables of ${node} in ${database}" ready probe_comparison "${database}" "${node}"
+    wait_for "${DEADLINE_TASK}" "the tables of ${node} in ${database}" ready probe_profiles "${database}" "${node}"
   fi
-  if jq -e '.profiles[.rebuilt].subscriptions | all(.is_enabled)' "${SCRATCH}/comparison-${node}.json" >/dev/null; then
+  if jq -e '.profiles[.rebuilt].subscriptions | all(.is_enabled)' "${SCRATCH}/profiles-${node}.json" >/dev/null; then
     return 0
   fi
   close_gaps "${database}" "${node}" subscription
   sql=$(sql_enable_subscriptions)
   # Change: psql SELECT spock.sub_enable(...) (on the rebuilt node)
   change_node "${database}" "${node}" "${node}" "${sql}"
-  providers=$(read_comparison "${node}" '.profiles[.rebuilt].subscriptions | keys[]')
+  providers=$(read_profiles "${node}" '.profiles[.rebuilt].subscriptions | keys[]')
   for provider in ${providers}; do wait_until_received "${database}" "${node}" "${node}" "${provider}"; done
 }
 
@@ -107,8 +107,8 @@ wait_until_received() {
   local database="$1" node="$2" subscriber="$3" provider="$4"
   local name from to
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
-  from=$(read_comparison "${node}" ".profiles[\"${provider}\"].instance")
-  to=$(read_comparison "${node}" ".profiles[\"${subscriber}\"].instance")
+  from=$(read_profiles "${node}" ".profiles[\"${provider}\"].instance")
+  to=$(read_profiles "${node}" ".profiles[\"${subscriber}\"].instance")
   if ! catch_up "${database}" "${name}" "${provider}" "${from}" "${to}"; then
     die 75 "node ${subscriber} of database ${database} does not catch up with ${provider}" \
       "check the Postgres log of ${to}, then run this script again"
@@ -118,7 +118,7 @@ wait_until_received() {
 restore_sequences() {
   local database="$1" node="$2"
   local sequences sequence sql
-  sequences=$(jq_plan_sequences -c "${SCRATCH}/comparison-${node}.json")
+  sequences=$(jq_plan_sequences -c "${SCRATCH}/profiles-${node}.json")
   if [[ -z "${sequences}" ]]; then return 0; fi
   while read -r sequence; do
     sql=$(sql_restore_sequence sequence="${sequence}")
@@ -131,7 +131,7 @@ restore_sequences() {
 report_uncopied_data() {
   local database="$1" node="$2"
   local findings kind text
-  findings=$(jq_describe_uncopied_data -r "${SCRATCH}/comparison-${node}.json")
+  findings=$(jq_describe_uncopied_data -r "${SCRATCH}/profiles-${node}.json")
   if [[ -z "${findings}" ]]; then return 0; fi
   while read -r kind text; do
     warn "database ${database}: ${text}"
@@ -146,7 +146,7 @@ repair_copies() {
   local node nodes losses
   nodes=$(jq -c '[.spec.nodes[].name]' "${SCRATCH}/completion.json")
   losses=$(for node in ${copied}; do
-    read_comparison "${node}" 'select(.profiles[.rebuilt].source) | {node: .rebuilt}'
+    read_profiles "${node}" 'select(.profiles[.rebuilt].source) | {node: .rebuilt}'
   done | jq -sc .)
   if [[ "${losses}" != '[]' ]]; then repair_rows "${database}" "${nodes}" "${losses}" >/dev/null; fi
 }

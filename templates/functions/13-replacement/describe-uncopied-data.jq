@@ -1,4 +1,4 @@
-# Reads a comparison, and prints what a copied node does not have, each as a line that starts with `repair` or `note`.
+# Reads profiles, and prints what a copied node does not have, each as a line that starts with `repair` or `note`.
 def list: (.[:3] | join(", ")) + if length > 3 then " and \(length - 3) more" else "" end;
 
 .rebuilt as $node | .baseline[$node] as $before | .profiles as $profiles | $profiles[$node] | select(.source)

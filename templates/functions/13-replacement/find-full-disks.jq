@@ -3,5 +3,8 @@
 def megabytes: "\(. / 1048576 | ceil) MB";
 
 (map(.size) | max / 10485760 + 600) as $seconds
-| .[] | (.wal_rate * $seconds) as $wal | select(.free and $wal > .free)
-| "\(.id) has \(.free | megabytes) free, but may have to retain \($wal | megabytes) of WAL during the copy. Make room first"
+| .[] | (.wal_rate * $seconds) as $wal
+| if .free == null then "could not check the free disk space of \(.id)"
+  elif $wal <= .free then empty
+  else "\(.id) has \(.free | megabytes) free, but may have to retain \($wal | megabytes) of WAL during the copy. "
+    + "Make room first" end

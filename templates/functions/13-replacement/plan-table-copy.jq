@@ -1,4 +1,4 @@
-# Reads a comparison and then its gaps. If the rebuilt node does not subscribe to a set of its source yet, prints:
+# Reads profiles and then their gaps. If the rebuilt node does not subscribe to a set of its source yet, prints:
 #   source, others       its providers
 #   subscription, sets   the subscription to the source, and what it lacks
 #   tables               those that only these sets replicate. Partitions are copied with their parent

@@ -1,4 +1,4 @@
-# Reads a database's request, its description, the comparison of its survivors and its removal record. Prints the record
+# Reads a database's request, its description, the progress of its survivors and its removal record. Prints the record
 # with an entry for each of $hosts. After a failed update the spec no longer lists them, so a retry keeps the first entries.
 input as {$spec} | input as {$instances} | input as {$source_node} | input
 | .voters = $voters / "\n" | .size = ($size // .size)

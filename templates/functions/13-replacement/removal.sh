@@ -200,7 +200,7 @@ plan_removal_record() {
   get_request_with_ports "${database}" >"${directory}/with-ports.json" || die_unreadable "${database}"
   size=$(get_disk_usage "${database}" | jq 'map(.size) | max')
   record=$(jq_record_removed_hosts -nc --arg hosts "${hosts}" --arg voters "${voters}" --argjson size "${size}" \
-    "${directory}"/{with-ports,database,comparison,record}.json)
+    "${directory}"/{with-ports,database,progress,record}.json)
   echo "${record}" >"${directory}/record.json"
 }
 
@@ -245,7 +245,7 @@ remove_database_hosts() {
   local directory hosts others nodes
   directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/removed-hosts")
-  if [[ ! -e "${directory}/comparison.json" ]]; then
+  if [[ ! -e "${directory}/progress.json" ]]; then
     wait_for_primaries "${database}"
     require_comparable_survivors "${database}"
   fi

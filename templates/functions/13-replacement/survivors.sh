@@ -28,7 +28,7 @@ probe_primaries() {
     || echo unknown
 }
 
-# Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to comparison.json.
+# Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to progress.json.
 compare_survivors() {
   local database="$1"
   local directory lost_nodes will_repair=true
@@ -44,7 +44,7 @@ compare_survivors() {
   else
     get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" \
       | jq_compare_progress -sc --arg lost "${lost_nodes}" --argjson will_repair "${will_repair}"
-  fi >"${directory}/comparison.json"
+  fi >"${directory}/progress.json"
 }
 
 # Reports every difference between survivors. Exits if one can neither be repaired nor has been accepted.
@@ -54,12 +54,12 @@ require_comparable_survivors() {
   for database in "${databases[@]}"; do
     directory=$(get_database_directory "${database}")
     compare_survivors "${database}"
-    findings=$(jq -r '.findings[]' "${directory}/comparison.json")
+    findings=$(jq -r '.findings[]' "${directory}/progress.json")
     if [[ -z "${findings}" ]]; then continue; fi
     while read -r finding; do info "Database ${database}: ${finding}"; done <<<"${findings}"
     if is_divergence_accepted "${database}"; then
       report_accepted_divergence "${database}"
-    elif jq -e '.losses == null' "${directory}/comparison.json" >/dev/null; then
+    elif jq -e '.losses == null' "${directory}/progress.json" >/dev/null; then
       unknown+="${unknown:+,}${database}"
     else
       info "Before the removal, each surviving node of ${database} gets the rows that it has missed"
@@ -81,7 +81,7 @@ report_accepted_divergence() {
   local directory nodes losses difference
   directory=$(get_database_directory "${database}")
   nodes=$(jq -c '[.spec.nodes[].name]' "${directory}/removal.json")
-  losses=$(jq -c '.losses // []' "${directory}/comparison.json")
+  losses=$(jq -c '.losses // []' "${directory}/progress.json")
   difference=$(compare_rows "${database}" "${nodes}" "${losses}" | describe_comparison differing)
   if [[ -n "${difference}" ]]; then warn "database ${database}: ${difference}. You have accepted that"; fi
 }
@@ -94,12 +94,12 @@ converge_survivors() {
   nodes=$(jq -c '[.spec.nodes[].name]' "${directory}/removal.json")
   # A node that is copied later would inherit a loss that nothing records for it.
   if is_divergence_accepted "${database}" || jq -e 'length == 1' <<<"${nodes}" >/dev/null; then
-    findings=$(jq -r '.findings[]' "${directory}/comparison.json")
+    findings=$(jq -r '.findings[]' "${directory}/progress.json")
     if [[ -n "${findings}" ]]; then add_repair_note "${database}" "${findings}"; fi
     forget_losses "${database}"
     return
   fi
-  losses=$(jq -c .losses "${directory}/comparison.json")
+  losses=$(jq -c .losses "${directory}/progress.json")
   recorded=$(get_losses "${database}") || die_unreadable "${database}"
   if [[ "${losses}" == '[]' && "${recorded}" == '[]' ]]; then return 0; fi
   # When: a surviving node has missed commits

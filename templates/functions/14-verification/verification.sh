@@ -38,7 +38,7 @@ get_gaps() {
   if [[ -z "${profiles}" ]]; then
     echo '[]'
   else
-    load_comparison "${database}" <<<"${profiles}" | jq_find_gaps -c
+    add_baseline "${database}" <<<"${profiles}" | jq_find_gaps -c
   fi
 }
 

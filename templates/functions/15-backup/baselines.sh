@@ -29,12 +29,12 @@ list_databases_to_record() {
 # A rebuilt node that is not complete yet must not become its own model.
 record_baseline() {
   local database="$1"
-  local database_file="${SCRATCH}/baseline-database.json" comparison gaps baseline
+  local database_file="${SCRATCH}/baseline-database.json" profiles gaps baseline
   get_database "${database}" >"${database_file}" || return
   can_query_database "${database_file}" || return 0
-  comparison=$(get_profiles "${database}" "${database_file}" | load_comparison "${database}") || return
-  jq -e '.profiles != {}' <<<"${comparison}" >/dev/null || return
-  gaps=$(jq_find_gaps -c <<<"${comparison}") || return
-  baseline=$(jq_merge_baseline -nc <<<"${comparison} ${gaps}") || return
+  profiles=$(get_profiles "${database}" "${database_file}" | add_baseline "${database}") || return
+  jq -e '.profiles != {}' <<<"${profiles}" >/dev/null || return
+  gaps=$(jq_find_gaps -c <<<"${profiles}") || return
+  baseline=$(jq_merge_baseline -nc <<<"${profiles} ${gaps}") || return
   if [[ -n "${baseline}" ]]; then save_baseline "${database}" <<<"${baseline}"; fi
 }

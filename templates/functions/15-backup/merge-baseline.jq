@@ -1,4 +1,4 @@
-# Reads a comparison and its gaps, and prints the new baseline, or nothing while a node that the old one knows has been
+# Reads profiles and their gaps, and prints the new baseline, or nothing while a node that the old one knows has been
 # rebuilt and is not complete. What is recorded about a node that is away, and the subscriptions to it, are kept.
 input as {$profiles, $baseline} | input as $gaps
 | [$profiles | to_entries[] | select($baseline[.key]) | .value.system == $baseline[.key].system] as $are_same

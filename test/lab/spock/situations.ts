@@ -30,7 +30,7 @@ const subscriber = { name: 'n2', port: 5433, host_ids: ['host-1'] };
 
 export const situations: readonly Situation[] = [
   { name: 'return', run: bothHostsReturn },
-  { name: 'replaced', run: oneHostIsReplaced, behind: ['db1/n2'] },
+  { name: 'replaced', run: oneHostIsReplaced },
   { name: 'new-swarm', run: swarmIsLost },
   { name: 'old-backup', run: backupIsOlder },
   { name: 'new-machine', run: recoveryHostIsReplaced },
@@ -62,13 +62,12 @@ async function oneHostIsReplaced(incident: Incident): Promise<void> {
   await loseQuorum(incident, ['host-3']);
   await type('host-1', restore);
   await bringBack(incident, ['host-2']);
-  const refusal = await type('host-1', `${recover} --gone host-3`, 78);
-  assert.match(refusal, /n1 is the most complete copy of n3 .* n2 is \d+ bytes/u);
-  await type('host-1', `${recover} --gone host-3 --accept-divergence db1`);
+  const removal = await type('host-1', `${recover} --gone host-3`);
+  assert.match(removal, /n1 is the most complete copy of n3 .*Repaired the rows .* on n2/su);
   await replaceHost(stage, cluster, 'host-3', bundle);
   await pullPostgres(cluster, 'host-3');
   await bringBack(incident, ['host-3']);
-  assert.match(await reAdd(incident, ''), /db1 +REPAIR +3\/3/u);
+  assert.match(await reAdd(incident, ''), /db1 +ok +3\/3/u);
 }
 
 async function swarmIsLost(incident: Incident): Promise<void> {
