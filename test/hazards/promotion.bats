@@ -220,6 +220,22 @@ finish_recovery() {
   assert_equal "$(get_rows host-2)" '0 1'
 }
 
+@test "after --promote, the recovery goes on where a server is down" {
+  with_replica "${three}" host-1 host-2
+  restore_stale_backup
+  recovered host-1 'Log in to host-2' --promote app
+  assert_primary host-1 '0 1'
+}
+
+@test "--promote fails for a node whose instances are all away, and says where to continue" {
+  with_replica "${three}" host-2 host-3
+  restore_stale_backup
+  recover host-1 --yes --promote app
+  assert_ended 75
+  assert_output --regexp 'Without a primary: app:n1.*Log in to host-2'
+  assert_held
+}
+
 # bats test_tags=exhaustive
 @test "--gone does not wait for an instance whose disk is lost" {
   with_replica "${three}" host-1 host-3

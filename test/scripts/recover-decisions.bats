@@ -28,7 +28,7 @@ check_rows() {
 print_decision() {
   local last="$2" observations="$3" script
   PATH='/nonexistent' HOST="$1" REGISTERED_HOSTS="${HOSTS[*]}" JOINED_HOSTS='' RETIRED_HOSTS='' UNRESTORED=''
-  HAS_CREDENTIALS='yes' LACKS_INSTANCES='no' FINISHED_PHASES=''
+  HAS_CREDENTIALS='yes' LACKS_INSTANCES='no' FINISHED_PHASES='' DOWN_HOSTS=''
   if [[ -n "${last}" ]]; then
     until [[ "${SCRIPTS[POSITION]%% *}" == *"${last}"* ]]; do POSITION=$((POSITION + 1)); done
     POSITION=$((POSITION + 1))
@@ -72,6 +72,16 @@ host-3 | 04-join | REGISTERED_HOSTS=host-1,host-3 LACKS_INSTANCES=maybe   | hand
 host-3 | 04-join | LACKS_INSTANCES=maybe                                  | hand-over re-add-host-1-on-host-1
 host-1 | verify  | REGISTERED_HOSTS=host-1,host-2                         | hand-over 04-join-on-host-3: host-3 has not been replaced
 host-1 | verify  | REGISTERED_HOSTS=host-1,host-2 RETIRED_HOSTS=host-3    | finished
+ROWS
+}
+
+# bats test_tags=quick
+@test "decisions after a promotion" {
+  assert_decisions three-servers-two-lost <<'ROWS'
+host-1 | start | OPTIONS[--promote]=app DOWN_HOSTS=host-2,host-3 | hand-over 05-reattach-on-host-2
+host-1 | start | OPTIONS[--promote]=app DOWN_HOSTS=host-3        | hand-over 06-reattach-on-host-3
+host-1 | start | OPTIONS[--promote]=app                          | run 07-verify-on-host-1
+host-1 | start | DOWN_HOSTS=host-3                               | run 07-verify-on-host-1
 ROWS
 }
 
