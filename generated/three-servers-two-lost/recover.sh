@@ -242,16 +242,19 @@ is_api_serving() {
 
 # Sets all that `decide` knows about the cluster:
 #   REGISTERED_HOSTS   the hosts that have an entry; empty if the cluster does not answer
+#   DOWN_HOSTS         those of them that the cluster does not hear from
 #   JOINED_HOSTS       the other servers that were to join, and have
 #   RETIRED_HOSTS      the hosts that no machine will replace
 #   UNRESTORED         the databases that are waiting for a restore; `?` if that could not be read
 #   HAS_CREDENTIALS    yes or no, for this machine
 #   LACKS_INSTANCES    no if the re-add script has nothing to do, otherwise maybe
 observe_cluster() {
-  REGISTERED_HOSTS='' JOINED_HOSTS='' RETIRED_HOSTS='' UNRESTORED='?' HAS_CREDENTIALS='no' LACKS_INSTANCES='no'
+  REGISTERED_HOSTS='' DOWN_HOSTS='' JOINED_HOSTS='' RETIRED_HOSTS=''
+  UNRESTORED='?' HAS_CREDENTIALS='no' LACKS_INSTANCES='no'
   if [[ -e "${DATA_DIR_OF["${HOST}"]}/generated.config.json" ]]; then HAS_CREDENTIALS='yes'; fi
   if is_restoring || ! HOST_ENTRIES=$(get_host_entries); then return 0; fi
   REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
+  DOWN_HOSTS=$(jq -r '.[] | select(.status.state | IN("unreachable", "unknown")).id' <<<"${HOST_ENTRIES}")
   learn_new_addresses "${HOST_ENTRIES}"
   JOINED_HOSTS=$(list_joined_hosts)
   if has_removed_hosts; then RETIRED_HOSTS=$(list_recorded retired) || RETIRED_HOSTS=''; fi
@@ -364,9 +367,9 @@ decide() {
       POSITION=$((index + 1))
       return
     fi
-    next="${next:-${ROW}}"
-    # Only right after this host has done its part is another one known to have work.
-    if [[ -n "${LAST_APPLIED}" ]]; then break; fi
+    if [[ -z "${next}" ]] || is_left_out "${ROW}"; then next="${ROW}"; fi
+    # Otherwise, the other host may have done its part already.
+    if [[ -n "${LAST_APPLIED}" ]] || is_left_out "${ROW}"; then break; fi
     if [[ "${role}" == 'remove' && "${subject}" == "${HOST}" ]] && is_new_machine; then
       ACTION='hand-over'
       return
@@ -381,6 +384,14 @@ is_ready_to_reattach() {
   if ((POSITION == 0)); then return 1; fi
   read -r _ role _ subject _ <<<"${SCRIPTS[POSITION - 1]}"
   [[ "${role}" == 'remove' ]] && is_listed "${subject}" "${OPTIONS[--reattach]:-}"
+}
+
+# Succeeds if a row reattaches a server that --promote has not waited for.
+is_left_out() {
+  local row="$1"
+  local role host
+  read -r _ role host _ <<<"${row}"
+  [[ -n "${OPTIONS[--promote]:-}" && "${role}" == 'reattach' ]] && is_listed "${host}" "${DOWN_HOSTS}"
 }
 
 # The plan says which scripts are expected. What the operator and the restored cluster say takes precedence.
@@ -664,12 +675,23 @@ handle_failure() {
     LEFT+=('the databases lack instances')
     return
   fi
+  if [[ "${role}" == 'promote' ]] && ((status == 75)) && ! is_status_only; then hand_over_held_nodes; fi
   if [[ -n "${POSTPONED}" ]]; then info "First follow the advice of ${POSTPONED}, further up."; fi
   finish "${status}" stopped "${script} stopped. Follow its advice, then run recover.sh again." "${script}" "${HOST}"
 }
 
+# A node whose instances are all away stays held despite --promote, until one of their hosts is back.
+hand_over_held_nodes() {
+  ACTION='skip'
+  while [[ "${ACTION}" == 'skip' ]]; do
+    observe_cluster
+    decide
+  done
+  if [[ "${ACTION}" == 'hand-over' ]] && is_left_out "${ROW}"; then hand_over "${ROW}" 75; fi
+}
+
 hand_over() {
-  local row="$1"
+  local row="$1" status="${2:-0}"
   local script role host subject machine command='bash recover.sh' gone="${OPTIONS[--gone]:+${OPTIONS[--gone]},}"
   read -r script role host subject _ <<<"${row}"
   machine="${ADDRESSES_OF["${host}"]%% *}"
@@ -693,7 +715,7 @@ hand_over() {
   if [[ "${host}" != "${RECOVERY_HOST}" ]] && is_ip_address "${ADDRESSES_OF["${host}"]%% *}"; then
     info "If ${host} has a new address, add: --host ${host} --address ADDRESS"
   fi
-  finish 0 elsewhere "Next: ${script}. Log in to ${host} (${machine}) and run: ${command}" "${script}" "${host}"
+  finish "${status}" elsewhere "Next: ${script}. Log in to ${host} (${machine}) and run: ${command}" "${script}" "${host}"
 }
 
 # Prints the moves that the next host cannot learn from the cluster: that of the recovery host, and those of client

@@ -287,6 +287,23 @@ test('a copy is waited for while it grows, and reported when it stalls', async (
   );
 });
 
+test.each(['peer_catchup', 'replication_slot_advance_from_cts'])(
+  'an idle database gets the commit that %s waits for',
+  async (step) => {
+    const { cluster, call } = await startHost();
+    const path = '/v1/databases/db1/tasks/t';
+    const entry = { timestamp: 'TIME', fields: { resource_type: `database.${step}` } };
+    cluster.overrides.set(`GET ${path}/log?limit=100`, [200, { entries: [entry] }]);
+    const countCommits = () =>
+      cluster.commands.filter((command) => command.includes('pg_logical_emit_message')).length;
+    cluster.onRequest = () => {
+      cluster.task = { status: countCommits() > 0 ? 'completed' : 'running' };
+    };
+    expectExit(await call('re-add-host-2', `load_databases; wait_for_task copy ${path} db1`), 0);
+    expect(countCommits()).toBe(cluster.database.instances.length);
+  },
+);
+
 test('refreshes Patroni for a member that joined after the last update', async () => {
   const { cluster, run, call } = await replaceHost2();
   cluster.database.instances = cluster.database.instances.filter(

@@ -66,6 +66,7 @@
 #     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]  @release_database:10
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]  @release_database:19
 #       etcdctl put plan-recovery/removed/$database  @edit_removal_record:7
+#       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which the copy of a node waits for)  [if a node is copied from an idle database]  @end_wait_for_commit:13
 #       etcdctl del /patroni/<node>/leader  [if a dropped node had replicas]  [rarely, if a held node has been removed from its database]  @drop_hold:8
 #       etcdctl del plan-recovery/holds/<node>  [if a dropped node had replicas]  @forget_hold:3
 #   revoke_removed_logins:
@@ -76,6 +77,9 @@
 #       etcdctl put plan-recovery/removed/<database>  @edit_removal_record:7
 #       etcdctl del plan-recovery/retired/host-2  @remove_host_entry:11
 #     ! DELETE http://192.168.104.1:3000/v1/hosts/host-2  @remove_host_entry:13
+#       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which the copy of a node waits for)  [if a node is copied from an idle database]  @end_wait_for_commit:13
+#       docker service rm plan-recovery-query-<database>  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #     ! etcdctl member remove <the member of host-2>  @remove_etcd_member:6
 #   record_retirement:  [rarely, if --retire is given]
 #       etcdctl put plan-recovery/retired/host-2  @record_retirement:3
@@ -1645,95 +1649,6 @@ require_valid_update() {
   fi
 }
 
-# Sends a request, and prints the id of the task that it starts, if any.
-run_api_task() {
-  local method="$1" path="$2" request_file="${3:-/dev/null}"
-  local response_file="${SCRATCH}/task-response" status
-  debug "run: ${method} ${RECOVERY_API}${path}"
-  : >"${response_file}"
-  # The Control Plane validates a spec on every host before it responds, which can take five minutes.
-  status=$(api_request 330 -X "${method}" \
-    -o "${response_file}" -w '%{http_code}' -H 'Content-Type: application/json' \
-    --data-binary "@${request_file}" "${RECOVERY_API}${path}") || status='none'
-  case "${method} ${status}" in
-    *' 200') ;;
-    'DELETE 404') return 0 ;;
-    *' none') die 75 "no response to ${method} ${path}" 'run this script again' ;;
-    *' 409')
-      die 75 "${method} ${path} conflicts with an operation in progress: $(<"${response_file}")" \
-        'run this script again when it has finished. If it is waiting for a lost host, add --release DATABASE'
-      ;;
-    *) die 1 "${method} ${path} returned ${status}: $(<"${response_file}")" 'fix the cause, then run this script again' ;;
-  esac
-  jq -r '.task.task_id // empty' "${response_file}"
-}
-
-# Waits for as long as the task makes progress. It is stalled after DEADLINE_TASK seconds without any.
-wait_for_task() {
-  local subject="$1" path="$2" database="${3:-}"
-  local period remedy="cancel it with GET ${path}/cancel"
-  if [[ -n "${database}" ]] && ! is_released "${database}"; then remedy="add --release ${database}"; fi
-  if ! follow_task "${subject}" "${path}" "${database}"; then
-    die 75 "timed out waiting for ${subject}: ${LAST_STATE}" \
-      "run this script again to keep waiting. If GET ${path}/log shows that it is stuck, ${remedy}"
-  fi
-  period=$(jq -r '"from \(.created_at) to \(.completed_at)"' "${SCRATCH}/task.json")
-  debug "The Control Plane ran ${subject} ${period}"
-}
-
-# Fails if the task stalls, and says why in LAST_STATE. A copy that never catches up with a busy source seems to make
-# progress, so it also fails after a day.
-follow_task() {
-  local subject="$1" path="$2" database="$3"
-  local started elapsed status sample progress='' progressed=0 next_report=5
-  started=$(get_uptime)
-  until status=$(probe_task "${path}" "${SCRATCH}/task.json") && [[ "${status}" == 'finished' ]]; do
-    elapsed=$(($(get_uptime) - started))
-    if ((elapsed >= next_report || elapsed - progressed >= DEADLINE_TASK)); then
-      if sample=$(get_task_progress "${path}" "${database}") && [[ "${sample}" != "${progress}" ]]; then
-        progress="${sample}" progressed="${elapsed}"
-      fi
-      LAST_STATE="${status}${progress:+, ${progress}}"
-      if ((elapsed - progressed >= 60)); then LAST_STATE+=", no progress for $((elapsed - progressed)) s"; fi
-      if ((elapsed - progressed >= DEADLINE_TASK || elapsed >= DEADLINE_TASK + 86400)); then return 1; fi
-      info "Waiting for ${subject} (${elapsed} s): ${LAST_STATE}"
-      next_report=$((elapsed + 20))
-    fi
-    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
-  done
-}
-
-# Prints the task's latest step, and how much each node that it copies has written. Fails if that could not be read.
-get_task_progress() {
-  local path="$1" database="$2"
-  local log directory copied='[]' keys='{}'
-  log=$(api_get "${path}/log?limit=100" 2>/dev/null) || return
-  if [[ -n "${database}" ]]; then
-    directory=$(get_database_directory "${database}")
-    copied=$(jq -c '.copied // []' "${directory}/record.json")
-  fi
-  if [[ "${copied}" != '[]' ]]; then keys=$(get_keys_below "/patroni/${database}:" 3>/dev/null) || return; fi
-  jq_describe_task_progress -nr --argjson copied "${copied}" <<<"${log} ${keys}" 2>/dev/null
-}
-
-# Checks the task that wait_for_task saw finish. Most errors only show up there.
-require_completed_task() {
-  local subject="$1"
-  local failure
-  failure=$(jq -r 'select(.status != "completed") | .error // .status' "${SCRATCH}/task.json")
-  if [[ -n "${failure}" ]]; then
-    die 1 "${subject} failed: ${failure}" 'run this script again to retry. If the error repeats, fix its cause first'
-  fi
-}
-
-# Prints finished, the status of an unfinished task, or unknown, and saves the task to a file.
-probe_task() {
-  local path="$1" task_file="$2"
-  api_get "${path}" >"${task_file}" \
-    && jq -nr 'input.status | if IN("completed", "failed", "canceled") then "finished" else . end' "${task_file}" \
-    || echo unknown
-}
-
 is_released() {
   local database="$1"
   is_listed "${database}" "${OPTIONS[--release]:-}"
@@ -1878,6 +1793,118 @@ probe_service_task() {
   echo "${state%% *}"
 }
 
+# == tasks.sh
+# Starts tasks of the Control Plane, and waits for them.
+
+# Sends a request, and prints the id of the task that it starts, if any.
+run_api_task() {
+  local method="$1" path="$2" request_file="${3:-/dev/null}"
+  local response_file="${SCRATCH}/task-response" status
+  debug "run: ${method} ${RECOVERY_API}${path}"
+  : >"${response_file}"
+  # The Control Plane validates a spec on every host before it responds, which can take five minutes.
+  status=$(api_request 330 -X "${method}" \
+    -o "${response_file}" -w '%{http_code}' -H 'Content-Type: application/json' \
+    --data-binary "@${request_file}" "${RECOVERY_API}${path}") || status='none'
+  case "${method} ${status}" in
+    *' 200') ;;
+    'DELETE 404') return 0 ;;
+    *' none') die 75 "no response to ${method} ${path}" 'run this script again' ;;
+    *' 409')
+      die 75 "${method} ${path} conflicts with an operation in progress: $(<"${response_file}")" \
+        'run this script again when it has finished. If it is waiting for a lost host, add --release DATABASE'
+      ;;
+    *) die 1 "${method} ${path} returned ${status}: $(<"${response_file}")" 'fix the cause, then run this script again' ;;
+  esac
+  jq -r '.task.task_id // empty' "${response_file}"
+}
+
+# Waits for as long as the task makes progress. It is stalled after DEADLINE_TASK seconds without any.
+wait_for_task() {
+  local subject="$1" path="$2" database="${3:-}"
+  local period remedy="cancel it with GET ${path}/cancel"
+  if [[ -n "${database}" ]] && ! is_released "${database}"; then remedy="add --release ${database}"; fi
+  if ! follow_task "${subject}" "${path}" "${database}"; then
+    die 75 "timed out waiting for ${subject}: ${LAST_STATE}" \
+      "run this script again to keep waiting. If GET ${path}/log shows that it is stuck, ${remedy}"
+  fi
+  period=$(jq -r '"from \(.created_at) to \(.completed_at)"' "${SCRATCH}/task.json")
+  debug "The Control Plane ran ${subject} ${period}"
+}
+
+# Fails if the task stalls, and says why in LAST_STATE. A copy that never catches up with a busy source seems to make
+# progress, so it also fails after a day.
+follow_task() {
+  local subject="$1" path="$2" database="$3"
+  local started elapsed status sample progress='' progressed=0 next_report=5
+  started=$(get_uptime)
+  until status=$(probe_task "${path}" "${SCRATCH}/task.json") && [[ "${status}" == 'finished' ]]; do
+    elapsed=$(($(get_uptime) - started))
+    if ((elapsed >= next_report || elapsed - progressed >= DEADLINE_TASK)); then
+      if sample=$(get_task_progress "${path}" "${database}") && [[ "${sample}" != "${progress}" ]]; then
+        progress="${sample}" progressed="${elapsed}"
+      fi
+      LAST_STATE="${status}${progress:+, ${progress}}"
+      if ((elapsed - progressed >= 60)); then LAST_STATE+=", no progress for $((elapsed - progressed)) s"; fi
+      if ((elapsed - progressed >= DEADLINE_TASK || elapsed >= DEADLINE_TASK + 86400)); then return 1; fi
+      info "Waiting for ${subject} (${elapsed} s): ${LAST_STATE}"
+      # When: a node is copied from an idle database
+      end_wait_for_commit "${database}"
+      next_report=$((elapsed + 20))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+  done
+}
+
+# Prints the task's latest step, and how much each node that it copies has written. Fails if that could not be read.
+# Saves the end of its log to a file.
+get_task_progress() {
+  local path="$1" database="$2"
+  local directory copied='[]' keys='{}'
+  api_get "${path}/log?limit=100" >"${SCRATCH}/task-log.json" 2>/dev/null || return
+  if [[ -n "${database}" ]]; then
+    directory=$(get_database_directory "${database}")
+    copied=$(jq -c '.copied // []' "${directory}/record.json")
+  fi
+  if [[ "${copied}" != '[]' ]]; then keys=$(get_keys_below "/patroni/${database}:" 3>/dev/null) || return; fi
+  jq_describe_task_progress -nr --argjson copied "${copied}" "${SCRATCH}/task-log.json" - <<<"${keys}" 2>/dev/null
+}
+
+# While it copies a node, the Control Plane twice waits for a commit on each other node. An idle one would keep it
+# waiting until autovacuum happens to make one.
+end_wait_for_commit() {
+  local database="$1"
+  local answer directory name instances instance sql
+  answer=$(jq_is_waiting_for_commit -c "${SCRATCH}/task-log.json" 2>/dev/null) || return 0
+  if [[ "${answer}" != 'true' ]]; then return 0; fi
+  directory=$(get_database_directory "${database}")
+  name=$(jq -r .spec.database_name "${directory}/database.json")
+  instances=$(jq -r '.instances[]?.id' "${directory}/database.json")
+  sql=$(sql_commit_empty_transaction)
+  for instance in ${instances}; do
+    # Change: psql SELECT pg_logical_emit_message(...) (an empty transaction, which the copy of a node waits for)
+    ask_instance "${database}" "${instance}" "${name}" "${sql}" >/dev/null
+  done
+}
+
+# Checks the task that wait_for_task saw finish. Most errors only show up there.
+require_completed_task() {
+  local subject="$1"
+  local failure
+  failure=$(jq -r 'select(.status != "completed") | .error // .status' "${SCRATCH}/task.json")
+  if [[ -n "${failure}" ]]; then
+    die 1 "${subject} failed: ${failure}" 'run this script again to retry. If the error repeats, fix its cause first'
+  fi
+}
+
+# Prints finished, the status of an unfinished task, or unknown, and saves the task to a file.
+probe_task() {
+  local path="$1" task_file="$2"
+  api_get "${path}" >"${task_file}" \
+    && jq -nr 'input.status | if IN("completed", "failed", "canceled") then "finished" else . end' "${task_file}" \
+    || echo unknown
+}
+
 # == build-update-request.jq
 
 # Reads the spec in etcd, and prints the API's description of that $database as an update request that changes nothing.
@@ -1900,6 +1927,16 @@ jq_build_update_request() {
     | (.spec.services[]? | select(.connect_as == "").connect_as) = $user' "$@"
 }
 
+# == commit-empty-transaction.sql
+
+# Commits a transaction that Spock replicates, on a primary. One without a message would not be sent.
+# Writes: a message in the WAL
+sql_commit_empty_transaction() {
+  cat <<'SQL'
+    SELECT to_jsonb(pg_logical_emit_message(true, 'plan-recovery', '')) WHERE NOT pg_is_in_recovery()
+SQL
+}
+
 # == describe-task-progress.jq
 
 # Reads a task's log and then the Patroni keys of its database. Prints the latest step, and the amount of WAL of each of
@@ -1911,7 +1948,8 @@ jq_describe_task_progress() {
         postgres_service: "a Postgres service", unit: "a systemd unit", instance: "an instance", node: "a node'\''s primary",
         patroni_config: "Patroni'\''s configuration", postgres_database: "the Postgres database",
         pgbackrest_stanza: "a backup repository", pgbackrest_restore: "a restore", subscription: "a subscription",
-        wait_for_sync_event: "the replication backlog", peer_catchup: "the replication backlog"
+        wait_for_sync_event: "the replication backlog", peer_catchup: "the replication backlog",
+        replication_slot_advance_from_cts: "a replication slot"
       }[sub(".*[.]"; "")] // .;
 
     (input.entries // []) as $entries | $entries[-1] as $entry | (input | to_entries) as $keys
@@ -1925,6 +1963,16 @@ jq_describe_task_progress() {
         | [$keys[] | select(.key | startswith("\($node)/members/")).value.xlog_location? | numbers] | max | values
         | "\($node) has written \(. / 1000000 | floor) MB")]
     | join(", ")' "$@"
+}
+
+# == is-waiting-for-commit.jq
+
+# Reads a task's log. Prints whether the copy of a node is at a step that only ends when another node commits.
+jq_is_waiting_for_commit() {
+  jq '
+    [.entries[]?.fields
+      | select(.resource_type | IN("database.peer_catchup", "database.replication_slot_advance_from_cts"))]
+    | any(group_by([.resource_type, .resource_id])[]; last.duration_ms == null)' "$@"
 }
 
 # == list-repositories.jq

@@ -5,7 +5,8 @@ def describe_resource: {
     postgres_service: "a Postgres service", unit: "a systemd unit", instance: "an instance", node: "a node's primary",
     patroni_config: "Patroni's configuration", postgres_database: "the Postgres database",
     pgbackrest_stanza: "a backup repository", pgbackrest_restore: "a restore", subscription: "a subscription",
-    wait_for_sync_event: "the replication backlog", peer_catchup: "the replication backlog"
+    wait_for_sync_event: "the replication backlog", peer_catchup: "the replication backlog",
+    replication_slot_advance_from_cts: "a replication slot"
   }[sub(".*[.]"; "")] // .;
 
 (input.entries // []) as $entries | $entries[-1] as $entry | (input | to_entries) as $keys

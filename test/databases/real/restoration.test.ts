@@ -38,6 +38,16 @@ test('after a restore, the Control Plane reads no partition twice, and row filte
   ]);
 });
 
+test('an empty transaction is one that logical decoding sends', async () => {
+  const { call, sql } = await startNodes('n1');
+  sql('n1', "SELECT pg_catalog.pg_create_logical_replication_slot('slot', 'pgoutput')");
+  const commit = 'ask_instance db1 db1-n1-n1 app "$(sql_commit_empty_transaction)"';
+  expectExit(await call('re-add-host-1', commit), 0, /"0\/\w+"/u);
+  const changes = `SELECT string_agg(chr(get_byte(data, 0)), '') FROM pg_logical_slot_peek_binary_changes(
+    'slot', NULL, NULL, 'proto_version', '1', 'publication_names', 'none', 'messages', 'true')`;
+  expect(sql('n1', changes)).toBe('BMC'); // begin, message, commit
+}, 240_000);
+
 test('an instance reports its size, its free disk space and its rate of WAL', async () => {
   const { call, cluster } = await startNodes('n1');
   Object.assign(cluster.database.instances[0] ?? {}, { postgres: { role: 'primary' } });

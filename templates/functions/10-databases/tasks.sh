@@ -1,0 +1,110 @@
+# Starts tasks of the Control Plane, and waits for them.
+
+# Sends a request, and prints the id of the task that it starts, if any.
+run_api_task() {
+  local method="$1" path="$2" request_file="${3:-/dev/null}"
+  local response_file="${SCRATCH}/task-response" status
+  debug "run: ${method} ${RECOVERY_API}${path}"
+  : >"${response_file}"
+  # The Control Plane validates a spec on every host before it responds, which can take five minutes.
+  status=$(api_request 330 -X "${method}" \
+    -o "${response_file}" -w '%{http_code}' -H 'Content-Type: application/json' \
+    --data-binary "@${request_file}" "${RECOVERY_API}${path}") || status='none'
+  case "${method} ${status}" in
+    *' 200') ;;
+    'DELETE 404') return 0 ;;
+    *' none') die 75 "no response to ${method} ${path}" 'run this script again' ;;
+    *' 409')
+      die 75 "${method} ${path} conflicts with an operation in progress: $(<"${response_file}")" \
+        'run this script again when it has finished. If it is waiting for a lost host, add --release DATABASE'
+      ;;
+    *) die 1 "${method} ${path} returned ${status}: $(<"${response_file}")" 'fix the cause, then run this script again' ;;
+  esac
+  jq -r '.task.task_id // empty' "${response_file}"
+}
+
+# Waits for as long as the task makes progress. It is stalled after DEADLINE_TASK seconds without any.
+wait_for_task() {
+  local subject="$1" path="$2" database="${3:-}"
+  local period remedy="cancel it with GET ${path}/cancel"
+  if [[ -n "${database}" ]] && ! is_released "${database}"; then remedy="add --release ${database}"; fi
+  if ! follow_task "${subject}" "${path}" "${database}"; then
+    die 75 "timed out waiting for ${subject}: ${LAST_STATE}" \
+      "run this script again to keep waiting. If GET ${path}/log shows that it is stuck, ${remedy}"
+  fi
+  period=$(jq -r '"from \(.created_at) to \(.completed_at)"' "${SCRATCH}/task.json")
+  debug "The Control Plane ran ${subject} ${period}"
+}
+
+# Fails if the task stalls, and says why in LAST_STATE. A copy that never catches up with a busy source seems to make
+# progress, so it also fails after a day.
+follow_task() {
+  local subject="$1" path="$2" database="$3"
+  local started elapsed status sample progress='' progressed=0 next_report=5
+  started=$(get_uptime)
+  until status=$(probe_task "${path}" "${SCRATCH}/task.json") && [[ "${status}" == 'finished' ]]; do
+    elapsed=$(($(get_uptime) - started))
+    if ((elapsed >= next_report || elapsed - progressed >= DEADLINE_TASK)); then
+      if sample=$(get_task_progress "${path}" "${database}") && [[ "${sample}" != "${progress}" ]]; then
+        progress="${sample}" progressed="${elapsed}"
+      fi
+      LAST_STATE="${status}${progress:+, ${progress}}"
+      if ((elapsed - progressed >= 60)); then LAST_STATE+=", no progress for $((elapsed - progressed)) s"; fi
+      if ((elapsed - progressed >= DEADLINE_TASK || elapsed >= DEADLINE_TASK + 86400)); then return 1; fi
+      info "Waiting for ${subject} (${elapsed} s): ${LAST_STATE}"
+      # When: a node is copied from an idle database
+      end_wait_for_commit "${database}"
+      next_report=$((elapsed + 20))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+  done
+}
+
+# Prints the task's latest step, and how much each node that it copies has written. Fails if that could not be read.
+# Saves the end of its log to a file.
+get_task_progress() {
+  local path="$1" database="$2"
+  local directory copied='[]' keys='{}'
+  api_get "${path}/log?limit=100" >"${SCRATCH}/task-log.json" 2>/dev/null || return
+  if [[ -n "${database}" ]]; then
+    directory=$(get_database_directory "${database}")
+    copied=$(jq -c '.copied // []' "${directory}/record.json")
+  fi
+  if [[ "${copied}" != '[]' ]]; then keys=$(get_keys_below "/patroni/${database}:" 3>/dev/null) || return; fi
+  jq_describe_task_progress -nr --argjson copied "${copied}" "${SCRATCH}/task-log.json" - <<<"${keys}" 2>/dev/null
+}
+
+# While it copies a node, the Control Plane twice waits for a commit on each other node. An idle one would keep it
+# waiting until autovacuum happens to make one.
+end_wait_for_commit() {
+  local database="$1"
+  local answer directory name instances instance sql
+  answer=$(jq_is_waiting_for_commit -c "${SCRATCH}/task-log.json" 2>/dev/null) || return 0
+  if [[ "${answer}" != 'true' ]]; then return 0; fi
+  directory=$(get_database_directory "${database}")
+  name=$(jq -r .spec.database_name "${directory}/database.json")
+  instances=$(jq -r '.instances[]?.id' "${directory}/database.json")
+  sql=$(sql_commit_empty_transaction)
+  for instance in ${instances}; do
+    # Change: psql SELECT pg_logical_emit_message(...) (an empty transaction, which the copy of a node waits for)
+    ask_instance "${database}" "${instance}" "${name}" "${sql}" >/dev/null
+  done
+}
+
+# Checks the task that wait_for_task saw finish. Most errors only show up there.
+require_completed_task() {
+  local subject="$1"
+  local failure
+  failure=$(jq -r 'select(.status != "completed") | .error // .status' "${SCRATCH}/task.json")
+  if [[ -n "${failure}" ]]; then
+    die 1 "${subject} failed: ${failure}" 'run this script again to retry. If the error repeats, fix its cause first'
+  fi
+}
+
+# Prints finished, the status of an unfinished task, or unknown, and saves the task to a file.
+probe_task() {
+  local path="$1" task_file="$2"
+  api_get "${path}" >"${task_file}" \
+    && jq -nr 'input.status | if IN("completed", "failed", "canceled") then "finished" else . end' "${task_file}" \
+    || echo unknown
+}
