@@ -2,7 +2,7 @@
 # jq 1.6 takes ten times as long to start as 1.7, and would use most of the time of the fake world. The tests with
 # real etcd and the lab use the installed jq. The download includes a static bash, which starts twice as fast.
 #
-#   quick-jq.sh                  if jq 1.6 is installed, unpack a newer one from Debian into .cache
+#   quick-jq.sh                  if the installed jq will not do, unpack jq 1.7 from Debian into .cache
 #   quick-jq.sh DIRECTORY FILE   if that was done, make FILE the newer jq, with its libraries in DIRECTORY
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -10,9 +10,11 @@ cache="${PWD}/.cache/jq-1.7"
 
 if (($# == 0)); then
   version=$(jq --version)
-  [[ "${version}" == jq-1.6 ]] || exit 0
+  path=$(type -P jq)
+  # The fake machines have a /usr/local of their own, where a jq that was installed there would miss its libraries.
+  [[ "${version}" == jq-1.6 || "${path}" == /usr/local/* ]] || exit 0
   bash test/packages.sh "${cache}" trixie bash-static jq libjq1 libonig5 libc6 patchelf libstdc++6 libgcc-s1 \
-    || echo 'Could not download a newer jq. The tests use jq 1.6 and take longer.' >&2
+    || echo "Could not download jq 1.7. The tests use ${path}." >&2
 elif [[ -d "${cache}" ]]; then
   directory="$1" file="$2"
   loader=$(find "${cache}/usr" -name 'ld-linux*' -type f -print -quit)
