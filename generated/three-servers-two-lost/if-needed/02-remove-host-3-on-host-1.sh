@@ -66,7 +66,7 @@
 #     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]  @release_database:10
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]  @release_database:19
 #       etcdctl put plan-recovery/removed/$database  @edit_removal_record:7
-#       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which the copy of a node waits for)  [if a node is copied from an idle database]  @end_wait_for_commit:13
+#       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied from an idle database]  @commit_empty_transaction:6
 #       etcdctl del /patroni/<node>/leader  [if a dropped node had replicas]  [rarely, if a held node has been removed from its database]  @drop_hold:8
 #       etcdctl del plan-recovery/holds/<node>  [if a dropped node had replicas]  @forget_hold:3
 #   revoke_removed_logins:
@@ -77,7 +77,7 @@
 #       etcdctl put plan-recovery/removed/<database>  @edit_removal_record:7
 #       etcdctl del plan-recovery/retired/host-3  @remove_host_entry:11
 #     ! DELETE http://192.168.104.1:3000/v1/hosts/host-3  @remove_host_entry:13
-#       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which the copy of a node waits for)  [if a node is copied from an idle database]  @end_wait_for_commit:13
+#       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied from an idle database]  @commit_empty_transaction:6
 #       docker service rm plan-recovery-query-<database>  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #     ! etcdctl member remove <the member of host-3>  @remove_etcd_member:6
@@ -1727,6 +1727,15 @@ ask_instance() {
   echo null
 }
 
+# Some steps of a copy end only at the next commit on a node. An idle one makes none until autovacuum happens to.
+commit_empty_transaction() {
+  local database="$1" instance="$2" database_name="$3"
+  local sql
+  sql=$(sql_commit_empty_transaction)
+  # Change: psql SELECT pg_logical_emit_message(...) (an empty transaction, which a copy waits for)
+  ask_instance "${database}" "${instance}" "${database_name}" "${sql}" >/dev/null
+}
+
 # == swarm/database-instances.sh
 # Finds and queries the Postgres instances of a Swarm cluster.
 
@@ -1870,21 +1879,16 @@ get_task_progress() {
   jq_describe_task_progress -nr --argjson copied "${copied}" "${SCRATCH}/task-log.json" - <<<"${keys}" 2>/dev/null
 }
 
-# While it copies a node, the Control Plane twice waits for a commit on each other node. An idle one would keep it
-# waiting until autovacuum happens to make one.
+# While it copies a node, the Control Plane twice waits for a commit on each other node.
 end_wait_for_commit() {
   local database="$1"
-  local answer directory name instances instance sql
+  local answer directory name instances instance
   answer=$(jq_is_waiting_for_commit -c "${SCRATCH}/task-log.json" 2>/dev/null) || return 0
   if [[ "${answer}" != 'true' ]]; then return 0; fi
   directory=$(get_database_directory "${database}")
   name=$(jq -r .spec.database_name "${directory}/database.json")
   instances=$(jq -r '.instances[]?.id' "${directory}/database.json")
-  sql=$(sql_commit_empty_transaction)
-  for instance in ${instances}; do
-    # Change: psql SELECT pg_logical_emit_message(...) (an empty transaction, which the copy of a node waits for)
-    ask_instance "${database}" "${instance}" "${name}" "${sql}" >/dev/null
-  done
+  for instance in ${instances}; do commit_empty_transaction "${database}" "${instance}" "${name}"; done
 }
 
 # Checks the task that wait_for_task saw finish. Most errors only show up there.

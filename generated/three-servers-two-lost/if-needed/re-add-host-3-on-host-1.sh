@@ -51,26 +51,26 @@
 #     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]  @release_database:10
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]  @release_database:19
 #       etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]  @edit_removal_record:7
-#       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which the copy of a node waits for)  [rarely, if the recovery host is a new machine]  [if a node is copied from an idle database]  @end_wait_for_commit:13
+#       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [rarely, if the recovery host is a new machine]  [if a node is copied from an idle database]  @commit_empty_transaction:6
 #       etcdctl del /patroni/<node>/leader  [rarely, if the recovery host is a new machine]  [if a dropped node had replicas]  [rarely, if a held node has been removed from its database]  @drop_hold:8
 #       etcdctl del plan-recovery/holds/<node>  [rarely, if the recovery host is a new machine]  [if a dropped node had replicas]  @forget_hold:3
 #     ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]  @rebuild_database:9
 #     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]  @release_database:10
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]  @release_database:19
 #       etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]  @edit_removal_record:7
-#       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which the copy of a node waits for)  [rarely, if an earlier attempt has failed]  [if a node is copied from an idle database]  @end_wait_for_commit:13
+#       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [rarely, if an earlier attempt has failed]  [if a node is copied from an idle database]  @commit_empty_transaction:6
 #       docker service rm plan-recovery-query-<database>  [rarely, if an earlier attempt has failed]  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if an earlier attempt has failed]  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]  @start_first_backup:11
 #       etcdctl put plan-recovery/removed/$database  [if the database has backups]  @edit_removal_record:7
-#       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which the copy of a node waits for)  [if the database has backups]  [if a node is copied from an idle database]  @end_wait_for_commit:13
+#       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if the database has backups]  [if a node is copied from an idle database]  @commit_empty_transaction:6
 #       docker service rm plan-recovery-query-<database>  [if the database has backups]  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [if the database has backups]  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       etcdctl put plan-recovery/removed/$database  @edit_removal_record:7
 #       POST http://192.168.104.1:3000/v1/databases/$database?force_update=true  @add_database_hosts:24
 #     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]  @release_database:10
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]  @release_database:19
-#       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which the copy of a node waits for)  [if a node is copied from an idle database]  @end_wait_for_commit:13
+#       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied from an idle database]  @commit_empty_transaction:6
 #       docker service rm plan-recovery-query-<database>  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       docker service rm plan-recovery-query-$database  [if a node is copied]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
@@ -80,7 +80,8 @@
 #       psql SELECT spock.sub_disable(...)  (on the rebuilt node, until its tables are copied)  [if a node is copied]  @copy_own_sets:13
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data)  [if a node is copied]  @catch_up:6
 #       psql SELECT spock.sub_resync_table(...)  (on the rebuilt node)  [if a node is copied]  @copy_own_sets:17
-#       psql SELECT spock.sub_enable(...)  (on the rebuilt node)  [if a node is copied]  @copy_own_sets:26
+#       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied]  @commit_empty_transaction:6
+#       psql SELECT spock.sub_enable(...)  (on the rebuilt node)  [if a node is copied]  @copy_own_sets:27
 #       psql ALTER SEQUENCE ...  (on the rebuilt node only: its old range, after its last key)  [if a node is copied]  @restore_sequences:8
 #     ! psql INSERT ... UPDATE ... DELETE ...  (the changes that a node has missed; keeps the rows that they replace)  [if a node is copied]  @repair_rows:6
 #       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  [if a node is copied]  @run_comparison:12
@@ -1504,6 +1505,15 @@ probe_received() {
     | jq --arg provider "${provider}" --argjson position "${position}" '.[$provider].lsn >= $position'
 }
 
+# Some steps of a copy end only at the next commit on a node. An idle one makes none until autovacuum happens to.
+commit_empty_transaction() {
+  local database="$1" instance="$2" database_name="$3"
+  local sql
+  sql=$(sql_commit_empty_transaction)
+  # Change: psql SELECT pg_logical_emit_message(...) (an empty transaction, which a copy waits for)
+  ask_instance "${database}" "${instance}" "${database_name}" "${sql}" >/dev/null
+}
+
 # == swarm/database-instances.sh
 # Finds and queries the Postgres instances of a Swarm cluster.
 
@@ -1664,21 +1674,16 @@ get_task_progress() {
   jq_describe_task_progress -nr --argjson copied "${copied}" "${SCRATCH}/task-log.json" - <<<"${keys}" 2>/dev/null
 }
 
-# While it copies a node, the Control Plane twice waits for a commit on each other node. An idle one would keep it
-# waiting until autovacuum happens to make one.
+# While it copies a node, the Control Plane twice waits for a commit on each other node.
 end_wait_for_commit() {
   local database="$1"
-  local answer directory name instances instance sql
+  local answer directory name instances instance
   answer=$(jq_is_waiting_for_commit -c "${SCRATCH}/task-log.json" 2>/dev/null) || return 0
   if [[ "${answer}" != 'true' ]]; then return 0; fi
   directory=$(get_database_directory "${database}")
   name=$(jq -r .spec.database_name "${directory}/database.json")
   instances=$(jq -r '.instances[]?.id' "${directory}/database.json")
-  sql=$(sql_commit_empty_transaction)
-  for instance in ${instances}; do
-    # Change: psql SELECT pg_logical_emit_message(...) (an empty transaction, which the copy of a node waits for)
-    ask_instance "${database}" "${instance}" "${name}" "${sql}" >/dev/null
-  done
+  for instance in ${instances}; do commit_empty_transaction "${database}" "${instance}" "${name}"; done
 }
 
 # Checks the task that wait_for_task saw finish. Most errors only show up there.
@@ -2847,7 +2852,8 @@ copy_own_sets() {
     sql=$(sql_copy_tables order="${order}")
     # Change: psql SELECT spock.sub_resync_table(...) (on the rebuilt node)
     change_node "${database}" "${node}" "${node}" "${sql}"
-    wait_for "${DEADLINE_TASK}" "the tables of ${node} in ${database}" ready probe_profiles "${database}" "${node}"
+    wait_for "${DEADLINE_TASK}" "the tables of ${node} in ${database}" ready \
+      probe_table_copy "${database}" "${node}" "${source}"
   fi
   if jq -e '.profiles[.rebuilt].subscriptions | all(.is_enabled)' "${SCRATCH}/profiles-${node}.json" >/dev/null; then
     return 0
@@ -2858,6 +2864,16 @@ copy_own_sets() {
   change_node "${database}" "${node}" "${node}" "${sql}"
   providers=$(read_profiles "${node}" '.profiles[.rebuilt].subscriptions | keys[]')
   for provider in ${providers}; do wait_until_received "${database}" "${node}" "${node}" "${provider}"; done
+}
+
+# Spock finishes the copy of a table when it next applies a commit of the source.
+probe_table_copy() {
+  local database="$1" node="$2" source="$3"
+  local name instance
+  name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
+  instance=$(read_profiles "${node}" ".profiles[\"${source}\"].instance")
+  commit_empty_transaction "${database}" "${instance}" "${name}"
+  probe_profiles "${database}" "${node}"
 }
 
 wait_until_received() {

@@ -50,3 +50,12 @@ probe_received() {
   ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
     | jq --arg provider "${provider}" --argjson position "${position}" '.[$provider].lsn >= $position'
 }
+
+# Some steps of a copy end only at the next commit on a node. An idle one makes none until autovacuum happens to.
+commit_empty_transaction() {
+  local database="$1" instance="$2" database_name="$3"
+  local sql
+  sql=$(sql_commit_empty_transaction)
+  # Change: psql SELECT pg_logical_emit_message(...) (an empty transaction, which a copy waits for)
+  ask_instance "${database}" "${instance}" "${database_name}" "${sql}" >/dev/null
+}

@@ -74,21 +74,16 @@ get_task_progress() {
   jq_describe_task_progress -nr --argjson copied "${copied}" "${SCRATCH}/task-log.json" - <<<"${keys}" 2>/dev/null
 }
 
-# While it copies a node, the Control Plane twice waits for a commit on each other node. An idle one would keep it
-# waiting until autovacuum happens to make one.
+# While it copies a node, the Control Plane twice waits for a commit on each other node.
 end_wait_for_commit() {
   local database="$1"
-  local answer directory name instances instance sql
+  local answer directory name instances instance
   answer=$(jq_is_waiting_for_commit -c "${SCRATCH}/task-log.json" 2>/dev/null) || return 0
   if [[ "${answer}" != 'true' ]]; then return 0; fi
   directory=$(get_database_directory "${database}")
   name=$(jq -r .spec.database_name "${directory}/database.json")
   instances=$(jq -r '.instances[]?.id' "${directory}/database.json")
-  sql=$(sql_commit_empty_transaction)
-  for instance in ${instances}; do
-    # Change: psql SELECT pg_logical_emit_message(...) (an empty transaction, which the copy of a node waits for)
-    ask_instance "${database}" "${instance}" "${name}" "${sql}" >/dev/null
-  done
+  for instance in ${instances}; do commit_empty_transaction "${database}" "${instance}" "${name}"; done
 }
 
 # Checks the task that wait_for_task saw finish. Most errors only show up there.

@@ -90,7 +90,8 @@ copy_own_sets() {
     sql=$(sql_copy_tables order="${order}")
     # Change: psql SELECT spock.sub_resync_table(...) (on the rebuilt node)
     change_node "${database}" "${node}" "${node}" "${sql}"
-    wait_for "${DEADLINE_TASK}" "the tables of ${node} in ${database}" ready probe_profiles "${database}" "${node}"
+    wait_for "${DEADLINE_TASK}" "the tables of ${node} in ${database}" ready \
+      probe_table_copy "${database}" "${node}" "${source}"
   fi
   if jq -e '.profiles[.rebuilt].subscriptions | all(.is_enabled)' "${SCRATCH}/profiles-${node}.json" >/dev/null; then
     return 0
@@ -101,6 +102,16 @@ copy_own_sets() {
   change_node "${database}" "${node}" "${node}" "${sql}"
   providers=$(read_profiles "${node}" '.profiles[.rebuilt].subscriptions | keys[]')
   for provider in ${providers}; do wait_until_received "${database}" "${node}" "${node}" "${provider}"; done
+}
+
+# Spock finishes the copy of a table when it next applies a commit of the source.
+probe_table_copy() {
+  local database="$1" node="$2" source="$3"
+  local name instance
+  name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
+  instance=$(read_profiles "${node}" ".profiles[\"${source}\"].instance")
+  commit_empty_transaction "${database}" "${instance}" "${name}"
+  probe_profiles "${database}" "${node}"
 }
 
 wait_until_received() {
