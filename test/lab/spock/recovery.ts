@@ -214,7 +214,7 @@ async function measureGaps(
 
 type Task = { readonly type: string; readonly created_at: string; readonly completed_at?: string };
 
-/** A copied node is opened by the database's last update, and a restored one when its creation has ended. */
+/** A copied node is opened by the last update of the command that opens it, and a restored one when its creation has ended. */
 async function countEarlyWrites(
   { cluster, nodes, commands, load }: Incident,
   { survivor, destroyed, restored }: Aftermath,
@@ -224,13 +224,19 @@ async function countEarlyWrites(
   const path = `/v1/databases/${database.id}/tasks?sort_order=desc`;
   const answer = await mustAnswer(cluster, hostOf(cluster, survivor), 'GET', path, [200]);
   const { tasks } = answer as { readonly tasks: readonly Task[] };
-  const findLatest = (type: string): Task | undefined => tasks.find((task) => task.type === type);
+  const findOpening = (node: string): Task | undefined => {
+    const opening = new RegExp(`Opening node .*\\b${node}\\b`, 'u');
+    const command = commands.findLast(({ output }) => opening.test(output));
+    if (command === undefined) return undefined;
+    const ended = command.at + command.seconds * 1000;
+    return tasks.find((task) => task.type === 'update' && Date.parse(task.created_at) < ended);
+  };
   return new Map(
     newNodes.map(({ node, commits }) => {
       const opened =
         node.name === restored
-          ? findLatest('create')?.completed_at
-          : findLatest('update')?.created_at;
+          ? tasks.find((task) => task.type === 'create')?.completed_at
+          : findOpening(node.name)?.created_at;
       if (opened === undefined) throw new Error(`no task has added ${node.name}`);
       const early = commits.filter(
         ({ at }) => at > (commands[0]?.at ?? 0) && at < Date.parse(opened),
