@@ -38,7 +38,12 @@ count() { # PASSED FAILED
 
 for part in "${checks[@]}"; do
   announce "check: ${part}"
-  if npm run --silent "check:${part}"; then count 1 0; else count 0 1; fi
+  if npm run --silent "check:${part}"; then
+    count 1 0
+  else
+    echo "not ok check: ${part}. To see why, run: npm run check:${part}"
+    count 0 1
+  fi
 done
 
 announce compiler
