@@ -6,7 +6,9 @@
 complete_node() {
   local database="$1" node="$2"
   get_database "${database}" >"${SCRATCH}/completion.json" || die_unreadable "${database}"
-  wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_profiles "${database}" "${node}"
+  wait_for "${DEADLINE_API}" "the primaries of ${database}" 'ready|copying .*' probe_profiles "${database}" "${node}"
+  # Rarely: an earlier run has left a table being copied
+  if [[ "${LAST_STATE}" != 'ready' ]]; then wait_for_table_copies "${database}" "${node}"; fi
   mark_as_rebuilt "${database}" "${node}"
   close_gaps "${database}" "${node}" extension,set,table
   copy_own_sets "${database}" "${node}"
@@ -90,8 +92,7 @@ copy_own_sets() {
     sql=$(sql_copy_tables order="${order}")
     # Change: psql SELECT spock.sub_resync_table(...) (on the rebuilt node)
     change_node "${database}" "${node}" "${node}" "${sql}"
-    wait_for "${DEADLINE_TASK}" "the tables of ${node} in ${database}" ready \
-      probe_table_copy "${database}" "${node}" "${source}"
+    wait_for_table_copies "${database}" "${node}"
   fi
   if jq -e '.profiles[.rebuilt].subscriptions | all(.is_enabled)' "${SCRATCH}/profiles-${node}.json" >/dev/null; then
     return 0
@@ -104,14 +105,25 @@ copy_own_sets() {
   for provider in ${providers}; do wait_until_received "${database}" "${node}" "${node}" "${provider}"; done
 }
 
-# Spock finishes the copy of a table when it next applies a commit of the source.
-probe_table_copy() {
-  local database="$1" node="$2" source="$3"
-  local name instance
+wait_for_table_copies() {
+  local database="$1" node="$2"
+  local subject="the tables of ${node} in ${database}"
+  if ! poll_until "${DEADLINE_TASK}" "${subject}" ready probe_table_copies "${database}" "${node}"; then
+    die 75 "timed out after ${DEADLINE_TASK} s waiting for ${subject}: ${LAST_STATE}" \
+      "run this script again to keep waiting. Look for errors in the Postgres log of ${node}, and end any transaction that stays open on its source"
+  fi
+}
+
+# Spock starts, retries and finishes the copy of a table only when it next applies a commit of the source.
+probe_table_copies() {
+  local database="$1" node="$2"
+  local state name source
+  state=$(probe_profiles "${database}" "${node}")
+  echo "${state}"
+  if [[ "${state}" != 'copying '* ]]; then return 0; fi
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
-  instance=$(read_profiles "${node}" ".profiles[\"${source}\"].instance")
-  commit_empty_transaction "${database}" "${instance}" "${name}"
-  probe_profiles "${database}" "${node}"
+  source=$(read_profiles "${node}" '.profiles[.profiles[.rebuilt].source // .rebuilt].instance')
+  commit_empty_transaction "${database}" "${source}" "${name}"
 }
 
 wait_until_received() {

@@ -133,3 +133,23 @@ test.runIf(hasSpock)(
   },
   240_000,
 );
+
+test.skipIf(hasSpock)(
+  'a run that finds a table still being copied commits on the source, and says where to look',
+  async () => {
+    const { sql, rebuild, call } = await startDatabase('n1', 'n2');
+    await rebuild('n2');
+    sql(
+      'n2',
+      `SELECT spock.sub_resync_table('sub_n1_n2', 'offers', false);
+      UPDATE spock.local_sync_status SET sync_status = 'w' WHERE sync_relname = 'offers'`,
+    );
+    const getNextXid = () => Number(sql('n1', 'SELECT pg_snapshot_xmax(pg_current_snapshot())'));
+    const before = getNextXid();
+    const skipTime = 'sleep() { echo "$(($(get_uptime) + 600))" >"$DATA_DIR/clock"; }';
+    const result = await call('re-add-host-1', `${skipTime}; complete_node db1 n2`);
+    expectExit(result, 75, 'copying public.offers', 'the Postgres log of n2');
+    expect(getNextXid()).toBeGreaterThan(before);
+  },
+  240_000,
+);
