@@ -2702,7 +2702,7 @@ SQL
 record_loss() {
   local database="$1" loss="$2"
   local name
-  name=$(jq -r '"\(.node)-\(.origin)-\(.after)"' <<<"${loss}")
+  name=$(jq -r '"\(.node)-\(.origin)-\(.after)-\(.before // "")"' <<<"${loss}")
   # Change: etcdctl put plan-recovery/losses/<database>/<loss>
   run etcdctl_timed put "plan-recovery/losses/${database}/${name}" <<<"${loss}"
 }
@@ -3118,7 +3118,7 @@ set_aside_instance() {
   target="${directory}/pgdata.set-aside-$(date +%s)"
   place="its data is in ${target} on ${HOST}"
   if [[ "${verdict}" == 'replicated' ]]; then
-    # check_provider finds out whether the primary has received them again.
+    # check_gaps finds out whether the primary has received them again.
     info "${instance} had applied some last changes of other nodes before its primary did: ${place}"
   else
     note_missing_rows "${database}" "${instance}" "${instance} may have had commits that its primary lacks: ${place}"
@@ -3167,7 +3167,8 @@ resume_stopped_instances() {
 #   read_only     the instances that accept no writes until they have all their slots, and have skipped keys
 #   may_lag       another instance, which is left out, may have had more commits
 #   is_promoted   the promotion has been seen
-#   peers         {PEER: {has_slot, position, last_commit, received_until}} as of the promotion: see sql_park_slots
+#   peers         {PEER: {has_slot, position, last_commit, received_until}} as of the promotion: see sql_park_slots.
+#                 When a peer gets its slot back, sent_until says up to when it has this node's commits
 
 # Prepares an instance of a replicated database for its promotion. Fails if the instance does not answer.
 park_slots() {
@@ -3284,7 +3285,7 @@ finish_promotions() {
   # Only now can a promoted node receive anything from a peer that was promoted too.
   while read -r scope peer own theirs name; do
     if ! is_one_of "${scope}:${peer}" "${RESUMED[@]}"; then continue; fi
-    check_provider "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
+    check_gaps "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
   done <<<"${pairs}"
 }
 
@@ -3343,9 +3344,12 @@ resume_subscriber() {
 
 check_subscriber() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5" progress="$6"
-  local database="${scope%%:*}" node="${scope#*:}" state losses loss
-  state=$({ get_promotion "${scope}" && echo "${progress}"; } \
-    | jq_compare_subscriber -nc --arg node "${node}" --arg peer "${peer}")
+  local database="${scope%%:*}" node="${scope#*:}" record state losses loss
+  record=$(get_promotion "${scope}")
+  state=$(jq_compare_subscriber -nc --arg node "${node}" --arg peer "${peer}" <<<"${record} ${progress}")
+  record=$(jq -c --arg peer "${peer}" --argjson state "${state}" \
+    '.peers[$peer].sent_until //= $state.received_until' <<<"${record}")
+  save_promotion "${scope}" "${record}"
   losses=$(jq -c '.losses[]' <<<"${state}")
   for loss in ${losses}; do record_loss "${database}" "${loss}"; done
   if jq -e .is_ahead <<<"${state}" >/dev/null; then
@@ -3370,30 +3374,37 @@ move_subscription() {
   run query_instance "${database}" "${theirs}" "${name}" "${sql}"
 }
 
-# A provider does not send again what the old primary has confirmed, even if the replica never got it.
-check_provider() {
+# Replication can resume with a gap in either direction. A provider does not send again what the old primary has confirmed,
+# even if the replica never got it. And a replica's slot skips every commit until it has built a consistent snapshot.
+check_gaps() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
-  local database="${scope%%:*}" record received_until sql resumed_at
+  local database="${scope%%:*}" node="${scope#*:}" record received_until sent_until
   record=$(get_promotion "${scope}")
   if [[ "${theirs}" != 'removed' ]]; then
     catch_up "${database}" "${name}" "${peer}" "${theirs}" "${own}" || return 0
+    sent_until=$(jq -r --arg peer "${peer}" '.peers[$peer].sent_until // empty' <<<"${record}")
+    if [[ -n "${sent_until}" ]]; then
+      catch_up "${database}" "${name}" "${node}" "${own}" "${theirs}" || return 0
+      record_gap "${database}" "${name}" "${node}" "${own}" "${peer}" "${theirs}" "${sent_until}"
+    fi
     received_until=$(jq -r --arg peer "${peer}" '.peers[$peer].received_until' <<<"${record}")
-    sql=$(sql_first_applied provider="${peer}" after="${received_until}")
-    resumed_at=$(ask_instance "${database}" "${own}" "${name}" "${sql}")
-    if [[ "${resumed_at}" == 'null' ]]; then return 0; fi
-    record_undelivered_commits "${database}" "${name}" "${peer}" "${theirs}" "${scope#*:}" \
-      "${received_until}" "${resumed_at//\"/}"
+    record_gap "${database}" "${name}" "${peer}" "${theirs}" "${node}" "${own}" "${received_until}"
   fi
   record=$(jq -c --arg peer "${peer}" 'del(.peers[$peer])' <<<"${record}")
   save_promotion "${scope}" "${record}"
 }
 
-# Records a loss, unless the provider has committed nothing between two times in which a subscriber has received nothing.
-record_undelivered_commits() {
-  local database="$1" name="$2" provider="$3" instance="$4" subscriber="$5" after="$6" before="$7"
-  local sql answer loss
+# Records a loss, unless the provider has committed nothing between a time and the next commit that the subscriber has.
+record_gap() {
+  local database="$1" name="$2" provider="$3" from="$4" subscriber="$5" to="$6" after="$7"
+  local sql before answer loss
+  sql=$(sql_first_applied provider="${provider}" after="${after}")
+  before=$(ask_instance "${database}" "${to}" "${name}" "${sql}" | jq -r .)
+  if [[ "${before}" == 'null' ]]; then
+    die 75 "could not ask ${to} what it has received from ${provider}" 'check its Postgres log, then run this script again'
+  fi
   sql=$(sql_has_own_commits after="${after}" before="${before}")
-  answer=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
+  answer=$(ask_instance "${database}" "${from}" "${name}" "${sql}")
   if [[ "${answer}" == 'false' ]]; then return 0; fi
   loss=$(jq -nc --arg node "${subscriber}" --arg origin "${provider}" --argjson after "${after}" \
     --argjson before "${before}" '{$node, $origin, $after, $before}')
@@ -3432,7 +3443,7 @@ jq_compare_subscriber() {
     input.peers[$peer] as $promotion | ($promotion.last_commit | tonumber) as $last_commit | input[$node]
     | ((.last_applied // 0 | tonumber) > $last_commit) as $has_later_commits
     | ($has_later_commits or (.last_applied == null and .lsn > $promotion.position)) as $is_ahead
-    | {slot, $is_ahead,
+    | {slot, received_until, $is_ahead,
       time: (if $has_later_commits then $promotion.last_commit else .last_applied end),
       position: ([.lsn, $promotion.position] | min),
       losses: [{$node, origin: $node, after: $last_commit, reached: $last_commit},

@@ -2666,7 +2666,7 @@ SQL
 # A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
 # itself has shown which one has the most commits.
 #
-# State in plan-recovery/, on disk or in etcd: holds
+# State in plan-recovery/, on disk or in etcd: holds, promotions
 
 # == promotion-hold.sh
 # Keeps Patroni from promoting an instance on the word of an etcd that may predate a failover.
@@ -2700,6 +2700,21 @@ forget_hold() {
   # Change: etcdctl del plan-recovery/holds/<node>
   run etcdctl_timed del "plan-recovery/holds/${scope}"
   run rm -f -- "plan-recovery/holds/${scope}"
+}
+
+# == subscribers.sh
+# Compares a promoted node with each of its peers, records the commits that either lacks, and gives the peer its slot back.
+
+# Until these nodes (a JSON array) have been checked, a repair could take a row that one has missed for a deleted one.
+require_checked_promotions() {
+  local database="$1" nodes="$2"
+  local unchecked
+  unchecked=$(get_keys_below "plan-recovery/promotions/${database}:" | jq -r --argjson nodes "${nodes}" \
+    '[to_entries[] | select(IN(.key; $nodes[]) and IN(.value.peers | keys[]; $nodes[])).key] | join(", ")')
+  if [[ -n "${unchecked}" ]]; then
+    die 75 "${unchecked} of database ${database} has been promoted, and not yet compared with the other surviving nodes" \
+      'check that they are up and replicate, then run bash recover.sh'
+  fi
 }
 
 # ==== 13. Replacement =================================================================================================
@@ -3428,6 +3443,7 @@ converge_survivors() {
   losses=$(jq -c .losses "${directory}/progress.json")
   recorded=$(get_losses "${database}") || die_unreadable "${database}"
   if [[ "${losses}" == '[]' && "${recorded}" == '[]' ]]; then return 0; fi
+  require_checked_promotions "${database}" "${nodes}"
   # When: a surviving node has missed commits
   difference=$(repair_rows "${database}" "${nodes}" "${losses}" | describe_comparison differing)
   if [[ -n "${difference}" ]]; then

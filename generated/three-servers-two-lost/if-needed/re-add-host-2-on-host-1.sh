@@ -75,13 +75,14 @@
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       docker service rm plan-recovery-query-$database  [if a node is copied]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [if a node is copied]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
+#       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied]  [rarely, if an earlier run has left a table being copied]  @commit_empty_transaction:6
 #       etcdctl put plan-recovery/baselines/$database  [if a node is copied]  @save_baseline:6
 #       psql ...  (the replication sets, subscriptions, extensions and materialized views that the rebuilt node had)  [if a node is copied]  @close_gaps:10
 #       psql SELECT spock.sub_disable(...)  (on the rebuilt node, until its tables are copied)  [if a node is copied]  @copy_own_sets:13
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data)  [if a node is copied]  @catch_up:6
 #       psql SELECT spock.sub_resync_table(...)  (on the rebuilt node)  [if a node is copied]  @copy_own_sets:17
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied]  @commit_empty_transaction:6
-#       psql SELECT spock.sub_enable(...)  (on the rebuilt node)  [if a node is copied]  @copy_own_sets:27
+#       psql SELECT spock.sub_enable(...)  (on the rebuilt node)  [if a node is copied]  @copy_own_sets:26
 #       psql ALTER SEQUENCE ...  (on the rebuilt node only: its old range, after its last key)  [if a node is copied]  @restore_sequences:8
 #     ! psql INSERT ... UPDATE ... DELETE ...  (the changes that a node has missed; keeps the rows that they replace)  [if a node is copied]  @repair_rows:6
 #       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  [if a node is copied]  @run_comparison:12
@@ -2701,7 +2702,7 @@ SQL
 # A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
 # itself has shown which one has the most commits.
 #
-# State in plan-recovery/, on disk or in etcd: holds, quarantine
+# State in plan-recovery/, on disk or in etcd: holds, promotions, quarantine
 
 # == promotion-hold.sh
 # Keeps Patroni from promoting an instance on the word of an etcd that may predate a failover.
@@ -2752,6 +2753,21 @@ get_quarantined_instances() {
     | select($record and $record.created_at == .created_at) | . + $record'
 }
 
+# == subscribers.sh
+# Compares a promoted node with each of its peers, records the commits that either lacks, and gives the peer its slot back.
+
+# Until these nodes (a JSON array) have been checked, a repair could take a row that one has missed for a deleted one.
+require_checked_promotions() {
+  local database="$1" nodes="$2"
+  local unchecked
+  unchecked=$(get_keys_below "plan-recovery/promotions/${database}:" | jq -r --argjson nodes "${nodes}" \
+    '[to_entries[] | select(IN(.key; $nodes[]) and IN(.value.peers | keys[]; $nodes[])).key] | join(", ")')
+  if [[ -n "${unchecked}" ]]; then
+    die 75 "${unchecked} of database ${database} has been promoted, and not yet compared with the other surviving nodes" \
+      'check that they are up and replicate, then run bash recover.sh'
+  fi
+}
+
 # ==== 13. Replacement =================================================================================================
 # Takes destroyed hosts out of their databases and the cluster, and gives their replacements the nodes back. A database without a
 # surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
@@ -2768,7 +2784,9 @@ get_quarantined_instances() {
 complete_node() {
   local database="$1" node="$2"
   get_database "${database}" >"${SCRATCH}/completion.json" || die_unreadable "${database}"
-  wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_profiles "${database}" "${node}"
+  wait_for "${DEADLINE_API}" "the primaries of ${database}" 'ready|copying .*' probe_profiles "${database}" "${node}"
+  # Rarely: an earlier run has left a table being copied
+  if [[ "${LAST_STATE}" != 'ready' ]]; then wait_for_table_copies "${database}" "${node}"; fi
   mark_as_rebuilt "${database}" "${node}"
   close_gaps "${database}" "${node}" extension,set,table
   copy_own_sets "${database}" "${node}"
@@ -2852,8 +2870,7 @@ copy_own_sets() {
     sql=$(sql_copy_tables order="${order}")
     # Change: psql SELECT spock.sub_resync_table(...) (on the rebuilt node)
     change_node "${database}" "${node}" "${node}" "${sql}"
-    wait_for "${DEADLINE_TASK}" "the tables of ${node} in ${database}" ready \
-      probe_table_copy "${database}" "${node}" "${source}"
+    wait_for_table_copies "${database}" "${node}"
   fi
   if jq -e '.profiles[.rebuilt].subscriptions | all(.is_enabled)' "${SCRATCH}/profiles-${node}.json" >/dev/null; then
     return 0
@@ -2866,14 +2883,25 @@ copy_own_sets() {
   for provider in ${providers}; do wait_until_received "${database}" "${node}" "${node}" "${provider}"; done
 }
 
-# Spock finishes the copy of a table when it next applies a commit of the source.
-probe_table_copy() {
-  local database="$1" node="$2" source="$3"
-  local name instance
+wait_for_table_copies() {
+  local database="$1" node="$2"
+  local subject="the tables of ${node} in ${database}"
+  if ! poll_until "${DEADLINE_TASK}" "${subject}" ready probe_table_copies "${database}" "${node}"; then
+    die 75 "timed out after ${DEADLINE_TASK} s waiting for ${subject}: ${LAST_STATE}" \
+      "run this script again to keep waiting. Look for errors in the Postgres log of ${node}, and end any transaction that stays open on its source"
+  fi
+}
+
+# Spock starts, retries and finishes the copy of a table only when it next applies a commit of the source.
+probe_table_copies() {
+  local database="$1" node="$2"
+  local state name source
+  state=$(probe_profiles "${database}" "${node}")
+  echo "${state}"
+  if [[ "${state}" != 'copying '* ]]; then return 0; fi
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
-  instance=$(read_profiles "${node}" ".profiles[\"${source}\"].instance")
-  commit_empty_transaction "${database}" "${instance}" "${name}"
-  probe_profiles "${database}" "${node}"
+  source=$(read_profiles "${node}" '.profiles[.profiles[.rebuilt].source // .rebuilt].instance')
+  commit_empty_transaction "${database}" "${source}" "${name}"
 }
 
 wait_until_received() {
@@ -3692,6 +3720,7 @@ converge_survivors() {
   losses=$(jq -c .losses "${directory}/progress.json")
   recorded=$(get_losses "${database}") || die_unreadable "${database}"
   if [[ "${losses}" == '[]' && "${recorded}" == '[]' ]]; then return 0; fi
+  require_checked_promotions "${database}" "${nodes}"
   # When: a surviving node has missed commits
   difference=$(repair_rows "${database}" "${nodes}" "${losses}" | describe_comparison differing)
   if [[ -n "${difference}" ]]; then

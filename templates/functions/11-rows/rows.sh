@@ -78,7 +78,7 @@ describe_comparison() {
 record_loss() {
   local database="$1" loss="$2"
   local name
-  name=$(jq -r '"\(.node)-\(.origin)-\(.after)"' <<<"${loss}")
+  name=$(jq -r '"\(.node)-\(.origin)-\(.after)-\(.before // "")"' <<<"${loss}")
   # Change: etcdctl put plan-recovery/losses/<database>/<loss>
   run etcdctl_timed put "plan-recovery/losses/${database}/${name}" <<<"${loss}"
 }

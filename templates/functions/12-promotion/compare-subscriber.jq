@@ -5,7 +5,7 @@
 input.peers[$peer] as $promotion | ($promotion.last_commit | tonumber) as $last_commit | input[$node]
 | ((.last_applied // 0 | tonumber) > $last_commit) as $has_later_commits
 | ($has_later_commits or (.last_applied == null and .lsn > $promotion.position)) as $is_ahead
-| {slot, $is_ahead,
+| {slot, received_until, $is_ahead,
   time: (if $has_later_commits then $promotion.last_commit else .last_applied end),
   position: ([.lsn, $promotion.position] | min),
   losses: [{$node, origin: $node, after: $last_commit, reached: $last_commit},

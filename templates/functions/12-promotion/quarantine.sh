@@ -161,7 +161,7 @@ set_aside_instance() {
   target="${directory}/pgdata.set-aside-$(date +%s)"
   place="its data is in ${target} on ${HOST}"
   if [[ "${verdict}" == 'replicated' ]]; then
-    # check_provider finds out whether the primary has received them again.
+    # check_gaps finds out whether the primary has received them again.
     info "${instance} had applied some last changes of other nodes before its primary did: ${place}"
   else
     note_missing_rows "${database}" "${instance}" "${instance} may have had commits that its primary lacks: ${place}"

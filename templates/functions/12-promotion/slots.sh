@@ -8,7 +8,8 @@
 #   read_only     the instances that accept no writes until they have all their slots, and have skipped keys
 #   may_lag       another instance, which is left out, may have had more commits
 #   is_promoted   the promotion has been seen
-#   peers         {PEER: {has_slot, position, last_commit, received_until}} as of the promotion: see sql_park_slots
+#   peers         {PEER: {has_slot, position, last_commit, received_until}} as of the promotion: see sql_park_slots.
+#                 When a peer gets its slot back, sent_until says up to when it has this node's commits
 
 # Prepares an instance of a replicated database for its promotion. Fails if the instance does not answer.
 park_slots() {

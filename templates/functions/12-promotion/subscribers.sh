@@ -14,7 +14,7 @@ finish_promotions() {
   # Only now can a promoted node receive anything from a peer that was promoted too.
   while read -r scope peer own theirs name; do
     if ! is_one_of "${scope}:${peer}" "${RESUMED[@]}"; then continue; fi
-    check_provider "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
+    check_gaps "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
   done <<<"${pairs}"
 }
 
@@ -34,6 +34,18 @@ list_due_promotions() {
   if [[ "${records}" == '{}' ]]; then return 0; fi
   hold=$(get_hold_name)
   { echo "${records}" && get_instances && get_keys_below /patroni/; } | jq_list_due_promotions -nr --arg hold "${hold}"
+}
+
+# Until these nodes (a JSON array) have been checked, a repair could take a row that one has missed for a deleted one.
+require_checked_promotions() {
+  local database="$1" nodes="$2"
+  local unchecked
+  unchecked=$(get_keys_below "plan-recovery/promotions/${database}:" | jq -r --argjson nodes "${nodes}" \
+    '[to_entries[] | select(IN(.key; $nodes[]) and IN(.value.peers | keys[]; $nodes[])).key] | join(", ")')
+  if [[ -n "${unchecked}" ]]; then
+    die 75 "${unchecked} of database ${database} has been promoted, and not yet compared with the other surviving nodes" \
+      'check that they are up and replicate, then run bash recover.sh'
+  fi
 }
 
 # Prints a line for each peer of a promoted node that answers or has been removed: see jq_list_peers.
@@ -82,9 +94,12 @@ resume_subscriber() {
 
 check_subscriber() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5" progress="$6"
-  local database="${scope%%:*}" node="${scope#*:}" state losses loss
-  state=$({ get_promotion "${scope}" && echo "${progress}"; } \
-    | jq_compare_subscriber -nc --arg node "${node}" --arg peer "${peer}")
+  local database="${scope%%:*}" node="${scope#*:}" record state losses loss
+  record=$(get_promotion "${scope}")
+  state=$(jq_compare_subscriber -nc --arg node "${node}" --arg peer "${peer}" <<<"${record} ${progress}")
+  record=$(jq -c --arg peer "${peer}" --argjson state "${state}" \
+    '.peers[$peer].sent_until //= $state.received_until' <<<"${record}")
+  save_promotion "${scope}" "${record}"
   losses=$(jq -c '.losses[]' <<<"${state}")
   for loss in ${losses}; do record_loss "${database}" "${loss}"; done
   if jq -e .is_ahead <<<"${state}" >/dev/null; then
@@ -109,30 +124,37 @@ move_subscription() {
   run query_instance "${database}" "${theirs}" "${name}" "${sql}"
 }
 
-# A provider does not send again what the old primary has confirmed, even if the replica never got it.
-check_provider() {
+# Replication can resume with a gap in either direction. A provider does not send again what the old primary has confirmed,
+# even if the replica never got it. And a replica's slot skips every commit until it has built a consistent snapshot.
+check_gaps() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
-  local database="${scope%%:*}" record received_until sql resumed_at
+  local database="${scope%%:*}" node="${scope#*:}" record received_until sent_until
   record=$(get_promotion "${scope}")
   if [[ "${theirs}" != 'removed' ]]; then
     catch_up "${database}" "${name}" "${peer}" "${theirs}" "${own}" || return 0
+    sent_until=$(jq -r --arg peer "${peer}" '.peers[$peer].sent_until // empty' <<<"${record}")
+    if [[ -n "${sent_until}" ]]; then
+      catch_up "${database}" "${name}" "${node}" "${own}" "${theirs}" || return 0
+      record_gap "${database}" "${name}" "${node}" "${own}" "${peer}" "${theirs}" "${sent_until}"
+    fi
     received_until=$(jq -r --arg peer "${peer}" '.peers[$peer].received_until' <<<"${record}")
-    sql=$(sql_first_applied provider="${peer}" after="${received_until}")
-    resumed_at=$(ask_instance "${database}" "${own}" "${name}" "${sql}")
-    if [[ "${resumed_at}" == 'null' ]]; then return 0; fi
-    record_undelivered_commits "${database}" "${name}" "${peer}" "${theirs}" "${scope#*:}" \
-      "${received_until}" "${resumed_at//\"/}"
+    record_gap "${database}" "${name}" "${peer}" "${theirs}" "${node}" "${own}" "${received_until}"
   fi
   record=$(jq -c --arg peer "${peer}" 'del(.peers[$peer])' <<<"${record}")
   save_promotion "${scope}" "${record}"
 }
 
-# Records a loss, unless the provider has committed nothing between two times in which a subscriber has received nothing.
-record_undelivered_commits() {
-  local database="$1" name="$2" provider="$3" instance="$4" subscriber="$5" after="$6" before="$7"
-  local sql answer loss
+# Records a loss, unless the provider has committed nothing between a time and the next commit that the subscriber has.
+record_gap() {
+  local database="$1" name="$2" provider="$3" from="$4" subscriber="$5" to="$6" after="$7"
+  local sql before answer loss
+  sql=$(sql_first_applied provider="${provider}" after="${after}")
+  before=$(ask_instance "${database}" "${to}" "${name}" "${sql}" | jq -r .)
+  if [[ "${before}" == 'null' ]]; then
+    die 75 "could not ask ${to} what it has received from ${provider}" 'check its Postgres log, then run this script again'
+  fi
   sql=$(sql_has_own_commits after="${after}" before="${before}")
-  answer=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
+  answer=$(ask_instance "${database}" "${from}" "${name}" "${sql}")
   if [[ "${answer}" == 'false' ]]; then return 0; fi
   loss=$(jq -nc --arg node "${subscriber}" --arg origin "${provider}" --argjson after "${after}" \
     --argjson before "${before}" '{$node, $origin, $after, $before}')

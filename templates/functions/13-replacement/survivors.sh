@@ -102,6 +102,7 @@ converge_survivors() {
   losses=$(jq -c .losses "${directory}/progress.json")
   recorded=$(get_losses "${database}") || die_unreadable "${database}"
   if [[ "${losses}" == '[]' && "${recorded}" == '[]' ]]; then return 0; fi
+  require_checked_promotions "${database}" "${nodes}"
   # When: a surviving node has missed commits
   difference=$(repair_rows "${database}" "${nodes}" "${losses}" | describe_comparison differing)
   if [[ -n "${difference}" ]]; then

@@ -12,7 +12,10 @@ const flushWal = 'SELECT pg_switch_wal()'; // Spock commits asynchronously
 const insert = (from: number, to: number) => `INSERT INTO t SELECT generate_series(${from}, ${to})`;
 
 /** n1 gets a replica that receives nothing more. Before Postgres 16, a replica cannot have a logical slot. */
-async function startWithLaggingReplica(slots: 'with slots' | 'without slots') {
+async function startWithLaggingReplica(
+  slots: 'with slots' | 'without slots',
+  prepare?: (nodes: Awaited<ReturnType<typeof startNodes>>) => Promise<void>,
+) {
   const nodes = await startNodes('n1', 'n2');
   const { replicate, start, stop, call, sql, cluster, postgresDirectory } = nodes;
   await replicate('n2', 'CREATE TABLE t (id int PRIMARY KEY)');
@@ -21,9 +24,11 @@ async function startWithLaggingReplica(slots: 'with slots' | 'without slots') {
     `CREATE SEQUENCE wide; CREATE SEQUENCE narrow INCREMENT -1 MINVALUE -1000; CREATE SEQUENCE unused;
     SELECT setval('wide', 1), setval('narrow', -1)`,
   );
+  await prepare?.(nodes);
   stop('n1');
   const shell = $({ cwd: postgresDirectory });
-  await shell`cp -a n1 n1b && touch n1b/standby.signal`;
+  // The snapshots that logical decoding saves never reach a replica.
+  await shell`cp -a n1 n1b && touch n1b/standby.signal && rm -f n1b/pg_logical/snapshots/*`;
   if (slots === 'without slots') await shell`rm -r n1b/pg_replslot/${slot}`;
   start('n1');
 
@@ -100,6 +105,54 @@ test('rows that only the old primary had received from a provider are copied aga
   expectExit(await verify(), 0, 'on n1 (10 inserts)', /db1 +ok/u);
   expect(sql('n1b', 'SELECT count(*) FROM t')).toBe('10');
 }, 240_000);
+
+test.runIf(hasSpock)(
+  'rows that a slot skips until it has a consistent snapshot are copied again',
+  async () => {
+    const { start, promote, finish, verify, sql } = await startWithLaggingReplica(
+      'with slots',
+      async ({ sql, stop, waitUntil, startLoad }) => {
+        startLoad('n1', 'SELECT pg_current_xact_id(), pg_sleep(200);');
+        await waitUntil('n1', 'SELECT count(backend_xid) FROM pg_stat_activity', '1');
+        const position = sql('n1', 'SELECT pg_current_wal_lsn()');
+        const hasMoved = `SELECT FROM pg_log_standby_snapshot(), spock.sync_event();
+          SELECT restart_lsn > '${position}' FROM pg_replication_slots`;
+        await waitUntil('n1', hasMoved, 't');
+        stop('n2');
+        sql('n1', insert(1, 10));
+      },
+    );
+    await promote();
+    await sleep(5000); // later commits count as still on their way
+    start('n2');
+    expectExit(await finish(), 0);
+    expect(sql('n2', 'SELECT count(*) FROM t')).toBe('0');
+    expectExit(await verify(), 0, 'on n2 (10 inserts)', /db1 +ok/u);
+  },
+  240_000,
+);
+
+test.skipIf(hasSpock)(
+  'rows of a new primary that its slot has not delivered are copied again',
+  async () => {
+    const { start, stop, promote, finish, verify, sql, call } =
+      await startWithLaggingReplica('without slots');
+    const mayRepair = (nodes: string) =>
+      call('remove-host-2', `require_checked_promotions db1 '${nodes}'`);
+    stop('n2');
+    await promote();
+    expectExit(await finish(), 0);
+    sql('n1b', insert(1, 10)); // the stand-in for Spock delivers nothing
+    await sleep(5000); // later commits count as still on their way
+    start('n2');
+    expectExit(await mayRepair('["n1", "n2"]'), 75, 'n1 of database db1 has been promoted');
+    expectExit(await mayRepair('["n1", "n3"]'), 0);
+    expectExit(await finish(), 0);
+    expectExit(await mayRepair('["n1", "n2"]'), 0);
+    expectExit(await verify(), 0, 'on n2 (10 inserts)', /db1 +ok/u);
+  },
+  240_000,
+);
 
 test('a promoted replica skips the keys that its old primary may have used', async () => {
   const { sql, promote, finish } = await startWithLaggingReplica('without slots');
