@@ -3376,35 +3376,40 @@ move_subscription() {
 
 # Replication can resume with a gap in either direction. A provider does not send again what the old primary has confirmed,
 # even if the replica never got it. And a replica's slot skips every commit until it has built a consistent snapshot.
+# If either node cannot tell yet, the promotion stays unfinished for a later script.
 check_gaps() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
-  local database="${scope%%:*}" node="${scope#*:}" record received_until sent_until
+  local database="${scope%%:*}" node="${scope#*:}" record after before
   record=$(get_promotion "${scope}")
   if [[ "${theirs}" != 'removed' ]]; then
-    catch_up "${database}" "${name}" "${peer}" "${theirs}" "${own}" || return 0
-    sent_until=$(jq -r --arg peer "${peer}" '.peers[$peer].sent_until // empty' <<<"${record}")
-    if [[ -n "${sent_until}" ]]; then
-      catch_up "${database}" "${name}" "${node}" "${own}" "${theirs}" || return 0
-      record_gap "${database}" "${name}" "${node}" "${own}" "${peer}" "${theirs}" "${sent_until}"
+    after=$(jq -r --arg peer "${peer}" '.peers[$peer].sent_until // empty' <<<"${record}")
+    if [[ -n "${after}" ]]; then
+      before=$(find_end_of_gap "${database}" "${name}" "${node}" "${own}" "${theirs}" "${after}") || return 0
+      record_gap "${database}" "${name}" "${node}" "${own}" "${peer}" "${after}" "${before}"
     fi
-    received_until=$(jq -r --arg peer "${peer}" '.peers[$peer].received_until' <<<"${record}")
-    record_gap "${database}" "${name}" "${peer}" "${theirs}" "${node}" "${own}" "${received_until}"
+    after=$(jq -r --arg peer "${peer}" '.peers[$peer].received_until' <<<"${record}")
+    before=$(find_end_of_gap "${database}" "${name}" "${peer}" "${theirs}" "${own}" "${after}") || return 0
+    record_gap "${database}" "${name}" "${peer}" "${theirs}" "${node}" "${after}" "${before}"
   fi
   record=$(jq -c --arg peer "${peer}" 'del(.peers[$peer])' <<<"${record}")
   save_promotion "${scope}" "${record}"
 }
 
-# Records a loss, unless the provider has committed nothing between a time and the next commit that the subscriber has.
-record_gap() {
-  local database="$1" name="$2" provider="$3" from="$4" subscriber="$5" to="$6" after="$7"
-  local sql before answer loss
+# Prints when an instance has next received a commit of a provider after a time. Fails if it does not catch up or answer.
+find_end_of_gap() {
+  local database="$1" name="$2" provider="$3" from="$4" to="$5" after="$6"
+  local sql
+  catch_up "${database}" "${name}" "${provider}" "${from}" "${to}" || return
   sql=$(sql_first_applied provider="${provider}" after="${after}")
-  before=$(ask_instance "${database}" "${to}" "${name}" "${sql}" | jq -r .)
-  if [[ "${before}" == 'null' ]]; then
-    die 75 "could not ask ${to} what it has received from ${provider}" 'check its Postgres log, then run this script again'
-  fi
+  ask_instance "${database}" "${to}" "${name}" "${sql}" | jq -er .
+}
+
+# Records a loss, unless the provider has committed nothing between two times in which a subscriber has received nothing.
+record_gap() {
+  local database="$1" name="$2" provider="$3" instance="$4" subscriber="$5" after="$6" before="$7"
+  local sql answer loss
   sql=$(sql_has_own_commits after="${after}" before="${before}")
-  answer=$(ask_instance "${database}" "${from}" "${name}" "${sql}")
+  answer=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
   if [[ "${answer}" == 'false' ]]; then return 0; fi
   loss=$(jq -nc --arg node "${subscriber}" --arg origin "${provider}" --argjson after "${after}" \
     --argjson before "${before}" '{$node, $origin, $after, $before}')
