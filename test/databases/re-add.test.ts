@@ -1,7 +1,7 @@
 // @module-tag slow
 
 import { expect, test } from 'vitest';
-import { type Database, readRecording, setHostState } from './cluster.ts';
+import { type Cluster, type Database, readRecording, setHostState } from './cluster.ts';
 import { expectExit, startHost } from './host.ts';
 import { describeResources } from './postgres.ts';
 import { storedSpec } from './specs.ts';
@@ -316,6 +316,56 @@ test('refreshes Patroni for a member that joined after the last update', async (
   );
   expectExit(await run('re-add-host-3', '--apply'), 0, 'Update the etcd members');
   expectExit(await run('re-add-host-3'), 0, 'Already done');
+});
+
+/** Adds what the Control Plane stores since 0.7. Returns a function that reads it again. */
+function storePatroniConfig({ etcd }: Cluster, type: string) {
+  const key = '/resource_state/db1';
+  const read = () => JSON.parse(etcd.get(key) ?? '');
+  const stored = read();
+  stored.state.resources[type] = { one: { error: '' }, other: { error: '' } };
+  stored.state.resources['common.etcd_creds'] = { one: { error: '' } };
+  etcd.set(key, JSON.stringify(stored));
+  return read;
+}
+
+test.each(['swarm.patroni_config', 'systemd.patroni_config'])(
+  'has %s rewritten without a change of the etcd passwords',
+  async (type) => {
+    const { cluster, reAdd, useInstalledJq } = await replaceHost2();
+    useInstalledJq();
+    const readState = storePatroniConfig(cluster, type);
+    const expected = readState();
+    const marked = { error: expect.stringContaining('etcd members') };
+    expected.state.resources[type] = { one: marked, other: marked };
+    expectExit(await reAdd('--writes-paused'), 0);
+    expect(cluster.changes).toEqual(['POST /v1/databases/db1']);
+    expect(readState()).toEqual(expected);
+  },
+);
+
+test.each<[string, (cluster: Cluster) => void]>([
+  ['a task may overwrite the marks', ({ database }) => (database.state = 'modifying')],
+  ['etcd rejects the marks', (cluster) => (cluster.failingCommand = 'put /resource_state/')],
+])('forces the update if %s', async (_, arrange) => {
+  const { cluster, reAdd } = await replaceHost2();
+  const readState = storePatroniConfig(cluster, 'swarm.patroni_config');
+  const before = readState();
+  arrange(cluster);
+  expectExit(await reAdd('--writes-paused'), 0);
+  expect(cluster.changes).toEqual([update]);
+  expect(readState()).toEqual(before);
+});
+
+test.each([
+  ['host-3', 'which has kept an instance', update],
+  ['host-2', 'which has been replaced', 'POST /v1/databases/db1'],
+])('after a move of %s, %s, sends %s', async (host, _, request) => {
+  const { cluster, reAdd, write } = await replaceHost2();
+  storePatroniConfig(cluster, 'swarm.patroni_config');
+  write('plan-recovery/addresses', `${host} 127.0.0.${host.at(-1)} 127.0.0.9\n`);
+  expectExit(await reAdd('--writes-paused'), 0);
+  expect(cluster.changes).toEqual([request]);
 });
 
 test('leaves a newer database with the same id alone', async () => {

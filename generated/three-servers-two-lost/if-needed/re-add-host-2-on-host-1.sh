@@ -67,7 +67,8 @@
 #       docker service rm plan-recovery-query-<database>  [if the database has backups]  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [if the database has backups]  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       etcdctl put plan-recovery/removed/$database  @edit_removal_record:7
-#       POST http://192.168.104.1:3000/v1/databases/$database?force_update=true  @add_database_hosts:24
+#       etcdctl put <key root>/resource_state/$database  (bypasses the API, to have patroni.yaml rewritten)  @mark_patroni_configs:13
+#       POST http://192.168.104.1:3000/v1/databases/$database  (with force_update, if nothing could be marked)  @add_database_hosts:24
 #     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]  @release_database:10
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]  @release_database:19
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied from an idle database]  @commit_empty_transaction:6
@@ -3309,7 +3310,7 @@ rebuild_database() {
 
 add_database_hosts() {
   local database="$1"
-  local directory hosts voters base_file added rule nodes closed
+  local directory hosts voters base_file added rule nodes closed query=''
   directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/added-hosts")
   voters=$(get_voters)
@@ -3329,10 +3330,36 @@ add_database_hosts() {
     '.hosts[$added / "," | .[]].is_being_added = true | . + $nodes'
   closed=$(jq -r '.closed[]' <<<"${nodes}")
   show_closed_nodes "${database}" "${closed}"
-  # Without force_update, instances whose spec is unchanged keep their old list of etcd members.
-  # Change: POST ${RECOVERY_API}/v1/databases/${database}?force_update=true
-  update_database "${database}" addition force_update=true
+  if ! mark_patroni_configs "${database}"; then query='force_update=true'; fi
+  # Change: POST ${RECOVERY_API}/v1/databases/${database} (with force_update, if nothing could be marked)
+  update_database "${database}" addition "${query}"
   record_addition "${database}" "${hosts}" "${voters}"
+}
+
+# Makes the next update rewrite each patroni.yaml, which would otherwise keep its old list of etcd members. force_update
+# does that too, but changes Patroni's etcd passwords first: if its task stalls then, the primaries step down.
+# Fails if only force_update will do: a moved instance needs new certificates, and a running task overwrites the marks.
+mark_patroni_configs() {
+  local database="$1"
+  local directory marked
+  directory=$(get_database_directory "${database}")
+  if has_moved_instances "${database}" || jq -e '.state == "modifying"' "${directory}/database.json" >/dev/null; then
+    return 1
+  fi
+  marked=$(get_stored_value "/resource_state/${database}" | jq_mark_patroni_configs -ce) || return 1
+  require_unchanged_spec "${database}"
+  # Change: etcdctl put <key root>/resource_state/${database} (bypasses the API, to have patroni.yaml rewritten)
+  run etcdctl_timed put "${KEY_ROOT}/resource_state/${database}" <<<"${marked}"
+}
+
+# Succeeds if a host has changed its address since the last update, and has kept an instance of the database.
+has_moved_instances() {
+  local database="$1"
+  local directory base_file
+  directory=$(get_database_directory "${database}")
+  base_file=$(get_addition_base "${directory}")
+  jq -ne --arg moved "${MOVES}" '$moved / "\n" - (input.moved // []) | map(split(" ")[0]) as $hosts
+    | any(input.spec.nodes[].host_ids[]; IN($hosts[]))' "${directory}/record.json" "${base_file}" >/dev/null
 }
 
 # Forgets the hosts that have everything back. The others wait for the opening.
@@ -4173,6 +4200,17 @@ jq_mark_as_rebuilt() {
   jq '
     .profiles[.rebuilt].source as $source | select($source and .baseline[.rebuilt] == null)
     | {($source): (.profiles[$source] | {system})} + .baseline + {(.rebuilt): {system: "unknown"}}' "$@"
+}
+
+# == mark-patroni-configs.jq
+
+# Reads a database's resource state, and gives each Patroni configuration an error. The Control Plane then updates it, even
+# if its spec is unchanged. Prints nothing for 0.6, whose resources have no such field.
+jq_mark_patroni_configs() {
+  jq '
+    def configs: .state.resources | (."swarm.patroni_config", ."systemd.patroni_config") | objects[];
+
+    select(any(configs; has("error"))) | configs.error = "plan-recovery: the etcd members have changed"' "$@"
 }
 
 # == note-new-nodes.jq

@@ -208,7 +208,7 @@ rebuild_database() {
 
 add_database_hosts() {
   local database="$1"
-  local directory hosts voters base_file added rule nodes closed
+  local directory hosts voters base_file added rule nodes closed query=''
   directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/added-hosts")
   voters=$(get_voters)
@@ -228,10 +228,36 @@ add_database_hosts() {
     '.hosts[$added / "," | .[]].is_being_added = true | . + $nodes'
   closed=$(jq -r '.closed[]' <<<"${nodes}")
   show_closed_nodes "${database}" "${closed}"
-  # Without force_update, instances whose spec is unchanged keep their old list of etcd members.
-  # Change: POST ${RECOVERY_API}/v1/databases/${database}?force_update=true
-  update_database "${database}" addition force_update=true
+  if ! mark_patroni_configs "${database}"; then query='force_update=true'; fi
+  # Change: POST ${RECOVERY_API}/v1/databases/${database} (with force_update, if nothing could be marked)
+  update_database "${database}" addition "${query}"
   record_addition "${database}" "${hosts}" "${voters}"
+}
+
+# Makes the next update rewrite each patroni.yaml, which would otherwise keep its old list of etcd members. force_update
+# does that too, but changes Patroni's etcd passwords first: if its task stalls then, the primaries step down.
+# Fails if only force_update will do: a moved instance needs new certificates, and a running task overwrites the marks.
+mark_patroni_configs() {
+  local database="$1"
+  local directory marked
+  directory=$(get_database_directory "${database}")
+  if has_moved_instances "${database}" || jq -e '.state == "modifying"' "${directory}/database.json" >/dev/null; then
+    return 1
+  fi
+  marked=$(get_stored_value "/resource_state/${database}" | jq_mark_patroni_configs -ce) || return 1
+  require_unchanged_spec "${database}"
+  # Change: etcdctl put <key root>/resource_state/${database} (bypasses the API, to have patroni.yaml rewritten)
+  run etcdctl_timed put "${KEY_ROOT}/resource_state/${database}" <<<"${marked}"
+}
+
+# Succeeds if a host has changed its address since the last update, and has kept an instance of the database.
+has_moved_instances() {
+  local database="$1"
+  local directory base_file
+  directory=$(get_database_directory "${database}")
+  base_file=$(get_addition_base "${directory}")
+  jq -ne --arg moved "${MOVES}" '$moved / "\n" - (input.moved // []) | map(split(" ")[0]) as $hosts
+    | any(input.spec.nodes[].host_ids[]; IN($hosts[]))' "${directory}/record.json" "${base_file}" >/dev/null
 }
 
 # Forgets the hosts that have everything back. The others wait for the opening.
