@@ -102,14 +102,16 @@ BEGIN
   PERFORM pg_temp.judge_rows(t, keys);
 END $$;
 
--- It reads 20,000 buckets at a time, and stops at a million differences. That limits the temporary files.
+-- It reads 20,000 buckets at a time, and stops at a million differences. That limits the temporary files. So does
+-- OFFSET 0: without it, Postgres may sort whole rows by their bucket, which writes a copy of the table to disk.
 CREATE FUNCTION pg_temp.compare_table(t tables) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE buckets int[];
 BEGIN
   SELECT array_agg(DISTINCT bucket) INTO buckets FROM (
-    SELECT (answer->'bucket')::int AS bucket FROM pg_temp.ask(format(
-      'SELECT bucket, sum(hashtextextended(key, hash)) FROM (%s) AS rows WHERE is_shared GROUP BY 1',
-      pg_temp.select_rows(t)))
+    SELECT (answer->'bucket')::int AS bucket FROM pg_temp.ask(format($sql$
+      SELECT bucket, sum(checksum) FROM (
+        SELECT bucket, hashtextextended(key, hash) AS checksum FROM (%s) AS rows WHERE is_shared OFFSET 0) AS checksums
+      GROUP BY 1 $sql$, pg_temp.select_rows(t)))
     GROUP BY answer HAVING count(*) < (SELECT count(*) FROM nodes)) AS differing;
   WHILE cardinality(buckets) > 0 LOOP
     IF count(*) >= 1000000 FROM differences WHERE name = t.name THEN

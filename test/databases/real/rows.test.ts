@@ -168,3 +168,16 @@ test.runIf(hasSpock)(
   },
   240_000,
 );
+
+test('the comparison writes no copy of a table to disk', async () => {
+  const { sql, receive, verify } = await startSurvivors();
+  const rows = "SELECT n || repeat('x', 1000) FROM generate_series(1, 10000) AS n";
+  receive(['n1', 'n2'], 1, `INSERT INTO log ${rows}`);
+  for (const node of ['n1', 'n2'] as const) {
+    // The planner prefers a sort by itself only for much larger tables.
+    sql(node, 'ALTER SYSTEM SET enable_hashagg = off');
+    sql(node, "ALTER SYSTEM SET temp_file_limit = '2MB'");
+    sql(node, 'SELECT pg_reload_conf()');
+  }
+  expectExit(await verify(), 0, /db1 +ok/u);
+}, 240_000);
