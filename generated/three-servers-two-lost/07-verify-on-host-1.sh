@@ -1714,10 +1714,11 @@ write_corrected_stack() {
 }
 
 report_stack_file() {
-  local file name node host
+  local file text name node host
   file=$(get_stack_file)
   if [[ -n "${CORRECTED_STACK}" ]]; then
-    warn "${file} has replaced nodes or former addresses, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
+    text="${file} has replaced nodes or former addresses, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
+    if is_guided; then add_to_summary "Stack file: ${text}"; else warn "${text}"; fi
     file+='.corrected'
   fi
   while read -r name node; do

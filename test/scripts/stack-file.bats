@@ -19,6 +19,13 @@ stack_file="${WORLD}/disk/node-1/root/control-plane.yaml"
   refute_line --regexp 'WARNING: .*(stack|yaml)'
 }
 
+@test "recover.sh names the corrected stack file once, in its summary" {
+  world_after "${finish}"
+  recovered node-1 'The recovery is finished'
+  assert_line --index -2 --regexp 'Stack file: .*/root/control-plane.yaml.corrected'
+  assert_equal "$(grep -c 'yaml.corrected' <<<"${output}")" 1
+}
+
 @test "constraints that cannot be corrected are listed for every moved service" {
   local host
   world_after "${finish}"

@@ -1953,7 +1953,9 @@ jq_describe_task_progress() {
         patroni_config: "Patroni'\''s configuration", postgres_database: "the Postgres database",
         pgbackrest_stanza: "a backup repository", pgbackrest_restore: "a restore", subscription: "a subscription",
         wait_for_sync_event: "the replication backlog", peer_catchup: "the replication backlog",
-        replication_slot_advance_from_cts: "a replication slot"
+        replication_slot_advance_from_cts: "a replication slot", replication_slot: "a replication slot",
+        switchover: "the choice of a primary", check_will_restart: "a Postgres service", dir: "a directory",
+        postgres_service_spec: "a Postgres service", patroni_member: "Patroni'\''s keys", patroni_cluster: "Patroni'\''s keys"
       }[sub(".*[.]"; "")] // .;
 
     (input.entries // []) as $entries | $entries[-1] as $entry | (input | to_entries) as $keys
