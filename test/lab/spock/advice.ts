@@ -48,7 +48,8 @@ export async function followAdvice(
 
     const next = await readAdvice(incident, step, ran, habits);
     repeats = next === null && statements.length === 0 ? repeats + 1 : 0;
-    const isWorthRepeating = ran.status === 75 || statements.length > 0;
+    const isRetryAdvised = ran.output.includes('run this script again to retry');
+    const isWorthRepeating = ran.status === 75 || isRetryAdvised || statements.length > 0;
     const isWaiting = ran.output.includes('run this script again to keep waiting');
     if (next === null && !isWaiting && (!isWorthRepeating || repeats > maxRepeats)) {
       throw new Error(`no advice that helps in:\n${ran.output.split('\n').slice(-25).join('\n')}`);
