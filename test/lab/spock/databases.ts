@@ -122,7 +122,7 @@ export function attemptScript(
   return outside(cluster.network, [...psql, '--set', 'ON_ERROR_STOP=1'], {
     stdin: script,
     env: { ...clientEnvironment, PGUSER: user },
-    timeout: 120,
+    timeout: 600, // the oracle reads gigabytes
   });
 }
 
