@@ -1718,7 +1718,7 @@ report_stack_file() {
   file=$(get_stack_file)
   if [[ -n "${CORRECTED_STACK}" ]]; then
     text="${file} has replaced nodes or former addresses, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
-    if is_guided; then add_to_summary "Stack file: ${text}"; else warn "${text}"; fi
+    if is_guided; then add_to_summary "Reminder: ${text}"; else warn "${text}"; fi
     file+='.corrected'
   fi
   while read -r name node; do
@@ -2906,7 +2906,8 @@ sql_find_differences() {
       SELECT array_agg(DISTINCT bucket) INTO buckets FROM (
         SELECT (answer->'bucket')::int AS bucket FROM pg_temp.ask(format($sql$
           SELECT bucket, sum(checksum) FROM (
-            SELECT bucket, hashtextextended(key, hash) AS checksum FROM (%s) AS rows WHERE is_shared OFFSET 0) AS checksums
+            SELECT bucket, hashtextextended(key, hash) AS checksum
+            FROM (%s) AS rows WHERE is_shared OFFSET 0) AS checksums
           GROUP BY 1 $sql$, pg_temp.select_rows(t)))
         GROUP BY answer HAVING count(*) < (SELECT count(*) FROM nodes)) AS differing;
       WHILE cardinality(buckets) > 0 LOOP

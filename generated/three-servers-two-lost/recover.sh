@@ -735,7 +735,7 @@ get_moved_option() {
 
 # Says what this run has done, and the latest that any of its scripts has found out.
 print_summary() {
-  local achieved cluster databases stack
+  local achieved cluster databases reminder
   echo >&3 || true
   if ((${#ACHIEVEMENTS[@]} > 0)); then
     printf -v achieved ', %s' "${ACHIEVEMENTS[@]}"
@@ -747,8 +747,8 @@ print_summary() {
   if [[ -z "${databases}" ]]; then databases=$(describe_unverified_databases); fi
   info "Cluster: the API is up${cluster:+; ${cluster}}"
   info "Databases: ${databases}"
-  stack=$(sed -n 's/^Stack file: //p' /dev/fd/8 | tail -n 1)
-  if [[ -n "${stack}" ]]; then info "Stack file: ${stack}"; fi
+  reminder=$(sed -n 's/^Reminder: //p' /dev/fd/8 | tail -n 1)
+  if [[ -n "${reminder}" ]]; then info "Reminder: ${reminder}"; fi
 }
 
 describe_unverified_databases() {

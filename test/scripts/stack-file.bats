@@ -22,7 +22,7 @@ stack_file="${WORLD}/disk/node-1/root/control-plane.yaml"
 @test "recover.sh names the corrected stack file once, in its summary" {
   world_after "${finish}"
   recovered node-1 'The recovery is finished'
-  assert_line --index -2 --regexp 'Stack file: .*/root/control-plane.yaml.corrected'
+  assert_line --index -2 --regexp 'Reminder: .*/root/control-plane.yaml.corrected'
   assert_equal "$(grep -c 'yaml.corrected' <<<"${output}")" 1
 }
 

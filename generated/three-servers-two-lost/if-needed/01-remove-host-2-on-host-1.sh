@@ -2541,7 +2541,8 @@ sql_find_differences() {
       SELECT array_agg(DISTINCT bucket) INTO buckets FROM (
         SELECT (answer->'bucket')::int AS bucket FROM pg_temp.ask(format($sql$
           SELECT bucket, sum(checksum) FROM (
-            SELECT bucket, hashtextextended(key, hash) AS checksum FROM (%s) AS rows WHERE is_shared OFFSET 0) AS checksums
+            SELECT bucket, hashtextextended(key, hash) AS checksum
+            FROM (%s) AS rows WHERE is_shared OFFSET 0) AS checksums
           GROUP BY 1 $sql$, pg_temp.select_rows(t)))
         GROUP BY answer HAVING count(*) < (SELECT count(*) FROM nodes)) AS differing;
       WHILE cardinality(buckets) > 0 LOOP

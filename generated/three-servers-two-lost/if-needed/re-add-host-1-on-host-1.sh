@@ -2730,7 +2730,8 @@ sql_find_differences() {
       SELECT array_agg(DISTINCT bucket) INTO buckets FROM (
         SELECT (answer->'bucket')::int AS bucket FROM pg_temp.ask(format($sql$
           SELECT bucket, sum(checksum) FROM (
-            SELECT bucket, hashtextextended(key, hash) AS checksum FROM (%s) AS rows WHERE is_shared OFFSET 0) AS checksums
+            SELECT bucket, hashtextextended(key, hash) AS checksum
+            FROM (%s) AS rows WHERE is_shared OFFSET 0) AS checksums
           GROUP BY 1 $sql$, pg_temp.select_rows(t)))
         GROUP BY answer HAVING count(*) < (SELECT count(*) FROM nodes)) AS differing;
       WHILE cardinality(buckets) > 0 LOOP
@@ -4971,7 +4972,7 @@ jq_mark_as_rebuilt() {
 # if its spec is unchanged. Prints nothing for 0.6, whose resources have no such field.
 jq_mark_patroni_configs() {
   jq '
-    def configs: .state.resources | (."swarm.patroni_config", ."systemd.patroni_config") | objects[];
+    def configs: .state.resources | .[keys[] | select(endswith(".patroni_config"))][];
 
     select(any(configs; has("error"))) | configs.error = "plan-recovery: the etcd members have changed"' "$@"
 }

@@ -159,7 +159,7 @@ report_stack_file() {
   file=$(get_stack_file)
   if [[ -n "${CORRECTED_STACK}" ]]; then
     text="${file} has replaced nodes or former addresses, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
-    if is_guided; then add_to_summary "Stack file: ${text}"; else warn "${text}"; fi
+    if is_guided; then add_to_summary "Reminder: ${text}"; else warn "${text}"; fi
     file+='.corrected'
   fi
   while read -r name node; do
