@@ -47,22 +47,8 @@ release_of_shellcheck() {
   rm -r "${room}"
 }
 
-install_needed() {
-  local id
-  id=$(id -u)
-  if [[ "${id}" != 0 ]] || ! command -v apt-get >/dev/null; then
-    printf 'The tests need: %s. Install them, then run the tests again.\n' "${packages[*]}" >&2
-    printf 'On Debian: sudo apt-get install %s\n' "${packages[*]}" >&2
-    exit 2
-  fi
-  printf 'Installing what the tests need: %s\n' "${packages[*]}"
-  export DEBIAN_FRONTEND=noninteractive
-  apt-get update -qq
-  apt-get install -y -qq --no-install-recommends "${packages[@]}" >/dev/null
-}
-
 if ((${#packages[@]} > 0)); then
-  install_needed
+  bash test/tools/install-packages.sh "${packages[@]}"
 fi
 # The oldest and the newest supported release.
 release_of_shellcheck 0.8.0 0.8.0.4 \

@@ -3,8 +3,7 @@
 set -euo pipefail
 
 if ! type age rsync rclone >/dev/null 2>&1; then
-  apt-get update -qq
-  apt-get install -y -qq --no-install-recommends age rsync rclone >/dev/null
+  bash test/tools/install-packages.sh age rsync rclone
 fi
 ETCD_TOOLS=$(test/tools/tsx test/tools/build.ts)
 WORK=$(mktemp -d)

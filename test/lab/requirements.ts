@@ -1,7 +1,8 @@
 // Installs the Debian packages that the lab needs, or names them.
 
-import { access, readFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { $, which } from 'zx';
+import { installPackages } from '../tools/install-packages.ts';
 import type { Engine } from './engine/build.ts';
 
 /** Command to look for, and the Debian packages that bring it. */
@@ -37,16 +38,7 @@ export async function meetRequirements(engine: Engine['name']): Promise<void> {
   const wanted = engine === 'current' ? { ...needed, ...neededForEngine } : needed;
   const packages = await missing(wanted);
   if (packages.length === 0) return;
-  const debian = await access('/usr/bin/apt-get').then(
-    () => true,
-    () => false,
-  );
-  if (!debian) throw new Error(`the lab needs, by their Debian names: ${packages.join(' ')}`);
-  console.log(`lab: installing ${packages.join(' ')}`);
-  // A dockerd that started automatically would outlive the lab.
-  const env = { ...process.env, DEBIAN_FRONTEND: 'noninteractive', RUNLEVEL: '1' };
-  await $({ quiet: true, env })`apt-get update`;
-  await $({ quiet: true, env })`apt-get install -y --no-install-recommends ${packages}`;
+  await installPackages(...packages);
   const still = await missing(wanted);
   if (still.length > 0) throw new Error(`still missing after installing: ${still.join(' ')}`);
 }

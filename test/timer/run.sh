@@ -5,8 +5,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 if ! type -P systemd-nspawn >/dev/null; then
-  apt-get update -qq
-  apt-get install -y -qq --no-install-recommends systemd-container >/dev/null
+  bash test/tools/install-packages.sh systemd-container
 fi
 ETCD_TOOLS=$(test/tools/tsx test/tools/build.ts)
 ETCD_TOOLS=$(realpath -- "${ETCD_TOOLS}")

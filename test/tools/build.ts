@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { $ } from 'zx';
+import { installPackages } from './install-packages.ts';
 
 const here = fileURLToPath(new URL('.', import.meta.url));
 const cache = fileURLToPath(new URL('../../.cache/', import.meta.url));
@@ -110,8 +111,7 @@ export async function findGo(oldest: GoRelease = etcdGo): Promise<string> {
     if (process.getuid?.() !== 0) {
       throw new Error(`Go 1.${oldest.minor}.${oldest.patch} or newer is needed`);
     }
-    await $({ quiet: true })`apt-get update`;
-    await $({ quiet: true })`apt-get install -y --no-install-recommends golang-go ca-certificates`;
+    await installPackages('golang-go', 'ca-certificates');
   }
   await fetchToolchain(oldest.toolchain, join(cache, oldest.toolchain));
   return fetched;

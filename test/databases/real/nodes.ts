@@ -7,12 +7,12 @@ import { appendFileSync, chmodSync, mkdtempSync, readFileSync, rmSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
-import { installDatabases } from '../../lab/databases/install.ts';
+import { installPostgres } from '../../lab/databases/install.ts';
 import { startHost } from '../host.ts';
 import { describeResources } from '../postgres.ts';
 
 export const hasSpock = process.env.POSTGRES_BIN !== undefined;
-const programs = process.env.POSTGRES_BIN ?? (await installDatabases()).postgres;
+const programs = process.env.POSTGRES_BIN ?? (await installPostgres());
 const standIn = readFileSync(new URL('stand-in.sql', import.meta.url), 'utf8');
 
 const spockSettings = `shared_preload_libraries = spock

@@ -1,10 +1,11 @@
 // Installs PostgreSQL and a pinned Patroni.
 
 import { createHash } from 'node:crypto';
-import { access, mkdir, mkdtemp, readdir, readFile, rename } from 'node:fs/promises';
+import { access, mkdir, mkdtemp, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { $ } from 'zx';
+import { installPackages } from '../../tools/install-packages.ts';
 
 /** The programs of an instance. Machines share this computer's /usr, so `postgres` is valid there. */
 export type Software = {
@@ -27,24 +28,15 @@ const versions = '/usr/lib/postgresql';
  * @throws if it cannot install them, naming the packages.
  */
 export async function installDatabases(): Promise<Software> {
-  const missing: string[] = [];
-  if ((await newestPostgres()) === null) missing.push('postgresql');
-  if (!(await exists('/usr/share/doc/python3-pip'))) missing.push('python3-pip');
-  if (missing.length > 0) await installPackages(missing);
-  const postgres = await newestPostgres();
-  if (postgres === null) throw new Error(`no PostgreSQL below ${versions}`);
-  return { postgres, patroni: await installPatroni() };
+  return { postgres: await installPostgres(), patroni: await installPatroni() };
 }
 
-async function installPackages(packages: readonly string[]): Promise<void> {
-  if (process.getuid?.() !== 0 || !(await exists('/usr/bin/apt-get'))) {
-    throw new Error(`the lab's databases need, by their Debian names: ${packages.join(' ')}`);
-  }
-  console.log(`lab: installing ${packages.join(' ')}`);
-  // At runlevel 1 Debian starts no server of its own, which would outlive the lab.
-  const env = { ...process.env, DEBIAN_FRONTEND: 'noninteractive', RUNLEVEL: '1' };
-  await $({ quiet: true, env })`apt-get update`;
-  await $({ quiet: true, env })`apt-get install -y --no-install-recommends ${packages}`;
+/** Returns the folder of its programs. */
+export async function installPostgres(): Promise<string> {
+  if ((await newestPostgres()) === null) await installPackages('postgresql');
+  const postgres = await newestPostgres();
+  if (postgres === null) throw new Error(`no PostgreSQL below ${versions}`);
+  return postgres;
 }
 
 /** `/usr/lib/postgresql/15/bin`, or null where there is no server. */
@@ -62,6 +54,7 @@ async function installPatroni(): Promise<string> {
   const digest = createHash('sha256').update(await readFile(requirements));
   const goal = join(cache, `patroni-${digest.digest('hex').slice(0, 12)}`);
   if (await exists(goal)) return goal;
+  if (!(await exists('/usr/share/doc/python3-pip'))) await installPackages('python3-pip');
   await mkdir(cache, { recursive: true });
   const fresh = await mkdtemp(join(cache, 'patroni-new-'));
   const exactly = ['--no-deps', '--require-hashes', '--no-build-isolation'];
@@ -70,7 +63,11 @@ async function installPatroni(): Promise<string> {
   })`${python} -m pip install --quiet --target ${fresh} ${exactly} --requirement ${requirements}`;
   // mkdtemp restricts it to root, but the postgres user must read it on the machines.
   await $({ quiet: true })`chmod 755 ${fresh}`;
-  await rename(fresh, goal);
+  await rename(fresh, goal).catch(async (error: unknown) => {
+    // Another lane may have installed the same versions in the meantime.
+    if (!(await exists(goal))) throw error;
+    await rm(fresh, { recursive: true });
+  });
   return goal;
 }
 

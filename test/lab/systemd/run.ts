@@ -4,8 +4,9 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { $, which } from 'zx';
+import { which } from 'zx';
 import { buildTools } from '../../tools/build.ts';
+import { installPackages } from '../../tools/install-packages.ts';
 import { hostOf, writeKnown } from '../cluster.ts';
 import { dockerEngine } from '../engine/build.ts';
 import { createNetwork } from '../machines.ts';
@@ -33,9 +34,7 @@ async function installRequirements(): Promise<void> {
   await meetRequirements('debian');
   const programs = ['systemd-nspawn', 'dbus-daemon', 'rpmbuild', 'sudo'];
   if (programs.every((name) => which.sync(name, { nothrow: true }) !== null)) return;
-  const apt = $({ quiet: true, env: { ...process.env, DEBIAN_FRONTEND: 'noninteractive' } });
-  await apt`apt-get update`;
-  await apt`apt-get install -y --no-install-recommends systemd-container dbus rpm sudo tzdata`;
+  await installPackages('systemd-container', 'dbus', 'rpm', 'sudo', 'tzdata');
 }
 
 async function runScenario(scenario: Scenario, state: State, binary: string): Promise<void> {
