@@ -21,6 +21,7 @@ spock.include_ddl_repset = on
 spock.allow_ddl_from_functions = on
 spock.save_resolutions = on
 spock.conflict_resolution = last_update_wins
+wal_sender_timeout = 5s # as in the Control Plane: an idle subscriber records its progress only when asked to reply
 max_worker_processes = 16`;
 
 /** An instance is named after its node, and a replica has a `b` after that. It answers on the port of its node once promoted. */
