@@ -38,6 +38,20 @@ export function readRecording<T = Database>(name: string): T {
   return JSON.parse(readFileSync(`test/fixtures/recordings/0.10-databases/${name}.json`, 'utf8'));
 }
 
+/** etcd's keys, with the revision at which each was last written. */
+function createKeyspace() {
+  const values = new Map<string, string>();
+  const store = values.set.bind(values);
+  const writes: string[] = [];
+  return Object.assign(values, {
+    set(key: string, value: string) {
+      writes.push(key);
+      return store(key, value);
+    },
+    revisionOf: (key: string) => writes.lastIndexOf(key) + 1,
+  });
+}
+
 export function createCluster() {
   const { hosts } = readRecording<{ hosts: Host[] }>('hosts');
   return {
@@ -53,7 +67,7 @@ export function createCluster() {
     /** Sees each request before it is answered. */
     onRequest: (_request: string): void => undefined,
     keyRoot: '',
-    etcd: new Map<string, string>(),
+    etcd: createKeyspace(),
     members: hosts.map(
       ({ id }, n) => `a${n}, started, ${id}, https://${id}:2380, https://${id}:2379, false`,
     ),
@@ -188,13 +202,22 @@ function runEtcdctl(cluster: Cluster, command: string, key: string, input: strin
       kvs: below.map(([name, value]) => ({ key: btoa(name), value: btoa(value) })),
     });
   }
+  const describe = (name: string, value: string) => ({
+    value: gzipSync(value).toString('base64'),
+    mod_revision: etcd.revisionOf(name),
+  });
+  const [, since] = /--min-mod-rev (\d+)/u.exec(command) ?? [];
+  if (since !== undefined) {
+    const kvs = [...etcd]
+      .filter(([name]) => name.startsWith(key) && etcd.revisionOf(name) >= Number(since))
+      .map(([name, value]) => describe(name, value));
+    return JSON.stringify({ kvs });
+  }
   const hostKey = `${keyRoot}/hosts/host-1`;
   if (command.includes('--keys-only')) return hostKey.startsWith(key) ? hostKey : '';
   const spec =
     key === `${keyRoot}/database_specs/${database.id}` ? JSON.stringify(database.spec) : '';
   const value = etcd.get(key) ?? spec;
   if (!command.includes('-w json')) return value;
-  return JSON.stringify(
-    value === '' ? {} : { kvs: [{ value: gzipSync(value).toString('base64') }] },
-  );
+  return JSON.stringify(value === '' ? {} : { kvs: [describe(key, value)] });
 }

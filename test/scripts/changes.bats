@@ -14,8 +14,9 @@ load case
   world_before "${remove}"
   allowed "${remove}"
   assert_line --partial '! POST http://192.168.104.1:3000/v1/databases/app?remove_host='
-  refute_line --partial 'bypasses the API'
+  refute_line --partial '/cancel'
   allowed "${remove}" --release app
+  assert_line --partial '/v1/databases/app/tasks/<task>/cancel'
   assert_line --regexp 'etcdctl put .*/databases/app  .bypasses the API'
 
   world_before "${verify}"

@@ -64,8 +64,11 @@
 #       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #     ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  @remove_database_hosts:14
 #     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]  @release_database:10
-#       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]  @release_database:19
+#       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]  @mark_database_failed:6
+#       etcdctl put <key root>/resource_state/$database  (bypasses the API, to record what that task has changed)  [rarely, if the last update was cancelled]  @save_cancelled_work:17
 #       etcdctl put plan-recovery/removed/$database  @edit_removal_record:7
+#       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
+#       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied from an idle database]  @commit_empty_transaction:6
 #       etcdctl del /patroni/<node>/leader  [if a dropped node had replicas]  [rarely, if a held node has been removed from its database]  @drop_hold:8
 #       etcdctl del plan-recovery/holds/<node>  [if a dropped node had replicas]  @forget_hold:3
@@ -77,6 +80,8 @@
 #       etcdctl put plan-recovery/removed/<database>  @edit_removal_record:7
 #       etcdctl del plan-recovery/retired/host-2  @remove_host_entry:11
 #     ! DELETE http://192.168.104.1:3000/v1/hosts/host-2  @remove_host_entry:13
+#       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
+#       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied from an idle database]  @commit_empty_transaction:6
 #       docker service rm plan-recovery-query-<database>  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
@@ -1854,7 +1859,11 @@ follow_task() {
         progress="${sample}" progressed="${elapsed}"
       fi
       LAST_STATE="${status}${progress:+, ${progress}}"
-      if ((elapsed - progressed >= 60)); then LAST_STATE+=", no progress for $((elapsed - progressed)) s"; fi
+      if ((elapsed - progressed >= 60)); then
+        LAST_STATE+=", no progress for $((elapsed - progressed)) s"
+        # Rarely: the Control Plane has stopped working on a task
+        if has_workflow_ended "${path}"; then cancel_abandoned_task "${path}" || warn "could not cancel ${subject}"; fi
+      fi
       if ((elapsed - progressed >= DEADLINE_TASK || elapsed >= DEADLINE_TASK + 86400)); then return 1; fi
       info "Waiting for ${subject} (${elapsed} s): ${LAST_STATE}"
       # When: a node is copied from an idle database
@@ -1909,6 +1918,85 @@ probe_task() {
     || echo unknown
 }
 
+# == workflows.sh
+# The Control Plane runs each task as a workflow, whose history it keeps in etcd. Only the workflow's last steps save the
+# resources that it has created, and the task's result. These functions do that for one that never got there.
+
+# Prints the etcd key of the task at an API path, such as /v1/databases/ID/tasks/TASK.
+get_task_key() {
+  local path="$1"
+  local collection owner task
+  IFS=/ read -r _ _ collection owner _ task <<<"${path}"
+  echo "/tasks_v2/${collection%s}/${owner}/${task}"
+}
+
+# Prints the workflow of a task as INSTANCE/EXECUTION, or nothing.
+get_task_workflow() {
+  local path="$1"
+  local key
+  key=$(get_task_key "${path}")
+  get_stored_value "${key}" | jq -r '.task | select(.workflow_id > "") | "\(.workflow_id)/\(.workflow_execution_id)"'
+}
+
+has_workflow_ended() {
+  local path="$1"
+  local workflow
+  workflow=$(get_task_workflow "${path}") && [[ -n "${workflow}" ]] \
+    && get_stored_value "/workflows/instances/${workflow}" | jq -se '.[0].finished_at' >/dev/null
+}
+
+# A workflow of Control Plane 0.10 can crash, and its task then stays running forever. The API cannot cancel that, because
+# cancelling is up to the workflow. Fails if etcd could not be read or written.
+cancel_abandoned_task() {
+  local path="$1"
+  local key entry database
+  key=$(get_task_key "${path}")
+  entry=$(get_stored_value "${key}" | jq_cancel_task -c) || return
+  if [[ -z "${entry}" ]]; then return 0; fi
+  database=$(jq -r '.task | select(.type | IN("create", "update")).database_id' <<<"${entry}")
+  if [[ -n "${database}" ]]; then mark_database_failed "${database}" || return; fi
+  # Change: etcdctl put <key root>/tasks_v2/<task> (bypasses the API, to mark it as cancelled)
+  run etcdctl_timed put "${KEY_ROOT}${key}" <<<"${entry}"
+}
+
+# A failed database accepts a new operation.
+mark_database_failed() {
+  local database="$1"
+  local entry
+  entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"') || return
+  # Change: etcdctl put <key root>/databases/${database} (bypasses the API, to mark it as failed)
+  run etcdctl_timed put "${KEY_ROOT}/databases/${database}" <<<"${entry}"
+}
+
+# If the last task that changed a database was cancelled, adds what it has done to the resource state. Otherwise nothing
+# would ever delete its instances and slots, which keep their ports and retain WAL.
+save_cancelled_work() {
+  local database="$1"
+  local task workflow revision state
+  task=$(get_database_tasks "${database}" | jq -r 'map(select(.type | IN("create", "update"))) | last
+    | select(.status | IN("canceling", "canceled")).task_id') || die_unreadable "${database}"
+  if [[ -z "${task}" ]]; then return 0; fi
+  workflow=$(get_task_workflow "/v1/databases/${database}/tasks/${task}") || die_unreadable "${database}"
+  if [[ -z "${workflow}" ]]; then return 0; fi
+  revision=$(etcdctl_timed get -w json "${KEY_ROOT}/resource_state/${database}" | jq '.kvs[0].mod_revision // 0') \
+    || die_unreadable "${database}"
+  state=$(list_workflow_events "${workflow}" "${revision}" | jq_rebuild_resource_state -nc) \
+    || die_unreadable "${database}"
+  if [[ -z "${state}" ]]; then return 0; fi
+  info "Recording what the cancelled task ${task} has changed in database ${database}"
+  # Change: etcdctl put <key root>/resource_state/${database} (bypasses the API, to record what that task has changed)
+  run etcdctl_timed put "${KEY_ROOT}/resource_state/${database}" <<<"${state}"
+}
+
+# Prints a workflow's history since an etcd revision, oldest first. It includes private keys.
+list_workflow_events() {
+  local workflow="$1" revision="$2"
+  local value
+  etcdctl_timed get -w json --min-mod-rev "${revision}" --prefix "${KEY_ROOT}/workflows/history_events/${workflow}/" \
+    | jq -r '.kvs[]?.value' \
+    | while read -r value; do base64 -d <<<"${value}" | gzip -cdf || exit; done
+}
+
 # == build-update-request.jq
 
 # Reads the spec in etcd, and prints the API's description of that $database as an update request that changes nothing.
@@ -1929,6 +2017,19 @@ jq_build_update_request() {
     | del(.spec.nodes[].source_node, (.spec.services[]?.config | .init_token, .init_users))
     # Control Plane 0.7 created services without this field. Later versions require it.
     | (.spec.services[]? | select(.connect_as == "").connect_as) = $user' "$@"
+}
+
+# == cancel-task.jq
+
+# Reads a task as etcd stores it, and prints it as cancelled. Prints nothing if it has a result by now.
+jq_cancel_task() {
+  jq '
+    select(.task.status | IN("pending", "running", "canceling"))
+    | .task += {
+      status: "canceled",
+      completed_at: (now | todate),
+      error: "the Control Plane stopped working on it (see Stuck tasks in replacing-hosts.md)"
+    }' "$@"
 }
 
 # == commit-empty-transaction.sql
@@ -2122,6 +2223,35 @@ sql_progress() {
     LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name
     LEFT JOIN applied a ON a.roident = n.node_id
 SQL
+}
+
+# == rebuild-resource-state.jq
+
+# Reads a workflow's history, and prints the resource state that it would have saved had it failed at that point. Prints
+# nothing if it has changed no resource.
+#
+# Each step starts with a copy of the state so far. The steps that have the last copy ran side by side, and are applied to
+# it. One without a result counts as failed: what it has created or was deleting may exist, and an update is repeated.
+jq_rebuild_resource_state() {
+  jq '
+    def decode: @base64d | fromjson;
+
+    def record($change): ["resources", ($change.resource.identifier | .type, .id)] as $path
+      | if $change.type == "delete" then delpaths([$path]) else setpath($path; $change.resource) end;
+
+    def as_failed: select(.type != "delete")
+      | .resource += {error: "plan-recovery: its task was cancelled", needs_recreate: (.type == "create")};
+
+    reduce (inputs.event | .seid |= tostring) as $event ({};
+      if $event.attr.name == "ApplyEvent" then
+        ($event.attr.inputs[0] | decode) as $step
+        | if .state == $step.state then . else $step | {database_id, state} end
+        | .steps[$event.seid] = {request: $step.event}
+      elif $event.attr.result and .steps[$event.seid] then
+        .steps[$event.seid].result = ($event.attr.result | decode).event
+      else . end)
+    | select(.state)
+    | {database_id, state: (reduce (.steps[] | .result // (.request | as_failed)) as $change (.state; record($change)))}' "$@"
 }
 
 # == swarm/list-query-options.jq
@@ -3506,6 +3636,8 @@ update_database() {
     require_unchanged_spec "${database}"
     # Rarely: --release is given
     if is_released "${database}"; then release_database "${database}"; fi
+    # Rarely: the last update was cancelled
+    save_cancelled_work "${database}"
     note_update "${database}" "${kind}"
     task=$(run_api_task POST "/v1/databases/${database}${query:+?${query}}" "${directory}/${kind}.json")
     # shellcheck disable=SC2016  # jq variables
@@ -3589,7 +3721,7 @@ find_update_to_resume() {
 # cancelling without that host either, but a database that is marked as failed accepts a new operation.
 release_database() {
   local database="$1"
-  local tasks task path entry
+  local tasks task path
   tasks=$(get_database_tasks "${database}" | jq -r '.[] | select(.status | IN("pending", "running")).task_id') \
     || die_unreadable "${database}"
   for task in ${tasks}; do
@@ -3602,9 +3734,7 @@ release_database() {
       warn "could not cancel task ${task} of database ${database}. Check GET ${path} before a replacement joins"
     fi
   done
-  entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"')
-  # Change: etcdctl put <key root>/databases/${database} (bypasses the API, to mark it as failed)
-  run etcdctl_timed put "${KEY_ROOT}/databases/${database}" <<<"${entry}"
+  mark_database_failed "${database}"
 }
 
 # == compare-progress.jq

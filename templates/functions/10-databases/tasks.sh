@@ -49,7 +49,11 @@ follow_task() {
         progress="${sample}" progressed="${elapsed}"
       fi
       LAST_STATE="${status}${progress:+, ${progress}}"
-      if ((elapsed - progressed >= 60)); then LAST_STATE+=", no progress for $((elapsed - progressed)) s"; fi
+      if ((elapsed - progressed >= 60)); then
+        LAST_STATE+=", no progress for $((elapsed - progressed)) s"
+        # Rarely: the Control Plane has stopped working on a task
+        if has_workflow_ended "${path}"; then cancel_abandoned_task "${path}" || warn "could not cancel ${subject}"; fi
+      fi
       if ((elapsed - progressed >= DEADLINE_TASK || elapsed >= DEADLINE_TASK + 86400)); then return 1; fi
       info "Waiting for ${subject} (${elapsed} s): ${LAST_STATE}"
       # When: a node is copied from an idle database

@@ -208,7 +208,7 @@ rebuild_database() {
 
 add_database_hosts() {
   local database="$1"
-  local directory hosts voters base_file added rule nodes closed query=''
+  local directory hosts voters base_file added rule nodes closed resumed query=''
   directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/added-hosts")
   voters=$(get_voters)
@@ -228,7 +228,11 @@ add_database_hosts() {
     '.hosts[$added / "," | .[]].is_being_added = true | . + $nodes'
   closed=$(jq -r '.closed[]' <<<"${nodes}")
   show_closed_nodes "${database}" "${closed}"
-  if ! mark_patroni_configs "${database}"; then query='force_update=true'; fi
+  resumed=$(find_update_to_resume "${database}" addition)
+  if [[ -z "${resumed}" ]] && ! mark_patroni_configs "${database}"; then
+    info "This update changes Patroni's etcd passwords in database ${database}. If it stalls, the primaries step down"
+    query='force_update=true'
+  fi
   # Change: POST ${RECOVERY_API}/v1/databases/${database} (with force_update, if nothing could be marked)
   update_database "${database}" addition "${query}"
   record_addition "${database}" "${hosts}" "${voters}"
@@ -239,11 +243,11 @@ add_database_hosts() {
 # Fails if only force_update will do: a moved instance needs new certificates, and a running task overwrites the marks.
 mark_patroni_configs() {
   local database="$1"
-  local directory marked
-  directory=$(get_database_directory "${database}")
-  if has_moved_instances "${database}" || jq -e '.state == "modifying"' "${directory}/database.json" >/dev/null; then
-    return 1
-  fi
+  local state marked
+  state=$(probe_database_state "${database}")
+  if has_moved_instances "${database}" || is_one_of "${state}" modifying unknown; then return 1; fi
+  # Rarely: the last update was cancelled
+  save_cancelled_work "${database}" || return 1 # after the marks, its history would look outdated
   marked=$(get_stored_value "/resource_state/${database}" | jq_mark_patroni_configs -ce) || return 1
   require_unchanged_spec "${database}"
   # Change: etcdctl put <key root>/resource_state/${database} (bypasses the API, to have patroni.yaml rewritten)

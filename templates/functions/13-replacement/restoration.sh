@@ -157,7 +157,7 @@ wait_for_restore() {
   RESTORE_FAILURE=$(jq -r 'select(.status != "completed") | .error // .status' "${SCRATCH}/task.json")
   if [[ -z "${RESTORE_FAILURE}" ]]; then return 0; fi
   if jq -e '.status == "canceled"' "${SCRATCH}/task.json" >/dev/null; then
-    die 1 "the restore of ${database} failed: it was cancelled" 'run this script again to start over'
+    die 1 "the restore of ${database} failed: it was cancelled" 'run this script again to retry'
   fi
   resources=$(get_database_resources "${database}") || die_unreadable "${database}"
   if jq -e 'any(.["database.postgres_database"][]?; .)' <<<"${resources}" >/dev/null; then
@@ -223,7 +223,10 @@ create_from_repository() {
   state=$(probe_database_state "${database}")
   case "${state}" in
     absent) ;;
-    failed) delete_database_entry "${database}" ;;
+    failed)
+      save_cancelled_work "${database}"
+      delete_database_entry "${database}"
+      ;;
     *)
       die 75 "the restore of ${database} failed, but the database is ${state} now" \
         "to restore it again, delete it through the API and run this script again"

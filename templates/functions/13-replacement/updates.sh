@@ -46,6 +46,8 @@ update_database() {
     require_unchanged_spec "${database}"
     # Rarely: --release is given
     if is_released "${database}"; then release_database "${database}"; fi
+    # Rarely: the last update was cancelled
+    save_cancelled_work "${database}"
     note_update "${database}" "${kind}"
     task=$(run_api_task POST "/v1/databases/${database}${query:+?${query}}" "${directory}/${kind}.json")
     # shellcheck disable=SC2016  # jq variables
@@ -129,7 +131,7 @@ find_update_to_resume() {
 # cancelling without that host either, but a database that is marked as failed accepts a new operation.
 release_database() {
   local database="$1"
-  local tasks task path entry
+  local tasks task path
   tasks=$(get_database_tasks "${database}" | jq -r '.[] | select(.status | IN("pending", "running")).task_id') \
     || die_unreadable "${database}"
   for task in ${tasks}; do
@@ -142,7 +144,5 @@ release_database() {
       warn "could not cancel task ${task} of database ${database}. Check GET ${path} before a replacement joins"
     fi
   done
-  entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"')
-  # Change: etcdctl put <key root>/databases/${database} (bypasses the API, to mark it as failed)
-  run etcdctl_timed put "${KEY_ROOT}/databases/${database}" <<<"${entry}"
+  mark_database_failed "${database}"
 }

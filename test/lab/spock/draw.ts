@@ -1,7 +1,7 @@
 // Turns names on the command line, or a seed, into a series of incidents.
 
 import { createHash } from 'node:crypto';
-import { basicShapes, type ShapeName, shapes } from './shapes.ts';
+import { basicShapes, type ShapeName, shapes, variations } from './shapes.ts';
 
 export type Draw = {
   /** `finish` loses nothing: it continues the last recovery of a kept cluster. */
@@ -35,7 +35,7 @@ export function parseDraw(text: string, key: string): Draw {
     throw new Error(`no incident ${text}`);
   }
   const named = words.filter((word) => hosts.includes(word));
-  const isDestroyed = ['destroyed', 'diverged', 'interrupted', 'large'].includes(shape);
+  const isDestroyed = ['destroyed', ...variations].includes(shape);
   const usual = isDestroyed ? ['host-2'] : shuffle(hosts, key);
   return {
     shape,

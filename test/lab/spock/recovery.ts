@@ -20,7 +20,7 @@ import { describeOutages, findGaps, type Incident, startIncident } from './incid
 import type { Veteran } from './kept.ts';
 import { examineDatabase } from './oracle.ts';
 import { addEarlierWal, makeNodesEqual, ordinaryLoad } from './ordinary.ts';
-import { database, type Loss, listReplicas, type Replica, shapes } from './shapes.ts';
+import { database, type Loss, listReplicas, type Replica, type Shape, shapes } from './shapes.ts';
 import { takeBackup } from './situations.ts';
 import { measureTaskTime } from './task-time.ts';
 import { compareVerdicts, type Verdict } from './verdict.ts';
@@ -68,9 +68,7 @@ export async function playRecovery(
       await takeBackup(incident, survivor);
     recoveryHosts.push(survivor);
     const loss = (await shape?.strike(incident, survivor)) ?? { options: '', destroyed: [] };
-    const isImpatient = shape?.promotesReplica === true;
-    const isInterrupted = shape?.isInterrupted === true;
-    await recover(incident, { ...loss, survivor, replicas, isImpatient, isInterrupted }, result);
+    await recover(incident, { ...loss, survivor, replicas, shape }, result);
     await repair(incident, survivor, result);
   } finally {
     await incident.pauseWrites();
@@ -119,13 +117,12 @@ type Aftermath = Loss & {
   readonly survivor: string;
   /** As they were before the loss. */
   readonly replicas: readonly Replica[];
-  readonly isImpatient: boolean;
-  readonly isInterrupted: boolean;
+  readonly shape: Shape | undefined;
 };
 
 async function recover(incident: Incident, aftermath: Aftermath, result: Result): Promise<void> {
   const { cluster, commands, record } = incident;
-  const { survivor, options, isImpatient, isInterrupted } = aftermath;
+  const { survivor, options, shape } = aftermath;
   const readLog = (): Promise<string> => readRecoveryLog(hostOf(cluster, survivor));
   const earlierLog = await readLog();
   const onVerdict = async (output: string): Promise<void> => {
@@ -144,11 +141,14 @@ async function recover(incident: Incident, aftermath: Aftermath, result: Result)
     });
   };
   try {
-    if (isInterrupted) await recoverUntilClosed(incident, aftermath);
-    await followAdvice(incident, survivor, isInterrupted ? '' : options, {
-      isImpatient,
-      onVerdict,
-    });
+    const isCopyDisturbed = shape?.isInterrupted === true || shape?.fault !== undefined;
+    if (isCopyDisturbed) await recoverUntilCopy(incident, aftermath);
+    if (shape?.isInterrupted === true) await interruptCopy(incident, survivor);
+    const habits = { isImpatient: shape?.promotesReplica === true, onVerdict };
+    await Promise.all([
+      followAdvice(incident, survivor, isCopyDisturbed ? '' : options, habits),
+      shape?.fault?.(incident, survivor, database.id),
+    ]);
   } finally {
     result.scriptSeconds = commands.reduce((sum, { seconds }) => sum + seconds, 0);
     result.taskSeconds = measureTaskTime((await readLog()).slice(earlierLog.length));
@@ -159,15 +159,18 @@ async function recover(incident: Incident, aftermath: Aftermath, result: Result)
   result.earlyWrites = await countEarlyWrites(incident, aftermath);
 }
 
-/** Goes on until the new nodes are being copied, and terminates the script. */
-async function recoverUntilClosed(
+/** Goes on until the next command would copy the new nodes. */
+async function recoverUntilCopy(
   incident: Incident,
   { survivor, options }: Aftermath,
 ): Promise<void> {
-  const { cluster, commands, type } = incident;
+  const { commands } = incident;
   await followAdvice(incident, survivor, options, {
     stopsBefore: ({ host }) => host === survivor && commands.some((ran) => ran.host !== survivor),
   });
+}
+
+async function interruptCopy({ cluster, type }: Incident, survivor: string): Promise<void> {
   await type(survivor, 'timeout --signal TERM 60 bash recover.sh --yes', 124);
   await type(
     survivor,

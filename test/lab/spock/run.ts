@@ -22,7 +22,7 @@ import { database } from './shapes.ts';
 import { formatSummary, hasPassed, type Played } from './summary.ts';
 
 const usage = `usage: npm run lab:spock -- [OPTION...] [SHAPE[:idle][:no-backup][:HOST]...]
-  SHAPE       return, destroyed, lagging, young, site, second, diverged, interrupted or large.
+  SHAPE       return, destroyed, lagging, young, site, second, diverged, interrupted, cancelled, crashed or large.
               finish continues a kept cluster's last recovery
   --all       the first six shapes, under load and idle
   --random N  then N incidents drawn at random

@@ -18,6 +18,7 @@ import {
   runTask,
   withBackups,
 } from './databases.ts';
+import { cancelCopy, crashCopy } from './faults.ts';
 import type { Incident } from './incident.ts';
 import { probeArchive } from './oracle.ts';
 import { addLargeTable, ordinaryLoad } from './ordinary.ts';
@@ -39,11 +40,13 @@ export type Loss = {
   readonly restored?: string;
 };
 
-type Shape = {
+export type Shape = {
   /** The survivor must have a replica, which the operator promotes without waiting for the other hosts. */
   readonly promotesReplica?: boolean;
   /** The operator interrupts the script while the new nodes are closed. */
   readonly isInterrupted?: boolean;
+  /** What befalls the update that copies the new nodes. */
+  readonly fault?: (incident: Incident, survivor: string, databaseId: string) => Promise<void>;
   readonly strike: (incident: Incident, survivor: string) => Promise<Loss>;
 };
 
@@ -56,13 +59,17 @@ export const shapes: Readonly<Record<ShapeName, Shape>> = {
   second: { strike: cutPower },
   diverged: { strike: destroyAheadOfSubscriber },
   interrupted: { strike: destroyOthers, isInterrupted: true },
+  cancelled: { strike: destroyOthers, fault: cancelCopy },
+  crashed: { strike: destroyOthers, fault: crashCopy },
   large: { strike: destroyWithLargeTable },
 };
 
 /** `--all` and `--random` take these. The others are variations of `destroyed`. */
 export const basicShapes = ['return', 'destroyed', 'lagging', 'young', 'site', 'second'] as const;
 
-export type ShapeName = (typeof basicShapes)[number] | 'diverged' | 'interrupted' | 'large';
+export const variations = ['diverged', 'interrupted', 'cancelled', 'crashed', 'large'] as const;
+
+export type ShapeName = (typeof basicShapes | typeof variations)[number];
 
 /** By then, Swarm has noticed the loss, and nodes that have a replica are read-only. */
 const secondsToLogIn = 45;

@@ -1,0 +1,7 @@
+# Reads a task as etcd stores it, and prints it as cancelled. Prints nothing if it has a result by now.
+select(.task.status | IN("pending", "running", "canceling"))
+| .task += {
+  status: "canceled",
+  completed_at: (now | todate),
+  error: "the Control Plane stopped working on it (see Stuck tasks in replacing-hosts.md)"
+}

@@ -1,0 +1,77 @@
+# The Control Plane runs each task as a workflow, whose history it keeps in etcd. Only the workflow's last steps save the
+# resources that it has created, and the task's result. These functions do that for one that never got there.
+
+# Prints the etcd key of the task at an API path, such as /v1/databases/ID/tasks/TASK.
+get_task_key() {
+  local path="$1"
+  local collection owner task
+  IFS=/ read -r _ _ collection owner _ task <<<"${path}"
+  echo "/tasks_v2/${collection%s}/${owner}/${task}"
+}
+
+# Prints the workflow of a task as INSTANCE/EXECUTION, or nothing.
+get_task_workflow() {
+  local path="$1"
+  local key
+  key=$(get_task_key "${path}")
+  get_stored_value "${key}" | jq -r '.task | select(.workflow_id > "") | "\(.workflow_id)/\(.workflow_execution_id)"'
+}
+
+has_workflow_ended() {
+  local path="$1"
+  local workflow
+  workflow=$(get_task_workflow "${path}") && [[ -n "${workflow}" ]] \
+    && get_stored_value "/workflows/instances/${workflow}" | jq -se '.[0].finished_at' >/dev/null
+}
+
+# A workflow of Control Plane 0.10 can crash, and its task then stays running forever. The API cannot cancel that, because
+# cancelling is up to the workflow. Fails if etcd could not be read or written.
+cancel_abandoned_task() {
+  local path="$1"
+  local key entry database
+  key=$(get_task_key "${path}")
+  entry=$(get_stored_value "${key}" | jq_cancel_task -c) || return
+  if [[ -z "${entry}" ]]; then return 0; fi
+  database=$(jq -r '.task | select(.type | IN("create", "update")).database_id' <<<"${entry}")
+  if [[ -n "${database}" ]]; then mark_database_failed "${database}" || return; fi
+  # Change: etcdctl put <key root>/tasks_v2/<task> (bypasses the API, to mark it as cancelled)
+  run etcdctl_timed put "${KEY_ROOT}${key}" <<<"${entry}"
+}
+
+# A failed database accepts a new operation.
+mark_database_failed() {
+  local database="$1"
+  local entry
+  entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"') || return
+  # Change: etcdctl put <key root>/databases/${database} (bypasses the API, to mark it as failed)
+  run etcdctl_timed put "${KEY_ROOT}/databases/${database}" <<<"${entry}"
+}
+
+# If the last task that changed a database was cancelled, adds what it has done to the resource state. Otherwise nothing
+# would ever delete its instances and slots, which keep their ports and retain WAL.
+save_cancelled_work() {
+  local database="$1"
+  local task workflow revision state
+  task=$(get_database_tasks "${database}" | jq -r 'map(select(.type | IN("create", "update"))) | last
+    | select(.status | IN("canceling", "canceled")).task_id') || die_unreadable "${database}"
+  if [[ -z "${task}" ]]; then return 0; fi
+  workflow=$(get_task_workflow "/v1/databases/${database}/tasks/${task}") || die_unreadable "${database}"
+  if [[ -z "${workflow}" ]]; then return 0; fi
+  revision=$(etcdctl_timed get -w json "${KEY_ROOT}/resource_state/${database}" | jq '.kvs[0].mod_revision // 0') \
+    || die_unreadable "${database}"
+  state=$(list_workflow_events "${workflow}" "${revision}" | jq_rebuild_resource_state -nc) \
+    || die_unreadable "${database}"
+  if [[ -z "${state}" ]]; then return 0; fi
+  info "Recording what the cancelled task ${task} has changed in database ${database}"
+  # Change: etcdctl put <key root>/resource_state/${database} (bypasses the API, to record what that task has changed)
+  run etcdctl_timed put "${KEY_ROOT}/resource_state/${database}" <<<"${state}"
+}
+
+# Prints a workflow's history since an etcd revision, oldest first. It includes private keys.
+list_workflow_events() {
+  local workflow="$1" revision="$2"
+  local value
+  etcdctl_timed get -w json --min-mod-rev "${revision}" --prefix "${KEY_ROOT}/workflows/history_events/${workflow}/" \
+    | jq -r '.kvs[]?.value' \
+    | while read -r value; do base64 -d <<<"${value}" | gzip -cdf || exit; done
+}
