@@ -435,3 +435,17 @@ test('warns if a survivor may not have room for the WAL that it retains', async 
   cluster.postgres['db1-n1-689qacsi'] = { disk: { free: null } };
   expectExit(await run('re-add-host-2'), 3, 'could not check the free disk space of db1-n1');
 });
+
+test("an instance's address is read from etcd once, and again after an update", async () => {
+  const { cluster, call } = await startHost();
+  const key = '/resource_state/db1';
+  cluster.onRequest = (request) => {
+    if (request.startsWith('POST'))
+      cluster.etcd.set(key, cluster.etcd.get(key)?.replaceAll('5432', '6543') ?? '');
+  };
+  const show = 'get_instance_access db1 db1-n1-689qacsi | jq .PeerPort';
+  const job = `job() { ${show}; cp "$SCRATCH"/{request,opening}.json; update_database db1 opening ''; ${show}; }`;
+  const commands = `${job}; load_databases; ${show}; ${show}; start_job job db1; wait_for_jobs; ${show}`;
+  expectExit(await call('re-add-host-2', commands), 0, '5432\n5432\n5432\n6543\n6543\n');
+  expect(cluster.commands.filter((command) => command.endsWith(key))).toHaveLength(4);
+});

@@ -1277,6 +1277,18 @@ get_database_resources() {
     | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
 }
 
+# Prints an instance's address and certificates, or fails. They stay in memory until a task may have changed them, because
+# logging in to etcd takes as long as a query.
+get_instance_access() (
+  local database="$1" instance="$2"
+  local access_file="${SCRATCH}/access.${database}" lock
+  exec {lock}>>"${access_file}"
+  flock "${lock}" # instances are queried side by side
+  if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}" 2>/dev/null; then return 0; fi
+  get_database_resources "${database}" | jq_list_instance_access -c >"${access_file}" \
+    && jq -nce --arg id "${instance}" 'input[$id]' "${access_file}"
+)
+
 # == baseline.sh
 # Compares the nodes of a database with what they were. Replication sets and sequences belong to each node, and are lost
 # with its disk, so every backup records them in etcd as the database's baseline.
@@ -1284,9 +1296,7 @@ get_database_resources() {
 # Prints {NODE: PROFILE} for each primary that answers, with its `instance`. See sql_node_profile.
 get_profiles() {
   local database="$1" database_file="$2"
-  local name instances instance sql database_resources
-  # shellcheck disable=SC2034  # read by query_instance, which would otherwise log in to etcd twice for every query
-  database_resources=$(get_database_resources "${database}") || return
+  local name instances instance sql
   name=$(jq -r .spec.database_name "${database_file}")
   instances=$(jq -r '.instances[]?.id' "${database_file}")
   sql=$(sql_node_profile)
@@ -1364,13 +1374,10 @@ can_query_database() { true; }
 # network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local resources connection containers
+  local connection containers
   local -a psql_command
-  resources="${database_resources:-$(get_database_resources "${database}")}" || return # see collect_evidence
-  connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
-    | "host=\(.PeerHost) port=\(.PeerPort) "
-      + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \
-    <<<"${resources}") || return
+  connection=$(get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
+    + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"') || return
   psql_command=(env "PGDATABASE=${database_name}"
     psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
@@ -1551,6 +1558,16 @@ jq_find_gaps() {
     drop_foreign_baseline | . as $all
     | [extension_gaps, set_gaps, table_gaps, missing_tables, subscription_gaps, sequence_gaps, view_gaps]
     | map(.node as $node | .is_of_rebuilt //= ($all | is_rebuilt($node)))' "$@"
+}
+
+# == list-instance-access.jq
+
+# Reads a database's resources, and prints the address and the certificates of each instance that has been started.
+jq_list_instance_access() {
+  jq '
+    .["common.postgres_certs"] as $certificates
+    | .["database.instance"] // {}
+    | with_entries(select(.value.connection_info) | .value = .value.connection_info + $certificates[.key])' "$@"
 }
 
 # == node-profile.sql

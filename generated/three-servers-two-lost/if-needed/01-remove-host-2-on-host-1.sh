@@ -1542,6 +1542,23 @@ get_database_resources() {
     | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
 }
 
+# Prints an instance's address and certificates, or fails. They stay in memory until a task may have changed them, because
+# logging in to etcd takes as long as a query.
+get_instance_access() (
+  local database="$1" instance="$2"
+  local access_file="${SCRATCH}/access.${database}" lock
+  exec {lock}>>"${access_file}"
+  flock "${lock}" # instances are queried side by side
+  if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}" 2>/dev/null; then return 0; fi
+  get_database_resources "${database}" | jq_list_instance_access -c >"${access_file}" \
+    && jq -nce --arg id "${instance}" 'input[$id]' "${access_file}"
+)
+
+forget_instance_access() {
+  local database="$1"
+  : >"${SCRATCH}/access.${database}"
+}
+
 # Prints the database's instances that belong on this host but have no data directory here.
 list_lost_instances() {
   local database="$1"
@@ -1682,9 +1699,7 @@ record_database_state() {
 # Prints {NODE: PROFILE} for each primary that answers, with its `instance`. See sql_node_profile.
 get_profiles() {
   local database="$1" database_file="$2"
-  local name instances instance sql database_resources
-  # shellcheck disable=SC2034  # read by query_instance, which would otherwise log in to etcd twice for every query
-  database_resources=$(get_database_resources "${database}") || return
+  local name instances instance sql
   name=$(jq -r .spec.database_name "${database_file}")
   instances=$(jq -r '.instances[]?.id' "${database_file}")
   sql=$(sql_node_profile)
@@ -1756,13 +1771,10 @@ remove_database_services() {
 # network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local resources connection containers
+  local connection containers
   local -a psql_command
-  resources="${database_resources:-$(get_database_resources "${database}")}" || return # see collect_evidence
-  connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
-    | "host=\(.PeerHost) port=\(.PeerPort) "
-      + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \
-    <<<"${resources}") || return
+  connection=$(get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
+    + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"') || return
   psql_command=(env "PGDATABASE=${database_name}"
     psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
@@ -1870,7 +1882,7 @@ follow_task() {
       end_wait_for_commit "${database}"
       next_report=$((elapsed + 20))
     fi
-    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 300)); then sleep 1; else sleep 3; fi
   done
 }
 
@@ -2056,7 +2068,8 @@ jq_describe_task_progress() {
         wait_for_sync_event: "the replication backlog", peer_catchup: "the replication backlog",
         replication_slot_advance_from_cts: "a replication slot", replication_slot: "a replication slot",
         switchover: "the choice of a primary", check_will_restart: "a Postgres service", dir: "a directory",
-        postgres_service_spec: "a Postgres service", patroni_member: "Patroni'\''s keys", patroni_cluster: "Patroni'\''s keys"
+        postgres_service_spec: "a Postgres service", patroni_member: "Patroni'\''s keys", patroni_cluster: "Patroni'\''s keys",
+        postgres_certs: "an instance'\''s certificates", etcd_creds: "Patroni'\''s login", pgbackrest_config: "backup settings"
       }[sub(".*[.]"; "")] // .;
 
     (input.entries // []) as $entries | $entries[-1] as $entry | (input | to_entries) as $keys
@@ -2080,6 +2093,16 @@ jq_is_waiting_for_commit() {
     [.entries[]?.fields
       | select(.resource_type | IN("database.peer_catchup", "database.replication_slot_advance_from_cts"))]
     | any(group_by([.resource_type, .resource_id])[]; last.duration_ms == null)' "$@"
+}
+
+# == list-instance-access.jq
+
+# Reads a database's resources, and prints the address and the certificates of each instance that has been started.
+jq_list_instance_access() {
+  jq '
+    .["common.postgres_certs"] as $certificates
+    | .["database.instance"] // {}
+    | with_entries(select(.value.connection_info) | .value = .value.connection_info + $certificates[.key])' "$@"
 }
 
 # == list-repositories.jq
@@ -2251,7 +2274,8 @@ jq_rebuild_resource_state() {
         .steps[$event.seid].result = ($event.attr.result | decode).event
       else . end)
     | select(.state)
-    | {database_id, state: (reduce (.steps[] | .result // (.request | as_failed)) as $change (.state; record($change)))}' "$@"
+    | [.steps[] | .result // (.request | as_failed)] as $changes
+    | {database_id, state: (reduce $changes[] as $change (.state; record($change)))}' "$@"
 }
 
 # == swarm/list-query-options.jq
@@ -3612,6 +3636,7 @@ wait_for_jobs() {
   local database directory status failed='' result=75
   wait
   for database in "${JOBS[@]}"; do
+    forget_instance_access "${database}"
     directory=$(get_database_directory "${database}")
     status=$(cat -- "${directory}/status" 2>/dev/null) || status='killed'
     if [[ "${status}" == 0 ]]; then continue; fi
@@ -3645,6 +3670,7 @@ update_database() {
     get_stored_value "/database_specs/${database}" >"${directory}/stored.json"
   fi
   wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}" "${database}"
+  forget_instance_access "${database}"
   # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
   require_completed_task "the update of ${database}"

@@ -1028,6 +1028,18 @@ get_database_resources() {
     | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
 }
 
+# Prints an instance's address and certificates, or fails. They stay in memory until a task may have changed them, because
+# logging in to etcd takes as long as a query.
+get_instance_access() (
+  local database="$1" instance="$2"
+  local access_file="${SCRATCH}/access.${database}" lock
+  exec {lock}>>"${access_file}"
+  flock "${lock}" # instances are queried side by side
+  if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}" 2>/dev/null; then return 0; fi
+  get_database_resources "${database}" | jq_list_instance_access -c >"${access_file}" \
+    && jq -nce --arg id "${instance}" 'input[$id]' "${access_file}"
+)
+
 die_unreadable() {
   local database="$1"
   die 75 "could not read what etcd stores about database ${database}" 'run this script again'
@@ -1040,9 +1052,7 @@ die_unreadable() {
 # Prints {NODE: PROFILE} for each primary that answers, with its `instance`. See sql_node_profile.
 get_profiles() {
   local database="$1" database_file="$2"
-  local name instances instance sql database_resources
-  # shellcheck disable=SC2034  # read by query_instance, which would otherwise log in to etcd twice for every query
-  database_resources=$(get_database_resources "${database}") || return
+  local name instances instance sql
   name=$(jq -r .spec.database_name "${database_file}")
   instances=$(jq -r '.instances[]?.id' "${database_file}")
   sql=$(sql_node_profile)
@@ -1167,13 +1177,10 @@ probe_received() {
 # network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local resources connection containers
+  local connection containers
   local -a psql_command
-  resources="${database_resources:-$(get_database_resources "${database}")}" || return # see collect_evidence
-  connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
-    | "host=\(.PeerHost) port=\(.PeerPort) "
-      + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \
-    <<<"${resources}") || return
+  connection=$(get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
+    + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"') || return
   psql_command=(env "PGDATABASE=${database_name}"
     psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
@@ -1315,6 +1322,16 @@ sql_instance_state() {
       'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
     FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline
 SQL
+}
+
+# == list-instance-access.jq
+
+# Reads a database's resources, and prints the address and the certificates of each instance that has been started.
+jq_list_instance_access() {
+  jq '
+    .["common.postgres_certs"] as $certificates
+    | .["database.instance"] // {}
+    | with_entries(select(.value.connection_info) | .value = .value.connection_info + $certificates[.key])' "$@"
 }
 
 # == list-replicated-nodes.jq

@@ -18,6 +18,23 @@ get_database_resources() {
     | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
 }
 
+# Prints an instance's address and certificates, or fails. They stay in memory until a task may have changed them, because
+# logging in to etcd takes as long as a query.
+get_instance_access() (
+  local database="$1" instance="$2"
+  local access_file="${SCRATCH}/access.${database}" lock
+  exec {lock}>>"${access_file}"
+  flock "${lock}" # instances are queried side by side
+  if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}" 2>/dev/null; then return 0; fi
+  get_database_resources "${database}" | jq_list_instance_access -c >"${access_file}" \
+    && jq -nce --arg id "${instance}" 'input[$id]' "${access_file}"
+)
+
+forget_instance_access() {
+  local database="$1"
+  : >"${SCRATCH}/access.${database}"
+}
+
 # Prints the database's instances that belong on this host but have no data directory here.
 list_lost_instances() {
   local database="$1"

@@ -4,9 +4,7 @@
 # Prints {NODE: PROFILE} for each primary that answers, with its `instance`. See sql_node_profile.
 get_profiles() {
   local database="$1" database_file="$2"
-  local name instances instance sql database_resources
-  # shellcheck disable=SC2034  # read by query_instance, which would otherwise log in to etcd twice for every query
-  database_resources=$(get_database_resources "${database}") || return
+  local name instances instance sql
   name=$(jq -r .spec.database_name "${database_file}")
   instances=$(jq -r '.instances[]?.id' "${database_file}")
   sql=$(sql_node_profile)

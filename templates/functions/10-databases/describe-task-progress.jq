@@ -8,7 +8,8 @@ def describe_resource: {
     wait_for_sync_event: "the replication backlog", peer_catchup: "the replication backlog",
     replication_slot_advance_from_cts: "a replication slot", replication_slot: "a replication slot",
     switchover: "the choice of a primary", check_will_restart: "a Postgres service", dir: "a directory",
-    postgres_service_spec: "a Postgres service", patroni_member: "Patroni's keys", patroni_cluster: "Patroni's keys"
+    postgres_service_spec: "a Postgres service", patroni_member: "Patroni's keys", patroni_cluster: "Patroni's keys",
+    postgres_certs: "an instance's certificates", etcd_creds: "Patroni's login", pgbackrest_config: "backup settings"
   }[sub(".*[.]"; "")] // .;
 
 (input.entries // []) as $entries | $entries[-1] as $entry | (input | to_entries) as $keys

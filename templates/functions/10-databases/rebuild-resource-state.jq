@@ -20,4 +20,5 @@ reduce (inputs.event | .seid |= tostring) as $event ({};
     .steps[$event.seid].result = ($event.attr.result | decode).event
   else . end)
 | select(.state)
-| {database_id, state: (reduce (.steps[] | .result // (.request | as_failed)) as $change (.state; record($change)))}
+| [.steps[] | .result // (.request | as_failed)] as $changes
+| {database_id, state: (reduce $changes[] as $change (.state; record($change)))}

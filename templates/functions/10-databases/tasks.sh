@@ -60,7 +60,7 @@ follow_task() {
       end_wait_for_commit "${database}"
       next_report=$((elapsed + 20))
     fi
-    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 300)); then sleep 1; else sleep 3; fi
   done
 }
 

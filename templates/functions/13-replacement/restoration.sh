@@ -154,6 +154,7 @@ wait_for_restore() {
   local database="$1" task="$2"
   local resources
   wait_for_task "the restore of ${database}" "/v1/databases/${database}/tasks/${task}"
+  forget_instance_access "${database}"
   RESTORE_FAILURE=$(jq -r 'select(.status != "completed") | .error // .status' "${SCRATCH}/task.json")
   if [[ -z "${RESTORE_FAILURE}" ]]; then return 0; fi
   if jq -e '.status == "canceled"' "${SCRATCH}/task.json" >/dev/null; then

@@ -22,6 +22,7 @@ wait_for_jobs() {
   local database directory status failed='' result=75
   wait
   for database in "${JOBS[@]}"; do
+    forget_instance_access "${database}"
     directory=$(get_database_directory "${database}")
     status=$(cat -- "${directory}/status" 2>/dev/null) || status='killed'
     if [[ "${status}" == 0 ]]; then continue; fi
@@ -55,6 +56,7 @@ update_database() {
     get_stored_value "/database_specs/${database}" >"${directory}/stored.json"
   fi
   wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}" "${database}"
+  forget_instance_access "${database}"
   # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
   require_completed_task "the update of ${database}"

@@ -11,10 +11,8 @@
 #   is_contained   of a replica: whether the primary has its latest commits
 collect_evidence() {
   local database_file="$1"
-  local database name instances primaries sql database_resources
+  local database name instances primaries sql
   database=$(jq -r .id "${database_file}")
-  # shellcheck disable=SC2034  # read by query_instance, which would otherwise log in to etcd twice for every query
-  database_resources=$(get_database_resources "${database}") || return
   mkdir -p -- "${SCRATCH}/evidence-${database}"
   : >>"${SCRATCH}/evidence-${database}/none"
   name=$(jq -r .spec.database_name "${database_file}")

@@ -37,13 +37,10 @@ can_query_database() { true; }
 # network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local resources connection containers
+  local connection containers
   local -a psql_command
-  resources="${database_resources:-$(get_database_resources "${database}")}" || return # see collect_evidence
-  connection=$(jq -er --arg id "${instance}" '.["database.instance"][$id].connection_info // empty
-    | "host=\(.PeerHost) port=\(.PeerPort) "
-      + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"' \
-    <<<"${resources}") || return
+  connection=$(get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
+    + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"') || return
   psql_command=(env "PGDATABASE=${database_name}"
     psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \

@@ -28,15 +28,12 @@ can_query_database() {
 # new machine. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local resources connection name directory search_path="${PATH}"
-  resources="${database_resources:-$(get_database_resources "${database}")}" || return # see collect_evidence
-  connection=$(jq -er --arg id "${instance}" \
-    '.["database.instance"][$id].connection_info // empty | "host=\(.PeerHost) port=\(.PeerPort)"' \
-    <<<"${resources}") || return
+  local access connection name directory search_path="${PATH}"
+  access=$(get_instance_access "${database}" "${instance}") || return
+  connection=$(jq -r '"host=\(.PeerHost) port=\(.PeerPort)"' <<<"${access}")
   if has_moves; then connection=$(replace_former_addresses . <<<"${connection}"); fi
   for name in ca_cert superuser_cert superuser_key; do
-    jq -er --arg id "${instance}" --arg name "${name}" '.["common.postgres_certs"][$id][$name]' <<<"${resources}" \
-      | base64 -d >"${SCRATCH}/${instance}.${name}" || return
+    jq -er --arg name "${name}" '.[$name]' <<<"${access}" | base64 -d >"${SCRATCH}/${instance}.${name}" || return
   done
   for directory in /usr/pgsql-*/bin /usr/lib/postgresql/*/bin; do search_path+=":${directory}"; done
   PATH="${search_path}" PGDATABASE="${database_name}" PGSSLROOTCERT="${SCRATCH}/${instance}.ca_cert" \
