@@ -65,12 +65,14 @@
 #       POST http://192.168.104.1:3000/v1/databases  (with restore_config)  @create_from_repository:24
 #       docker service rm plan-recovery-query-$database  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
+#       psql DELETE FROM ...  (on the rebuilt node only: the rows of that copy, which starts over)  [rarely, if an earlier run has left a table being copied]  [rarely, if Spock has failed to copy a table]  @restart_table_copies:7
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [rarely, if an earlier run has left a table being copied]  @commit_empty_transaction:6
 #       etcdctl put plan-recovery/baselines/$database  @save_baseline:6
 #       psql ...  (the replication sets, subscriptions, extensions and materialized views that the rebuilt node had)  @close_gaps:10
 #       psql SELECT spock.sub_disable(...)  (on the rebuilt node, until its tables are copied)  @copy_own_sets:13
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data)  @catch_up:6
 #       psql SELECT spock.sub_resync_table(...)  (on the rebuilt node)  @copy_own_sets:17
+#       psql DELETE FROM ...  (on the rebuilt node only: the rows of that copy, which starts over)  [rarely, if Spock has failed to copy a table]  @restart_table_copies:7
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  @commit_empty_transaction:6
 #       psql SELECT spock.sub_enable(...)  (on the rebuilt node)  @copy_own_sets:26
 #       psql ALTER SEQUENCE ...  (on the rebuilt node only: its old range, after its last key)  @restore_sequences:8
@@ -150,12 +152,14 @@
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       docker service rm plan-recovery-query-$database  [if a node is copied]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [if a node is copied]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
+#       psql DELETE FROM ...  (on the rebuilt node only: the rows of that copy, which starts over)  [if a node is copied]  [rarely, if an earlier run has left a table being copied]  [rarely, if Spock has failed to copy a table]  @restart_table_copies:7
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied]  [rarely, if an earlier run has left a table being copied]  @commit_empty_transaction:6
 #       etcdctl put plan-recovery/baselines/$database  [if a node is copied]  @save_baseline:6
 #       psql ...  (the replication sets, subscriptions, extensions and materialized views that the rebuilt node had)  [if a node is copied]  @close_gaps:10
 #       psql SELECT spock.sub_disable(...)  (on the rebuilt node, until its tables are copied)  [if a node is copied]  @copy_own_sets:13
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data)  [if a node is copied]  @catch_up:6
 #       psql SELECT spock.sub_resync_table(...)  (on the rebuilt node)  [if a node is copied]  @copy_own_sets:17
+#       psql DELETE FROM ...  (on the rebuilt node only: the rows of that copy, which starts over)  [if a node is copied]  [rarely, if Spock has failed to copy a table]  @restart_table_copies:7
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied]  @commit_empty_transaction:6
 #       psql SELECT spock.sub_enable(...)  (on the rebuilt node)  [if a node is copied]  @copy_own_sets:26
 #       psql ALTER SEQUENCE ...  (on the rebuilt node only: its old range, after its last key)  [if a node is copied]  @restore_sequences:8
@@ -3223,7 +3227,19 @@ probe_table_copies() {
   if [[ "${state}" != 'copying '* ]]; then return 0; fi
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
   source=$(read_profiles "${node}" '.profiles[.profiles[.rebuilt].source // .rebuilt].instance')
+  restart_table_copies "${database}" "${node}" "${name}"
   commit_empty_transaction "${database}" "${source}" "${name}"
+}
+
+restart_table_copies() {
+  local database="$1" node="$2" database_name="$3"
+  local instance sql tables
+  instance=$(read_profiles "${node}" '.profiles[.rebuilt].instance')
+  sql=$(sql_restart_table_copies)
+  # Rarely: Spock has failed to copy a table
+  # Change: psql DELETE FROM ... (on the rebuilt node only: the rows of that copy, which starts over)
+  tables=$(ask_instance "${database}" "${instance}" "${database_name}" "${sql}" | jq -r 'arrays | join(", ")')
+  if [[ -n "${tables}" ]]; then warn "Spock failed to copy ${tables} to ${node} in database ${database}. Retrying"; fi
 }
 
 wait_until_received() {
@@ -5262,6 +5278,36 @@ jq_remove_hosts() {
     (.spec | .nodes, .services | arrays) |= map(.host_ids -= $hosts / "," | select(.host_ids != []))
     | [.spec.nodes[].name] as $nodes
     | (.spec.services[]?.database_connection.target_nodes | arrays) |= map(select(IN($nodes[])))' "$@"
+}
+
+# == restart-table-copies.sql
+
+# Restarts each table copy whose worker has died, and returns those tables. In Spock 5.0, a worker can die as it
+# catches up. The subscription then waits for it forever, and a new worker would collide with the rows of the old one.
+# Writes: DELETE of the rows that have been copied, which does not replicate, and a restart of the subscription
+sql_restart_table_copies() {
+  cat <<'SQL'
+    DO $$ DECLARE copy record; restarted text[] := '{}';
+    BEGIN
+      FOR copy IN
+        SELECT *, format('%I.%I', sync_nspname, sync_relname) AS name FROM spock.local_sync_status
+        WHERE sync_relname IS NOT NULL AND sync_status IN ('d', 'w', 'u') -- copying, waiting and catching up
+          AND NOT EXISTS (SELECT FROM pg_stat_activity WHERE backend_type LIKE 'spock sync %')
+      LOOP
+        EXECUTE format('LOCK %s IN EXCLUSIVE MODE', copy.name);
+        PERFORM spock.repair_mode(true), set_config('session_replication_role', 'replica', true);
+        -- A row without an origin is a client's.
+        EXECUTE format('DELETE FROM %s WHERE (pg_xact_commit_timestamp_origin(xmin)).roident <> 0', copy.name);
+        UPDATE spock.local_sync_status SET sync_status = 'i'
+        WHERE (sync_subid, sync_nspname, sync_relname) = (copy.sync_subid, copy.sync_nspname, copy.sync_relname);
+        PERFORM pg_terminate_backend(pid) FROM pg_stat_activity
+        WHERE backend_type = format('spock apply %s:%s', datid, copy.sync_subid);
+        restarted := restarted || copy.name;
+      END LOOP;
+      PERFORM set_config('plan.restarted', to_jsonb(restarted)::text, false);
+    END $$;
+    SHOW plan.restarted
+SQL
 }
 
 # == restore-sequence.sql

@@ -123,7 +123,19 @@ probe_table_copies() {
   if [[ "${state}" != 'copying '* ]]; then return 0; fi
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
   source=$(read_profiles "${node}" '.profiles[.profiles[.rebuilt].source // .rebuilt].instance')
+  restart_table_copies "${database}" "${node}" "${name}"
   commit_empty_transaction "${database}" "${source}" "${name}"
+}
+
+restart_table_copies() {
+  local database="$1" node="$2" database_name="$3"
+  local instance sql tables
+  instance=$(read_profiles "${node}" '.profiles[.rebuilt].instance')
+  sql=$(sql_restart_table_copies)
+  # Rarely: Spock has failed to copy a table
+  # Change: psql DELETE FROM ... (on the rebuilt node only: the rows of that copy, which starts over)
+  tables=$(ask_instance "${database}" "${instance}" "${database_name}" "${sql}" | jq -r 'arrays | join(", ")')
+  if [[ -n "${tables}" ]]; then warn "Spock failed to copy ${tables} to ${node} in database ${database}. Retrying"; fi
 }
 
 wait_until_received() {

@@ -153,3 +153,30 @@ test.skipIf(hasSpock)(
   },
   240_000,
 );
+
+test('a table whose copy has died is copied again, and no node loses a row', async () => {
+  const { sql, rebuild, complete, backUp, applyFrom, call, replicate } = await startDatabase(
+    'n1',
+    'n2',
+  );
+  expectExit(await backUp(), 0);
+  await rebuild('n2');
+  expectExit(await complete('n2'), 0);
+  // Without its filter, the table would replicate deletes.
+  sql(
+    'n2',
+    "SELECT spock.repset_remove_table('regional', 'offers'), spock.repset_add_table('regional', 'offers')",
+  );
+  applyFrom('n1', 'n2', 1, "INSERT INTO offers VALUES (2, 'deleted during the copy')");
+  sql(
+    'n2',
+    `BEGIN; SELECT spock.repair_mode(true); INSERT INTO offers VALUES (3, 'from a local client'); COMMIT;
+    UPDATE spock.local_sync_status SET sync_status = 'u' WHERE sync_relname = 'offers'`,
+  );
+  const probe = hasSpock ? 'wait_for_table_copies' : 'probe_table_copies';
+  const command = `get_database db1 >"$SCRATCH/completion.json"; ${probe} db1 n2`;
+  expectExit(await call('re-add-host-1', command), 0, 'Spock failed to copy public.offers to n2');
+  await replicate('n2', 'SELECT 1');
+  expect(sql('n1', 'SELECT id FROM offers')).toBe('1');
+  expect(sql('n2', 'SELECT id FROM offers ORDER BY id')).toBe('1\n3');
+}, 240_000);

@@ -50,6 +50,8 @@ BEGIN ATOMIC
   WHERE sub_name = $1 AND pg_class.oid = $2 RETURNING 1;
 END;
 
+CREATE FUNCTION repair_mode(boolean) RETURNS pg_lsn RETURN pg_current_wal_lsn();
+
 -- Nothing delivers an event that another node has asked for, so that one has always arrived.
 CREATE FUNCTION sync_event() RETURNS pg_lsn
 RETURN CASE current_setting('application_name') WHEN 'node' THEN '0/0' ELSE pg_logical_emit_message(true, 'spock', '') END;

@@ -1,0 +1,23 @@
+-- Restarts each table copy whose worker has died, and returns those tables. In Spock 5.0, a worker can die as it
+-- catches up. The subscription then waits for it forever, and a new worker would collide with the rows of the old one.
+-- Writes: DELETE of the rows that have been copied, which does not replicate, and a restart of the subscription
+DO $$ DECLARE copy record; restarted text[] := '{}';
+BEGIN
+  FOR copy IN
+    SELECT *, format('%I.%I', sync_nspname, sync_relname) AS name FROM spock.local_sync_status
+    WHERE sync_relname IS NOT NULL AND sync_status IN ('d', 'w', 'u') -- copying, waiting and catching up
+      AND NOT EXISTS (SELECT FROM pg_stat_activity WHERE backend_type LIKE 'spock sync %')
+  LOOP
+    EXECUTE format('LOCK %s IN EXCLUSIVE MODE', copy.name);
+    PERFORM spock.repair_mode(true), set_config('session_replication_role', 'replica', true);
+    -- A row without an origin is a client's.
+    EXECUTE format('DELETE FROM %s WHERE (pg_xact_commit_timestamp_origin(xmin)).roident <> 0', copy.name);
+    UPDATE spock.local_sync_status SET sync_status = 'i'
+    WHERE (sync_subid, sync_nspname, sync_relname) = (copy.sync_subid, copy.sync_nspname, copy.sync_relname);
+    PERFORM pg_terminate_backend(pid) FROM pg_stat_activity
+    WHERE backend_type = format('spock apply %s:%s', datid, copy.sync_subid);
+    restarted := restarted || copy.name;
+  END LOOP;
+  PERFORM set_config('plan.restarted', to_jsonb(restarted)::text, false);
+END $$;
+SHOW plan.restarted
