@@ -80,6 +80,7 @@ export function answerQuery(
         ...(hasSentEvents ? answers.received : answers.progress),
       }),
     }),
+    node_local_interface: () => true,
     jsonb_each_text: () => ('hasCommits' in answers ? answers.hasCommits : true),
     pg_switch_wal: () => (answers.isArchived === null ? null : '000000010000000000000003'),
     pg_ls_archive_statusdir: () => answers.isArchived ?? true,

@@ -75,9 +75,12 @@
 #       docker service rm plan-recovery-query-<database>  [if the database has backups]  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [if the database has backups]  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       etcdctl put plan-recovery/removed/$database  @edit_removal_record:7
+#       psql UPDATE spock.node_interface ...  (adds a node's current instances to its own address)  [if a node is copied]  @extend_own_address:10
+#       docker service rm plan-recovery-query-$database  [if a node is copied]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [if a node is copied]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       etcdctl put <key root>/resource_state/$database  (bypasses the API, to record what that task has changed)  [rarely, if the last update was cancelled]  @save_cancelled_work:17
 #       etcdctl put <key root>/resource_state/$database  (bypasses the API, to have patroni.yaml rewritten)  @mark_patroni_configs:13
-#       POST http://192.168.104.1:3000/v1/databases/$database  (with force_update, if nothing could be marked)  @add_database_hosts:28
+#       POST http://192.168.104.1:3000/v1/databases/$database  (with force_update, if nothing could be marked)  @add_database_hosts:30
 #     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]  @release_database:10
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]  @mark_database_failed:6
 #       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
@@ -85,8 +88,6 @@
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied from an idle database]  @commit_empty_transaction:6
 #       docker service rm plan-recovery-query-<database>  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
-#       docker service rm plan-recovery-query-$database  [if a node is copied]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
-#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [if a node is copied]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       psql DELETE FROM ...  (on the rebuilt node only: the rows of that copy, which starts over)  [if a node is copied]  [rarely, if an earlier run has left a table being copied]  [rarely, if Spock has failed to copy a table]  @restart_table_copies:7
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied]  [rarely, if an earlier run has left a table being copied]  @commit_empty_transaction:6
 #       etcdctl put plan-recovery/baselines/$database  [if a node is copied]  @save_baseline:6
@@ -2941,7 +2942,7 @@ require_checked_promotions() {
 # surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
 #
 # Sets: ADDITIONS, DATABASES, JOBS
-# State in plan-recovery/, on disk or in etcd: closed, restore, retired
+# State in plan-recovery/, on disk or in etcd: closed, log, restore, retired
 
 # == completion.sh
 # Completes a node that the Control Plane has copied or restored. Its copy subscribes only to the default replication
@@ -3308,6 +3309,7 @@ open_database() {
   edit_removal_record "${database}" --arg closed "${closed}" '.closed = $closed / ","'
   # Change: POST ${RECOVERY_API}/v1/databases/${database} (opens the new nodes, and adds their replicas and services)
   update_database "${database}" opening ''
+  if [[ -n "${hosts}" ]]; then extend_own_addresses "${database}"; fi
   report_reset_services "${database}" "${hosts}" "${directory}/opening.json"
   forget_closed_nodes "${database}" "${hosts}"
 }
@@ -3318,6 +3320,41 @@ forget_closed_nodes() {
   # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --arg hosts "${complete_hosts}" \
     'del(.closed, (select(.update.kind == "opening") | .update), .hosts[$hosts / "," | .[]])'
+}
+
+# == own-addresses.sh
+# A Spock node connects to itself when it subscribes to a new one. The Control Plane sets that address once, to the instances
+# that the node is created with. So no node can be added while another's primary is a later replica, or has moved.
+
+extend_own_addresses() {
+  local database="$1"
+  local database_file="${SCRATCH}/addressed.json" name nodes node instances
+  get_database "${database}" >"${database_file}" || die_unreadable "${database}"
+  if ! can_query_database "${database_file}"; then return 0; fi
+  name=$(jq -r .spec.database_name "${database_file}")
+  nodes=$(jq -r '[.instances[]?.node_name] | unique[]' "${database_file}")
+  for node in ${nodes}; do
+    instances=$(jq -r --arg node "${node}" '.instances[] | select(.node_name == $node).id' "${database_file}")
+    if ! extend_own_address "${database}" "${name}" "${instances}"; then
+      warn "could not update Spock's address of node ${node} in database ${database}: plan-recovery/log says why"
+    fi
+  done
+}
+
+# Only the primary accepts the statement. Fails if no instance of the node does.
+extend_own_address() {
+  local database="$1" database_name="$2" instances="$3"
+  local instance addresses sql answer
+  addresses=$(for instance in ${instances}; do get_instance_access "${database}" "${instance}" || exit; done \
+    | jq -sc 'map({PeerHost, PeerPort})') || return
+  if has_moves; then addresses=$(replace_former_addresses . <<<"${addresses}"); fi
+  sql=$(sql_extend_own_address instances="${addresses}")
+  for instance in ${instances}; do
+    # Change: psql UPDATE spock.node_interface ... (adds a node's current instances to its own address)
+    answer=$(ask_instance "${database}" "${instance}" "${database_name}" "${sql}")
+    if [[ "${answer}" == 'true' ]]; then return 0; fi
+  done
+  return 1
 }
 
 # == re-add.sh
@@ -3523,6 +3560,8 @@ add_database_hosts() {
   closed=$(jq -r '.closed[]' <<<"${nodes}")
   show_closed_nodes "${database}" "${closed}"
   resumed=$(find_update_to_resume "${database}" addition)
+  # When: a node is copied
+  if [[ -z "${resumed}" ]] && has_nodes_to_copy "${database}"; then extend_own_addresses "${database}"; fi
   if [[ -z "${resumed}" ]] && ! mark_patroni_configs "${database}"; then
     info "This update changes Patroni's etcd passwords in database ${database}. If it stalls, the primaries step down"
     query='force_update=true'
@@ -4315,6 +4354,27 @@ SQL
 sql_enable_subscriptions() {
   cat <<'SQL'
     SELECT spock.sub_enable(sub_name) FROM spock.subscription WHERE NOT sub_enabled
+SQL
+}
+
+# == extend-own-address.sql
+
+# Prepends these instances, [{PeerHost, PeerPort}], to this node's own connection string, unless it has them.
+# Writes: UPDATE spock.node_interface
+sql_extend_own_address() {
+  fill_sql "$@" <<'SQL'
+    WITH own AS (
+        SELECT if_id, if_dsn FROM spock.node_interface JOIN spock.local_node ON if_id = node_local_interface),
+      missing AS (
+        SELECT "PeerHost" AS host, "PeerPort" AS port
+        FROM jsonb_to_recordset(:'instances') AS ("PeerHost" text, "PeerPort" text)
+        EXCEPT SELECT string_to_table(substring(if_dsn, '\mhost=(\S+)'), ','),
+          string_to_table(substring(if_dsn, '\mport=(\S+)'), ',') FROM own)
+    UPDATE spock.node_interface
+    SET if_dsn = regexp_replace(regexp_replace(if_dsn, '\mhost=', 'host=' || hosts), '\mport=', 'port=' || ports)
+    FROM (SELECT string_agg(host || ',', '') AS hosts, string_agg(port || ',', '') AS ports FROM missing) AS lists
+    WHERE if_id = (SELECT if_id FROM own) AND hosts IS NOT NULL;
+    SELECT to_jsonb(true)
 SQL
 }
 

@@ -130,6 +130,7 @@ open_database() {
   edit_removal_record "${database}" --arg closed "${closed}" '.closed = $closed / ","'
   # Change: POST ${RECOVERY_API}/v1/databases/${database} (opens the new nodes, and adds their replicas and services)
   update_database "${database}" opening ''
+  if [[ -n "${hosts}" ]]; then extend_own_addresses "${database}"; fi
   report_reset_services "${database}" "${hosts}" "${directory}/opening.json"
   forget_closed_nodes "${database}" "${hosts}"
 }

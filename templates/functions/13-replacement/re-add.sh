@@ -229,6 +229,8 @@ add_database_hosts() {
   closed=$(jq -r '.closed[]' <<<"${nodes}")
   show_closed_nodes "${database}" "${closed}"
   resumed=$(find_update_to_resume "${database}" addition)
+  # When: a node is copied
+  if [[ -z "${resumed}" ]] && has_nodes_to_copy "${database}"; then extend_own_addresses "${database}"; fi
   if [[ -z "${resumed}" ]] && ! mark_patroni_configs "${database}"; then
     info "This update changes Patroni's etcd passwords in database ${database}. If it stalls, the primaries step down"
     query='force_update=true'

@@ -229,3 +229,31 @@ test.runIf(hasSpock)(
   },
   240_000,
 );
+
+test('a node whose primary was added after it can connect to itself again', async () => {
+  const { sql, run, promote, finish, call, connectTo, postgresDirectory } =
+    await startWithLaggingReplica('without slots');
+  await promote();
+  expectExit(await finish(), 0);
+  const isOwn = 'if_id = (SELECT node_local_interface FROM spock.local_node)';
+  sql('n1b', `UPDATE spock.node_interface SET if_dsn = '${connectTo('n1')}' WHERE ${isOwn}`);
+  const getAddress = () => sql('n1b', `SELECT if_dsn FROM spock.node_interface WHERE ${isOwn}`);
+  // These instances have sockets instead of host names.
+  const connect = () =>
+    run('psql', [
+      '-XAtc',
+      'SELECT 1',
+      getAddress()
+        .replace(`postgres-${idOf('n1b')}`, postgresDirectory)
+        .replace('port=5432', 'port=5441'),
+    ]);
+  expect(connect).toThrow('failed');
+
+  const result = await call('re-add-host-1', 'extend_own_addresses db1; extend_own_addresses db1');
+  expectExit(result, 0);
+  expect(result.output).not.toContain('WARNING');
+  expect(getAddress()).toContain(
+    `host=postgres-${idOf('n1b')},${postgresDirectory} port=5432,5431 `,
+  );
+  expect(connect()).toBe('1');
+}, 240_000);

@@ -39,7 +39,7 @@ respond() {
     *spock.sync_event*) printf '%s\n' "${LSN}" ;;
     *spock.progress*) print_progress ;;
     *pg_switch_wal*) printf '"000000010000000000000003"\n' ;;
-    *pg_ls_archive_statusdir*) echo true ;;
+    *pg_ls_archive_statusdir* | *node_local_interface*) echo true ;;
     *) unsupported "${sql}" ;;
   esac
 }

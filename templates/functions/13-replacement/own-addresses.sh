@@ -1,0 +1,33 @@
+# A Spock node connects to itself when it subscribes to a new one. The Control Plane sets that address once, to the instances
+# that the node is created with. So no node can be added while another's primary is a later replica, or has moved.
+
+extend_own_addresses() {
+  local database="$1"
+  local database_file="${SCRATCH}/addressed.json" name nodes node instances
+  get_database "${database}" >"${database_file}" || die_unreadable "${database}"
+  if ! can_query_database "${database_file}"; then return 0; fi
+  name=$(jq -r .spec.database_name "${database_file}")
+  nodes=$(jq -r '[.instances[]?.node_name] | unique[]' "${database_file}")
+  for node in ${nodes}; do
+    instances=$(jq -r --arg node "${node}" '.instances[] | select(.node_name == $node).id' "${database_file}")
+    if ! extend_own_address "${database}" "${name}" "${instances}"; then
+      warn "could not update Spock's address of node ${node} in database ${database}: plan-recovery/log says why"
+    fi
+  done
+}
+
+# Only the primary accepts the statement. Fails if no instance of the node does.
+extend_own_address() {
+  local database="$1" database_name="$2" instances="$3"
+  local instance addresses sql answer
+  addresses=$(for instance in ${instances}; do get_instance_access "${database}" "${instance}" || exit; done \
+    | jq -sc 'map({PeerHost, PeerPort})') || return
+  if has_moves; then addresses=$(replace_former_addresses . <<<"${addresses}"); fi
+  sql=$(sql_extend_own_address instances="${addresses}")
+  for instance in ${instances}; do
+    # Change: psql UPDATE spock.node_interface ... (adds a node's current instances to its own address)
+    answer=$(ask_instance "${database}" "${instance}" "${database_name}" "${sql}")
+    if [[ "${answer}" == 'true' ]]; then return 0; fi
+  done
+  return 1
+}
