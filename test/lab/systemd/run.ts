@@ -4,7 +4,7 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { which } from 'zx';
+import { $, which } from 'zx';
 import { buildTools } from '../../tools/build.ts';
 import { installPackages } from '../../tools/install-packages.ts';
 import { hostOf, writeKnown } from '../cluster.ts';
