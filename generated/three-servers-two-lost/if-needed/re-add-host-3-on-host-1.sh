@@ -4544,8 +4544,9 @@ sql_restart_table_copies() {
       LOOP
         EXECUTE format('LOCK %s IN EXCLUSIVE MODE', copy.name);
         PERFORM spock.repair_mode(true), set_config('session_replication_role', 'replica', true);
-        -- A row without an origin is a client's.
-        EXECUTE format('DELETE FROM %s WHERE (pg_xact_commit_timestamp_origin(xmin)).roident <> 0', copy.name);
+        -- Partitions are part of the copy, but tables that inherit are not. A row without an origin is a client's.
+        EXECUTE format('DELETE FROM %s %s WHERE (pg_xact_commit_timestamp_origin(xmin)).roident <> 0',
+          (SELECT 'ONLY' FROM pg_class WHERE oid = copy.name::regclass AND relkind <> 'p'), copy.name);
         UPDATE spock.local_sync_status SET sync_status = 'i'
         WHERE (sync_subid, sync_nspname, sync_relname) = (copy.sync_subid, copy.sync_nspname, copy.sync_relname);
         PERFORM pg_terminate_backend(pid) FROM pg_stat_activity

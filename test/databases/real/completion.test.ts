@@ -173,10 +173,13 @@ test('a table whose copy has died is copied again, and no node loses a row', asy
     `BEGIN; SELECT spock.repair_mode(true); INSERT INTO offers VALUES (3, 'from a local client'); COMMIT;
     UPDATE spock.local_sync_status SET sync_status = 'u' WHERE sync_relname = 'offers'`,
   );
+  sql('n2', 'SET spock.enable_ddl_replication = off; CREATE TABLE old_offers () INHERITS (offers)');
+  applyFrom('n1', 'n2', 2, "INSERT INTO old_offers VALUES (4, 'not part of the copy')");
   const probe = hasSpock ? 'wait_for_table_copies' : 'probe_table_copies';
   const command = `get_database db1 >"$SCRATCH/completion.json"; ${probe} db1 n2`;
   expectExit(await call('re-add-host-1', command), 0, 'Spock failed to copy public.offers to n2');
   await replicate('n2', 'SELECT 1');
   expect(sql('n1', 'SELECT id FROM offers')).toBe('1');
-  expect(sql('n2', 'SELECT id FROM offers ORDER BY id')).toBe('1\n3');
+  expect(sql('n2', 'SELECT id FROM ONLY offers ORDER BY id')).toBe('1\n3');
+  expect(sql('n2', 'SELECT id FROM old_offers')).toBe('4');
 }, 240_000);
