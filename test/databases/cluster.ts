@@ -146,6 +146,9 @@ function changeApi(cluster: Cluster, method: string, path: string, body: string)
       database.created_at = '2030-01-01T00:00:00Z';
       cluster.etcd.delete(`/database_specs/${database.id}`);
       cluster.tasks = [{ task_id: 't', type: 'create', ...cluster.task }];
+      database.instances = database.instances.filter(({ host_id }) =>
+        hosts.some(({ id }) => id === host_id),
+      );
     }
     // The real one also stores the new spec before its task runs.
     database.spec = JSON.parse(body).spec;

@@ -6,6 +6,7 @@ import { expectExit, startHost } from './host.ts';
 import { describeResources } from './postgres.ts';
 
 const creation = 'POST /v1/databases';
+const update = 'POST /v1/databases/db1';
 const repository = { id: 'main', type: 's3', s3_bucket: 'backups', s3_key_secret: 'secret-1' };
 
 /** Every disk is lost, host-1 is a new machine, and db1 has been deleted for its restoration. */
@@ -32,7 +33,7 @@ async function loseSite(spec: object = {}) {
     for (const id of ['host-2', 'host-3']) setHostState(cluster, id, 'healthy');
   };
   const reAdd = (...args: string[]) => run('re-add-host-1', '--all', '--no-verification', ...args);
-  return { cluster, joinHosts, reAdd };
+  return { ...host, joinHosts, reAdd };
 }
 
 test.each([
@@ -100,8 +101,29 @@ test('a failed restore is deleted and repeated, and a slow one is waited for', a
     creation,
     'DELETE /v1/databases/db1?force=true',
     creation,
+    update,
     'POST /v1/databases/db1/nodes/n1/backups',
   ]);
+});
+
+test('a restored node rejects clients until it is complete, even if the opening fails', async () => {
+  const { cluster, reAdd, read } = await loseSite();
+  const restore = () => reAdd('--apply', '--source-node', 'n1');
+  cluster.onRequest = (request) => {
+    if (request === update) cluster.task = { status: 'failed' };
+  };
+  expectExit(await restore(), 1, 'Opening node n1', 'the update of db1 failed');
+  expect(read('plan-recovery/closed/db1')).toBe('n1\n');
+  cluster.onRequest = () => {};
+  cluster.task = { status: 'completed' };
+  expectExit(await restore(), 0, 'Opening node n1');
+  expect(cluster.changes.slice(0, 3)).toEqual([creation, update, update]);
+  expect(cluster.bodies.slice(0, 3).map(({ spec }) => spec.nodes[0]?.pg_hba_conf ?? [])).toEqual([
+    [expect.stringContaining('reject')],
+    [],
+    [],
+  ]);
+  expect(() => read('plan-recovery/closed/db1')).toThrow();
 });
 
 test('a database that somebody has created again meanwhile is left alone', async () => {

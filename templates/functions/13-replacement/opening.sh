@@ -2,6 +2,7 @@
 # the opening, takes the rule out again and adds what had to wait:
 #   services   they cannot start while their node rejects them
 #   replicas   see back_up_before_replicas
+# A restored node is closed and opened in the same way.
 
 # The Control Plane puts the rules for its own users, which Spock and Patroni connect as, ahead of this one.
 get_closing_rule() { echo 'host all all all reject # closed by plan-recovery until this node is verified'; }

@@ -75,10 +75,12 @@ plan_attempts() {
 # Prints a request that restores one node of the spec on standard input, or nothing if none of its hosts is up.
 build_creation_request() {
   local database="$1" node="$2"
-  local healthy
+  local healthy rule is_closing=true
   healthy=$(jq -c 'map(select(.status.state == "healthy").id)' <<<"${HOST_ENTRIES}")
+  rule=$(get_closing_rule)
+  if [[ -n "${OPTIONS['--writes-paused']:-}" ]]; then is_closing=false; fi
   jq_build_creation_request -c --arg id "${database}" --arg node "${node}" --argjson healthy "${healthy}" \
-    | assign_new_repositories
+    --arg rule "${rule}" --argjson is_closing "${is_closing}" | assign_new_repositories
 }
 
 # Prints a request with the script that gets the Control Plane through the replication sets of the restored data.
@@ -107,6 +109,7 @@ restore_from_repository() {
   directory=$(get_database_directory "${database}")
   if is_created_by_others "${database}"; then
     info "Database ${database} has been created by somebody else, and is left as it is"
+    show_closed_nodes "${database}" ''
     close_restoration "${database}"
     return
   fi
@@ -118,11 +121,23 @@ restore_from_repository() {
   report_dropped_repositories "${database}"
   node=$(jq -r '.spec.nodes[0].name' "${directory}/request.json")
   complete_nodes "${database}" "${node}"
+  open_restored_node "${database}"
   voters=$(get_voters)
   record_missing_hosts "${database}" "${voters}"
   close_restoration "${database}"
   plan_addition "${database}" "${REGISTERED_HOSTS}" "${voters}"
   rebuild_database "${database}"
+}
+
+# This has an update of its own, so that applications need not wait until the other nodes have been copied.
+open_restored_node() {
+  local database="$1"
+  if needs_opening "${database}"; then
+    open_database "${database}"
+    load_database "${database}"
+  else
+    show_closed_nodes "${database}" '' # an older Control Plane has ignored the rule
+  fi
 }
 
 # Restores from each repository in turn, until one works. After a resumed attempt, it goes on with the next.
@@ -219,7 +234,7 @@ find_restoration_to_resume() {
 # Prints the task. What a failed attempt has left is deleted first, unless somebody has repaired it.
 create_from_repository() {
   local database="$1" revised="$2"
-  local directory state order
+  local directory state order closed
   directory=$(get_database_directory "${database}")
   state=$(probe_database_state "${database}")
   case "${state}" in
@@ -238,6 +253,8 @@ create_from_repository() {
   echo "${order}" >"${directory}/order.json"
   # Change: etcdctl put plan-recovery/restore/${database}
   run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${order}"
+  closed=$(get_closed_nodes - "${directory}/creation.json" <<<'{}')
+  show_closed_nodes "${database}" "${closed}"
   add_restore_script "${directory}/creation.json" >"${SCRATCH}/restore-request.json"
   # Change: POST ${RECOVERY_API}/v1/databases (with restore_config)
   run_api_task POST /v1/databases "${SCRATCH}/restore-request.json"

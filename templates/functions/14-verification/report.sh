@@ -21,7 +21,8 @@ add_closed_nodes() {
   closed=$(get_closed_nodes - "${file}" <<<"${record}") || return
   if ! jq -e '.closed[0]' <<<"${record}" >/dev/null; then command+=" --database ${database}"; fi
   jq -c --arg closed "${closed}" --arg command "${command}" \
-    '.problems += ($closed / "," | map("\(.) is closed to clients since it was copied: run \($command)"))' <<<"${row}"
+    '.problems += ($closed / "," | map(
+      "\(.) is closed to clients, because its rebuild is unfinished: run \($command)"))' <<<"${row}"
 }
 
 # Prints the rows of the final table.

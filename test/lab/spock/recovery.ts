@@ -217,7 +217,7 @@ async function measureGaps(
 
 type Task = { readonly type: string; readonly created_at: string; readonly completed_at?: string };
 
-/** A copied node is opened by the last update of the command that opens it, and a restored one when its creation has ended. */
+/** A copied node is opened by the last update of the command that opens it, and a restored one by its first update. */
 async function countEarlyWrites(
   { cluster, nodes, commands, load }: Incident,
   { survivor, destroyed, restored }: Aftermath,
@@ -234,11 +234,13 @@ async function countEarlyWrites(
     const ended = command.at + command.seconds * 1000;
     return tasks.find((task) => task.type === 'update' && Date.parse(task.created_at) < ended);
   };
+  const createdAt = tasks.find((task) => task.type === 'create')?.created_at ?? '';
   return new Map(
     newNodes.map(({ node, commits }) => {
       const opened =
         node.name === restored
-          ? tasks.find((task) => task.type === 'create')?.completed_at
+          ? tasks.findLast((task) => task.type === 'update' && task.created_at > createdAt)
+              ?.created_at
           : findOpening(node.name)?.created_at;
       if (opened === undefined) throw new Error(`no task has added ${node.name}`);
       const early = commits.filter(
