@@ -287,6 +287,19 @@ test('a copy is waited for while it grows, and reported when it stalls', async (
   );
 });
 
+test('the copy of a single table is waited for while it grows, too', async () => {
+  const { call } = await startHost();
+  const probe = `probe_table_copies() {
+    local now=$(get_uptime)
+    echo "copying public.offers, $((now < 1500 ? now : 1500)) MB so far"
+  }`;
+  expectExit(
+    await call('re-add-host-2', `${probe}; wait_for_table_copies db1 n2`),
+    75,
+    /timed out .* 1500 MB so far/u,
+  );
+});
+
 test.each(['peer_catchup', 'replication_slot_advance_from_cts'])(
   'an idle database gets the commit that %s waits for',
   async (step) => {

@@ -14,7 +14,7 @@ complete_node() {
   copy_own_sets "${database}" "${node}"
   close_gaps "${database}" "${node}" subscription
   restore_sequences "${database}" "${node}"
-  close_gaps "${database}" "${node}" view
+  refresh_views "${database}" "${node}"
   report_uncopied_data "${database}" "${node}"
 }
 
@@ -33,13 +33,13 @@ read_profiles() {
   jq -r "${filter}" "${SCRATCH}/profiles-${node}.json"
 }
 
-# Runs statements on the primary of the target, as the profiles of a node name it.
+# Runs statements on the primary of the target, as the profiles of a node name it. Some of them read a whole table.
 change_node() {
   local database="$1" node="$2" target="$3" sql="$4"
   local name instance
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
   instance=$(read_profiles "${node}" ".profiles[\"${target}\"].instance")
-  run query_instance "${database}" "${instance}" "${name}" "${sql}" </dev/null
+  query_seconds="${DEADLINE_TRANSFER}" run query_instance "${database}" "${instance}" "${name}" "${sql}" </dev/null
 }
 
 # Without an entry in the baseline, the next backup would record the node as it is now, with whatever it lacks.
@@ -105,13 +105,18 @@ copy_own_sets() {
   for provider in ${providers}; do wait_until_received "${database}" "${node}" "${node}" "${provider}"; done
 }
 
+# Waits for as long as the copies make progress, and for a day at most.
 wait_for_table_copies() {
   local database="$1" node="$2"
-  local subject="the tables of ${node} in ${database}"
-  if ! poll_until "${DEADLINE_TASK}" "${subject}" ready probe_table_copies "${database}" "${node}"; then
-    die 75 "timed out after ${DEADLINE_TASK} s waiting for ${subject}: ${LAST_STATE}" \
-      "run this script again to keep waiting. Look for errors in the Postgres log of ${node}, and end any transaction that stays open on its source"
-  fi
+  local subject="the tables of ${node} in ${database}" deadline progress=''
+  deadline=$(($(get_uptime) + 86400))
+  until poll_until "${DEADLINE_TASK}" "${subject}" ready probe_table_copies "${database}" "${node}"; do
+    if [[ "${LAST_STATE}" == "${progress}" ]] || ! is_before "${deadline}"; then
+      die 75 "timed out waiting for ${subject}: ${LAST_STATE}" "run this script again to keep waiting. Look for \
+errors in the Postgres log of ${node}, and end any transaction that stays open on its source"
+    fi
+    progress="${LAST_STATE}"
+  done
 }
 
 # Spock starts, retries and finishes the copy of a table only when it next applies a commit of the source.
@@ -134,7 +139,8 @@ restart_table_copies() {
   sql=$(sql_restart_table_copies)
   # Rarely: Spock has failed to copy a table
   # Change: psql DELETE FROM ... (on the rebuilt node only: the rows of that copy, which starts over)
-  tables=$(ask_instance "${database}" "${instance}" "${database_name}" "${sql}" | jq -r 'arrays | join(", ")')
+  tables=$(query_seconds="${DEADLINE_TRANSFER}" ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
+    | jq -r 'arrays | join(", ")')
   if [[ -n "${tables}" ]]; then warn "Spock failed to copy ${tables} to ${node} in database ${database}. Retrying"; fi
 }
 
@@ -160,6 +166,15 @@ restore_sequences() {
     # Change: psql ALTER SEQUENCE ... (on the rebuilt node only: its old range, after its last key)
     change_node "${database}" "${node}" "${node}" "${sql}" || warn_failed_statement "${database}" "${node}"
   done <<<"${sequences}"
+}
+
+refresh_views() {
+  local database="$1" node="$2"
+  if jq -e '.profiles[.rebuilt].views | all(.is_populated)' "${SCRATCH}/profiles-${node}.json" >/dev/null; then
+    return 0
+  fi
+  info "Refreshing the materialized views of ${node} in database ${database}"
+  close_gaps "${database}" "${node}" view
 }
 
 # Says what no other node could give to a copy.

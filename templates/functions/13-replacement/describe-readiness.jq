@@ -2,5 +2,6 @@
 input as $database | input as {$profiles, $rebuilt}
 | ([$database.spec.nodes[].name] - ($profiles | keys)) as $silent
 | if $silent != [] then "no primary of \($silent | join(", ")) answers"
-  elif $profiles[$rebuilt].syncing != [] then "copying \($profiles[$rebuilt].syncing[0])"
+  elif $profiles[$rebuilt].syncing != [] then
+    $profiles[$rebuilt] | ["copying \(.syncing[0])", "\(.copied_mb | values) MB so far"] | join(", ")
   else "ready" end
