@@ -129,6 +129,7 @@ preflight() {
   require_restored_cluster
   load_host_entries
   load_voters
+  load_key_root
   require_no_old_cluster
   require_silent_former_addresses
   require_hosts_back
@@ -900,7 +901,7 @@ require_hairpin() {
 # Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
 # Credentials reach a client through its environment or a file, never as an argument.
 #
-# Sets: HOST_ENTRIES, REGISTERED_HOSTS, REVISION_OF, STATE_OF, VOTERS, VOTERS_OF
+# Sets: HOST_ENTRIES, KEY_ROOT, REGISTERED_HOSTS, REVISION_OF, STATE_OF, VOTERS, VOTERS_OF
 
 # == api.sh
 
@@ -1053,6 +1054,11 @@ get_key_root() {
     key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
   fi
   printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Sets KEY_ROOT, which saves a login for each later read.
+load_key_root() {
+  KEY_ROOT=$(retry_once get_key_root) || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
 }
 
 # Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
@@ -2359,6 +2365,7 @@ jq_list_stopped_instances() {
 #   sets            {SET: [insert, update, delete, truncate]}
 #   tables          {TABLE: [{set, columns, filter}]}; `parents` and `partitions` are {TABLE: true} for those of these kinds
 #   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
+#   copied_mb       what the running copies have received, or null
 #   sequences       {SEQUENCE: {...}} with the next value and the column that takes it. Numbers are text, which jq cannot round
 #   views           [{name, is_populated}] of the materialized views, in the order of their creation
 sql_node_profile() {
@@ -2418,6 +2425,7 @@ sql_node_profile() {
         'slot', sub_slot_name, 'sets', sub_replication_sets, 'is_enabled', sub_enabled)), '{}') FROM subscriptions),
       'syncing', ARRAY(SELECT format('%I.%I', sync_nspname, sync_relname) FROM copies
         WHERE sync_relname IS NOT NULL AND sync_status NOT IN ('r', 'y')),
+      'copied_mb', (SELECT floor(sum(bytes_processed) / 1e6) FROM pg_stat_progress_copy WHERE command = 'COPY FROM'),
       'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
       'sequences', (SELECT coalesce(jsonb_object_agg(name, entry), '{}') FROM sequences
         WHERE coalesce(expression, '') NOT LIKE '%snowflake.%'),
@@ -3509,6 +3517,7 @@ SQL
 # the opening, takes the rule out again and adds what had to wait:
 #   services   they cannot start while their node rejects them
 #   replicas   see back_up_before_replicas
+# A restored node is closed and opened in the same way.
 
 # The Control Plane puts the rules for its own users, which Spock and Patroni connect as, ahead of this one.
 get_closing_rule() { echo 'host all all all reject # closed by plan-recovery until this node is verified'; }
@@ -3705,7 +3714,8 @@ add_closed_nodes() {
   closed=$(get_closed_nodes - "${file}" <<<"${record}") || return
   if ! jq -e '.closed[0]' <<<"${record}" >/dev/null; then command+=" --database ${database}"; fi
   jq -c --arg closed "${closed}" --arg command "${command}" \
-    '.problems += ($closed / "," | map("\(.) is closed to clients since it was copied: run \($command)"))' <<<"${row}"
+    '.problems += ($closed / "," | map(
+      "\(.) is closed to clients, because its rebuild is unfinished: run \($command)"))' <<<"${row}"
 }
 
 # Prints the rows of the final table.

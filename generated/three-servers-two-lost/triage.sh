@@ -2335,7 +2335,7 @@ list_hold_files() {
   done
 }
 
-# Prints DATABASE:NODE for each copied node that the scripts on this host have not opened to clients yet.
+# Prints DATABASE:NODE for each new node that the scripts on this host have not opened to clients yet.
 list_closed_nodes() {
   local file node
   for file in plan-recovery/closed/*; do

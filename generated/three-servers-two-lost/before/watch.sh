@@ -561,7 +561,7 @@ check_recovery() {
   add_metric recovery_unfinished "${unfinished}" 'Whether a recovery or its rollback is unfinished on this host.'
 }
 
-# Prints DATABASE:NODE for each copied node that the scripts on this host have not opened to clients yet.
+# Prints DATABASE:NODE for each new node that the scripts on this host have not opened to clients yet.
 list_closed_nodes() {
   local file node
   for file in plan-recovery/closed/*; do

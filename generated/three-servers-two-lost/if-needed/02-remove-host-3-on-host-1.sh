@@ -2069,16 +2069,25 @@ jq_describe_task_progress() {
         replication_slot_advance_from_cts: "a replication slot", replication_slot: "a replication slot",
         switchover: "the choice of a primary", check_will_restart: "a Postgres service", dir: "a directory",
         postgres_service_spec: "a Postgres service", patroni_member: "Patroni'\''s keys", patroni_cluster: "Patroni'\''s keys",
-        postgres_certs: "an instance'\''s certificates", etcd_creds: "Patroni'\''s login", pgbackrest_config: "backup settings"
+        postgres_certs: "an instance'\''s certificates", etcd_creds: "Patroni'\''s login", pgbackrest_config: "backup settings",
+        dump_roles: "the roles", roles_source: "the roles", pg_service_conf: "connection settings",
+        replication_slot_create: "a replication slot", replication_origin_advance: "a subscription",
+        lag_tracker_commit_ts: "the replication backlog", sync_event: "the replication backlog",
+        scale_service: "a Postgres service", network: "the database'\''s network", job: "a backup schedule"
       }[sub(".*[.]"; "")] // .;
+
+    # An update begins by reading the state of every resource, and logs nothing meanwhile.
+    def describe_step:
+      if .fields.resource_type then "working on \(.fields.resource_type | describe_resource) since"
+      elif .message == "refreshing current state" then "inspecting every instance since"
+      else "last message at" end;
 
     (input.entries // []) as $entries | $entries[-1] as $entry | (input | to_entries) as $keys
     # Once its copy is over, a node that follows a busy source keeps writing, even if the task hangs.
     | [$entries[].fields | select(.resource_type | IN("database.subscription", "database.wait_for_sync_event",
       "database.peer_catchup"))]
     | any(group_by([.resource_type, .resource_id])[]; last.duration_ms == null) as $is_copying
-    | [($entry | values | (.fields.resource_type | values | "working on \(describe_resource) since") // "last message at"
-        | "\(.) \($entry.timestamp)"),
+    | [($entry | values | "\(describe_step) \(.timestamp)"),
       (select($is_copying) | $copied[] as $node
         | [$keys[] | select(.key | startswith("\($node)/members/")).value.xlog_location? | numbers] | max | values
         | "\($node) has written \(. / 1000000 | floor) MB")]
@@ -2144,6 +2153,7 @@ jq_list_unhealthy_hosts() {
 #   sets            {SET: [insert, update, delete, truncate]}
 #   tables          {TABLE: [{set, columns, filter}]}; `parents` and `partitions` are {TABLE: true} for those of these kinds
 #   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
+#   copied_mb       what the running copies have received, or null
 #   sequences       {SEQUENCE: {...}} with the next value and the column that takes it. Numbers are text, which jq cannot round
 #   views           [{name, is_populated}] of the materialized views, in the order of their creation
 sql_node_profile() {
@@ -2203,6 +2213,7 @@ sql_node_profile() {
         'slot', sub_slot_name, 'sets', sub_replication_sets, 'is_enabled', sub_enabled)), '{}') FROM subscriptions),
       'syncing', ARRAY(SELECT format('%I.%I', sync_nspname, sync_relname) FROM copies
         WHERE sync_relname IS NOT NULL AND sync_status NOT IN ('r', 'y')),
+      'copied_mb', (SELECT floor(sum(bytes_processed) / 1e6) FROM pg_stat_progress_copy WHERE command = 'COPY FROM'),
       'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
       'sequences', (SELECT coalesce(jsonb_object_agg(name, entry), '{}') FROM sequences
         WHERE coalesce(expression, '') NOT LIKE '%snowflake.%'),
@@ -3075,6 +3086,7 @@ announce_replacement() {
 # the opening, takes the rule out again and adds what had to wait:
 #   services   they cannot start while their node rejects them
 #   replicas   see back_up_before_replicas
+# A restored node is closed and opened in the same way.
 
 # triage.sh and watch.sh read this file, which needs no etcd.
 show_closed_nodes() {

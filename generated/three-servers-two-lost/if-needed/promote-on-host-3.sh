@@ -1364,6 +1364,7 @@ jq_list_replicated_nodes() {
 #   sets            {SET: [insert, update, delete, truncate]}
 #   tables          {TABLE: [{set, columns, filter}]}; `parents` and `partitions` are {TABLE: true} for those of these kinds
 #   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
+#   copied_mb       what the running copies have received, or null
 #   sequences       {SEQUENCE: {...}} with the next value and the column that takes it. Numbers are text, which jq cannot round
 #   views           [{name, is_populated}] of the materialized views, in the order of their creation
 sql_node_profile() {
@@ -1423,6 +1424,7 @@ sql_node_profile() {
         'slot', sub_slot_name, 'sets', sub_replication_sets, 'is_enabled', sub_enabled)), '{}') FROM subscriptions),
       'syncing', ARRAY(SELECT format('%I.%I', sync_nspname, sync_relname) FROM copies
         WHERE sync_relname IS NOT NULL AND sync_status NOT IN ('r', 'y')),
+      'copied_mb', (SELECT floor(sum(bytes_processed) / 1e6) FROM pg_stat_progress_copy WHERE command = 'COPY FROM'),
       'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
       'sequences', (SELECT coalesce(jsonb_object_agg(name, entry), '{}') FROM sequences
         WHERE coalesce(expression, '') NOT LIKE '%snowflake.%'),

@@ -62,7 +62,7 @@
 #     ! DELETE http://192.168.104.1:3000/v1/databases/$database?force=true  @delete_database_entry:4
 #       etcdctl put plan-recovery/restore/$database  @create_from_repository:21
 #       psql DELETE FROM replication_set_table ...  (run by the Control Plane, before it creates Spock again)  @add_restore_script:6
-#       POST http://192.168.104.1:3000/v1/databases  (with restore_config)  @create_from_repository:24
+#       POST http://192.168.104.1:3000/v1/databases  (with restore_config)  @create_from_repository:26
 #       docker service rm plan-recovery-query-$database  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       psql DELETE FROM ...  (on the rebuilt node only: the rows of that copy, which starts over)  [rarely, if an earlier run has left a table being copied]  [rarely, if Spock has failed to copy a table]  @restart_table_copies:7
@@ -79,29 +79,26 @@
 #     ! psql INSERT ... UPDATE ... DELETE ...  (the changes that a node has missed; keeps the rows that they replace)  @repair_rows:6
 #       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  @run_comparison:12
 #       etcdctl del --prefix plan-recovery/losses/<database>/  [if a replica has been promoted]  @forget_losses:7
+#       POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]  @start_first_backup:11
+#       etcdctl put plan-recovery/removed/$database  [if the database has backups]  @edit_removal_record:7
 #       etcdctl put plan-recovery/removed/$database  @edit_removal_record:7
+#       POST http://192.168.104.1:3000/v1/databases/$database  (opens the new nodes, and adds their replicas and services)  @open_database:14
+#     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]  @release_database:10
+#       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]  @mark_database_failed:6
+#       psql UPDATE spock.node_interface ...  (adds a node's current instances to its own address)  @extend_own_address:10
 #       docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       psql CREATE TEMP TABLE disk  (for the output of df, even in a dry run)  [rarely, if the recovery host is a new machine]  @get_disk_usage:7
 #     ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]  @remove_database_hosts:14
-#     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]  @release_database:10
-#       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]  @mark_database_failed:6
 #       etcdctl del /patroni/<node>/leader  [rarely, if the recovery host is a new machine]  [if a dropped node had replicas]  [rarely, if a held node has been removed from its database]  @drop_hold:8
 #       etcdctl del plan-recovery/holds/<node>  [rarely, if the recovery host is a new machine]  [if a dropped node had replicas]  @forget_hold:3
 #     ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]  @rebuild_database:9
-#     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]  @release_database:10
-#       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]  @mark_database_failed:6
-#       POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]  @start_first_backup:11
-#       psql UPDATE spock.node_interface ...  (adds a node's current instances to its own address)  [if a node is copied]  @extend_own_address:10
 #       etcdctl put <key root>/resource_state/$database  (bypasses the API, to have patroni.yaml rewritten)  @mark_patroni_configs:13
 #       POST http://192.168.104.1:3000/v1/databases/$database  (with force_update, if nothing could be marked)  @add_database_hosts:30
-#     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]  @release_database:10
-#       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]  @mark_database_failed:6
 #       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
-#       POST http://192.168.104.1:3000/v1/databases/$database  (opens the new nodes, and adds their replicas and services)  [if a node is copied]  @open_database:14
 #   extend_database:
 #       docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
@@ -210,6 +207,7 @@ readonly DEADLINE_ETCD='60'
 readonly DEADLINE_API='180'
 readonly DEADLINE_FRESH='90'
 readonly DEADLINE_TASK='600'
+readonly DEADLINE_TRANSFER='3600'
 readonly -a API_TLS=()
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
 declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
@@ -2015,16 +2013,25 @@ jq_describe_task_progress() {
         replication_slot_advance_from_cts: "a replication slot", replication_slot: "a replication slot",
         switchover: "the choice of a primary", check_will_restart: "a Postgres service", dir: "a directory",
         postgres_service_spec: "a Postgres service", patroni_member: "Patroni'\''s keys", patroni_cluster: "Patroni'\''s keys",
-        postgres_certs: "an instance'\''s certificates", etcd_creds: "Patroni'\''s login", pgbackrest_config: "backup settings"
+        postgres_certs: "an instance'\''s certificates", etcd_creds: "Patroni'\''s login", pgbackrest_config: "backup settings",
+        dump_roles: "the roles", roles_source: "the roles", pg_service_conf: "connection settings",
+        replication_slot_create: "a replication slot", replication_origin_advance: "a subscription",
+        lag_tracker_commit_ts: "the replication backlog", sync_event: "the replication backlog",
+        scale_service: "a Postgres service", network: "the database'\''s network", job: "a backup schedule"
       }[sub(".*[.]"; "")] // .;
+
+    # An update begins by reading the state of every resource, and logs nothing meanwhile.
+    def describe_step:
+      if .fields.resource_type then "working on \(.fields.resource_type | describe_resource) since"
+      elif .message == "refreshing current state" then "inspecting every instance since"
+      else "last message at" end;
 
     (input.entries // []) as $entries | $entries[-1] as $entry | (input | to_entries) as $keys
     # Once its copy is over, a node that follows a busy source keeps writing, even if the task hangs.
     | [$entries[].fields | select(.resource_type | IN("database.subscription", "database.wait_for_sync_event",
       "database.peer_catchup"))]
     | any(group_by([.resource_type, .resource_id])[]; last.duration_ms == null) as $is_copying
-    | [($entry | values | (.fields.resource_type | values | "working on \(describe_resource) since") // "last message at"
-        | "\(.) \($entry.timestamp)"),
+    | [($entry | values | "\(describe_step) \(.timestamp)"),
       (select($is_copying) | $copied[] as $node
         | [$keys[] | select(.key | startswith("\($node)/members/")).value.xlog_location? | numbers] | max | values
         | "\($node) has written \(. / 1000000 | floor) MB")]
@@ -2295,6 +2302,7 @@ jq_list_unhealthy_hosts() {
 #   sets            {SET: [insert, update, delete, truncate]}
 #   tables          {TABLE: [{set, columns, filter}]}; `parents` and `partitions` are {TABLE: true} for those of these kinds
 #   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
+#   copied_mb       what the running copies have received, or null
 #   sequences       {SEQUENCE: {...}} with the next value and the column that takes it. Numbers are text, which jq cannot round
 #   views           [{name, is_populated}] of the materialized views, in the order of their creation
 sql_node_profile() {
@@ -2354,6 +2362,7 @@ sql_node_profile() {
         'slot', sub_slot_name, 'sets', sub_replication_sets, 'is_enabled', sub_enabled)), '{}') FROM subscriptions),
       'syncing', ARRAY(SELECT format('%I.%I', sync_nspname, sync_relname) FROM copies
         WHERE sync_relname IS NOT NULL AND sync_status NOT IN ('r', 'y')),
+      'copied_mb', (SELECT floor(sum(bytes_processed) / 1e6) FROM pg_stat_progress_copy WHERE command = 'COPY FROM'),
       'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
       'sequences', (SELECT coalesce(jsonb_object_agg(name, entry), '{}') FROM sequences
         WHERE coalesce(expression, '') NOT LIKE '%snowflake.%'),
@@ -3120,7 +3129,7 @@ complete_node() {
   copy_own_sets "${database}" "${node}"
   close_gaps "${database}" "${node}" subscription
   restore_sequences "${database}" "${node}"
-  close_gaps "${database}" "${node}" view
+  refresh_views "${database}" "${node}"
   report_uncopied_data "${database}" "${node}"
 }
 
@@ -3139,13 +3148,13 @@ read_profiles() {
   jq -r "${filter}" "${SCRATCH}/profiles-${node}.json"
 }
 
-# Runs statements on the primary of the target, as the profiles of a node name it.
+# Runs statements on the primary of the target, as the profiles of a node name it. Some of them read a whole table.
 change_node() {
   local database="$1" node="$2" target="$3" sql="$4"
   local name instance
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
   instance=$(read_profiles "${node}" ".profiles[\"${target}\"].instance")
-  run query_instance "${database}" "${instance}" "${name}" "${sql}" </dev/null
+  query_seconds="${DEADLINE_TRANSFER}" run query_instance "${database}" "${instance}" "${name}" "${sql}" </dev/null
 }
 
 # Without an entry in the baseline, the next backup would record the node as it is now, with whatever it lacks.
@@ -3211,13 +3220,18 @@ copy_own_sets() {
   for provider in ${providers}; do wait_until_received "${database}" "${node}" "${node}" "${provider}"; done
 }
 
+# Waits for as long as the copies make progress, and for a day at most.
 wait_for_table_copies() {
   local database="$1" node="$2"
-  local subject="the tables of ${node} in ${database}"
-  if ! poll_until "${DEADLINE_TASK}" "${subject}" ready probe_table_copies "${database}" "${node}"; then
-    die 75 "timed out after ${DEADLINE_TASK} s waiting for ${subject}: ${LAST_STATE}" \
-      "run this script again to keep waiting. Look for errors in the Postgres log of ${node}, and end any transaction that stays open on its source"
-  fi
+  local subject="the tables of ${node} in ${database}" deadline progress=''
+  deadline=$(($(get_uptime) + 86400))
+  until poll_until "${DEADLINE_TASK}" "${subject}" ready probe_table_copies "${database}" "${node}"; do
+    if [[ "${LAST_STATE}" == "${progress}" ]] || ! is_before "${deadline}"; then
+      die 75 "timed out waiting for ${subject}: ${LAST_STATE}" "run this script again to keep waiting. Look for \
+errors in the Postgres log of ${node}, and end any transaction that stays open on its source"
+    fi
+    progress="${LAST_STATE}"
+  done
 }
 
 # Spock starts, retries and finishes the copy of a table only when it next applies a commit of the source.
@@ -3240,7 +3254,8 @@ restart_table_copies() {
   sql=$(sql_restart_table_copies)
   # Rarely: Spock has failed to copy a table
   # Change: psql DELETE FROM ... (on the rebuilt node only: the rows of that copy, which starts over)
-  tables=$(ask_instance "${database}" "${instance}" "${database_name}" "${sql}" | jq -r 'arrays | join(", ")')
+  tables=$(query_seconds="${DEADLINE_TRANSFER}" ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
+    | jq -r 'arrays | join(", ")')
   if [[ -n "${tables}" ]]; then warn "Spock failed to copy ${tables} to ${node} in database ${database}. Retrying"; fi
 }
 
@@ -3266,6 +3281,15 @@ restore_sequences() {
     # Change: psql ALTER SEQUENCE ... (on the rebuilt node only: its old range, after its last key)
     change_node "${database}" "${node}" "${node}" "${sql}" || warn_failed_statement "${database}" "${node}"
   done <<<"${sequences}"
+}
+
+refresh_views() {
+  local database="$1" node="$2"
+  if jq -e '.profiles[.rebuilt].views | all(.is_populated)' "${SCRATCH}/profiles-${node}.json" >/dev/null; then
+    return 0
+  fi
+  info "Refreshing the materialized views of ${node} in database ${database}"
+  close_gaps "${database}" "${node}" view
 }
 
 # Says what no other node could give to a copy.
@@ -3443,6 +3467,7 @@ check_room_for_wal() {
 # the opening, takes the rule out again and adds what had to wait:
 #   services   they cannot start while their node rejects them
 #   replicas   see back_up_before_replicas
+# A restored node is closed and opened in the same way.
 
 # The Control Plane puts the rules for its own users, which Spock and Patroni connect as, ahead of this one.
 get_closing_rule() { echo 'host all all all reject # closed by plan-recovery until this node is verified'; }
@@ -4323,10 +4348,12 @@ plan_attempts() {
 # Prints a request that restores one node of the spec on standard input, or nothing if none of its hosts is up.
 build_creation_request() {
   local database="$1" node="$2"
-  local healthy
+  local healthy rule is_closing=true
   healthy=$(jq -c 'map(select(.status.state == "healthy").id)' <<<"${HOST_ENTRIES}")
+  rule=$(get_closing_rule)
+  if [[ -n "${OPTIONS['--writes-paused']:-}" ]]; then is_closing=false; fi
   jq_build_creation_request -c --arg id "${database}" --arg node "${node}" --argjson healthy "${healthy}" \
-    | assign_new_repositories
+    --arg rule "${rule}" --argjson is_closing "${is_closing}" | assign_new_repositories
 }
 
 # Prints a request with the script that gets the Control Plane through the replication sets of the restored data.
@@ -4355,6 +4382,7 @@ restore_from_repository() {
   directory=$(get_database_directory "${database}")
   if is_created_by_others "${database}"; then
     info "Database ${database} has been created by somebody else, and is left as it is"
+    show_closed_nodes "${database}" ''
     close_restoration "${database}"
     return
   fi
@@ -4366,11 +4394,23 @@ restore_from_repository() {
   report_dropped_repositories "${database}"
   node=$(jq -r '.spec.nodes[0].name' "${directory}/request.json")
   complete_nodes "${database}" "${node}"
+  open_restored_node "${database}"
   voters=$(get_voters)
   record_missing_hosts "${database}" "${voters}"
   close_restoration "${database}"
   plan_addition "${database}" "${REGISTERED_HOSTS}" "${voters}"
   rebuild_database "${database}"
+}
+
+# This has an update of its own, so that applications need not wait until the other nodes have been copied.
+open_restored_node() {
+  local database="$1"
+  if needs_opening "${database}"; then
+    open_database "${database}"
+    load_database "${database}"
+  else
+    show_closed_nodes "${database}" '' # an older Control Plane has ignored the rule
+  fi
 }
 
 # Restores from each repository in turn, until one works. After a resumed attempt, it goes on with the next.
@@ -4467,7 +4507,7 @@ find_restoration_to_resume() {
 # Prints the task. What a failed attempt has left is deleted first, unless somebody has repaired it.
 create_from_repository() {
   local database="$1" revised="$2"
-  local directory state order
+  local directory state order closed
   directory=$(get_database_directory "${database}")
   state=$(probe_database_state "${database}")
   case "${state}" in
@@ -4486,6 +4526,8 @@ create_from_repository() {
   echo "${order}" >"${directory}/order.json"
   # Change: etcdctl put plan-recovery/restore/${database}
   run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${order}"
+  closed=$(get_closed_nodes - "${directory}/creation.json" <<<'{}')
+  show_closed_nodes "${database}" "${closed}"
   add_restore_script "${directory}/creation.json" >"${SCRATCH}/restore-request.json"
   # Change: POST ${RECOVERY_API}/v1/databases (with restore_config)
   run_api_task POST /v1/databases "${SCRATCH}/restore-request.json"
@@ -4851,11 +4893,14 @@ jq_batch_statements() {
 
 # Turns a database's old spec into a request that restores $node from its first repository, on one of the $healthy hosts.
 # The services follow with the other hosts. The user's scripts have already run on this data.
+# If $is_closing, $rule keeps clients out: a restore that fails late starts over, without the rows that they have written.
 jq_build_creation_request() {
   jq '
     .id = $id | .spec as $spec | del(.spec | .services, .scripts, .restore_config)
     | .spec.nodes |= map(select(.name == $node)
       | .host_ids |= map(select(IN($healthy[])))[:1]
+      | (.pg_hba_conf | arrays) -= [$rule]
+      | if $is_closing then .pg_hba_conf = [$rule] + .pg_hba_conf else . end
       | .restore_config = {source_database_id: $id, source_node_name: $node, source_database_name: $spec.database_name,
         repository: ((.backup_config // $spec.backup_config).repositories[0] | del(.retention_full, .retention_full_type))})
     | select(.spec.nodes[0].host_ids != [])' "$@"
@@ -4989,7 +5034,8 @@ jq_describe_readiness() {
     input as $database | input as {$profiles, $rebuilt}
     | ([$database.spec.nodes[].name] - ($profiles | keys)) as $silent
     | if $silent != [] then "no primary of \($silent | join(", ")) answers"
-      elif $profiles[$rebuilt].syncing != [] then "copying \($profiles[$rebuilt].syncing[0])"
+      elif $profiles[$rebuilt].syncing != [] then
+        $profiles[$rebuilt] | ["copying \(.syncing[0])", "\(.copied_mb | values) MB so far"] | join(", ")
       else "ready" end' "$@"
 }
 
@@ -5590,7 +5636,8 @@ add_closed_nodes() {
   closed=$(get_closed_nodes - "${file}" <<<"${record}") || return
   if ! jq -e '.closed[0]' <<<"${record}" >/dev/null; then command+=" --database ${database}"; fi
   jq -c --arg closed "${closed}" --arg command "${command}" \
-    '.problems += ($closed / "," | map("\(.) is closed to clients since it was copied: run \($command)"))' <<<"${row}"
+    '.problems += ($closed / "," | map(
+      "\(.) is closed to clients, because its rebuild is unfinished: run \($command)"))' <<<"${row}"
 }
 
 # Prints the rows of the final table.

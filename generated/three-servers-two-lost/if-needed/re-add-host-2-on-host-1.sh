@@ -144,6 +144,7 @@ readonly DEADLINE_ETCD='60'
 readonly DEADLINE_API='180'
 readonly DEADLINE_FRESH='90'
 readonly DEADLINE_TASK='600'
+readonly DEADLINE_TRANSFER='3600'
 readonly -a API_TLS=()
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
 declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
@@ -1875,16 +1876,25 @@ jq_describe_task_progress() {
         replication_slot_advance_from_cts: "a replication slot", replication_slot: "a replication slot",
         switchover: "the choice of a primary", check_will_restart: "a Postgres service", dir: "a directory",
         postgres_service_spec: "a Postgres service", patroni_member: "Patroni'\''s keys", patroni_cluster: "Patroni'\''s keys",
-        postgres_certs: "an instance'\''s certificates", etcd_creds: "Patroni'\''s login", pgbackrest_config: "backup settings"
+        postgres_certs: "an instance'\''s certificates", etcd_creds: "Patroni'\''s login", pgbackrest_config: "backup settings",
+        dump_roles: "the roles", roles_source: "the roles", pg_service_conf: "connection settings",
+        replication_slot_create: "a replication slot", replication_origin_advance: "a subscription",
+        lag_tracker_commit_ts: "the replication backlog", sync_event: "the replication backlog",
+        scale_service: "a Postgres service", network: "the database'\''s network", job: "a backup schedule"
       }[sub(".*[.]"; "")] // .;
+
+    # An update begins by reading the state of every resource, and logs nothing meanwhile.
+    def describe_step:
+      if .fields.resource_type then "working on \(.fields.resource_type | describe_resource) since"
+      elif .message == "refreshing current state" then "inspecting every instance since"
+      else "last message at" end;
 
     (input.entries // []) as $entries | $entries[-1] as $entry | (input | to_entries) as $keys
     # Once its copy is over, a node that follows a busy source keeps writing, even if the task hangs.
     | [$entries[].fields | select(.resource_type | IN("database.subscription", "database.wait_for_sync_event",
       "database.peer_catchup"))]
     | any(group_by([.resource_type, .resource_id])[]; last.duration_ms == null) as $is_copying
-    | [($entry | values | (.fields.resource_type | values | "working on \(describe_resource) since") // "last message at"
-        | "\(.) \($entry.timestamp)"),
+    | [($entry | values | "\(describe_step) \(.timestamp)"),
       (select($is_copying) | $copied[] as $node
         | [$keys[] | select(.key | startswith("\($node)/members/")).value.xlog_location? | numbers] | max | values
         | "\($node) has written \(. / 1000000 | floor) MB")]
@@ -2137,6 +2147,7 @@ jq_list_unhealthy_hosts() {
 #   sets            {SET: [insert, update, delete, truncate]}
 #   tables          {TABLE: [{set, columns, filter}]}; `parents` and `partitions` are {TABLE: true} for those of these kinds
 #   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
+#   copied_mb       what the running copies have received, or null
 #   sequences       {SEQUENCE: {...}} with the next value and the column that takes it. Numbers are text, which jq cannot round
 #   views           [{name, is_populated}] of the materialized views, in the order of their creation
 sql_node_profile() {
@@ -2196,6 +2207,7 @@ sql_node_profile() {
         'slot', sub_slot_name, 'sets', sub_replication_sets, 'is_enabled', sub_enabled)), '{}') FROM subscriptions),
       'syncing', ARRAY(SELECT format('%I.%I', sync_nspname, sync_relname) FROM copies
         WHERE sync_relname IS NOT NULL AND sync_status NOT IN ('r', 'y')),
+      'copied_mb', (SELECT floor(sum(bytes_processed) / 1e6) FROM pg_stat_progress_copy WHERE command = 'COPY FROM'),
       'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
       'sequences', (SELECT coalesce(jsonb_object_agg(name, entry), '{}') FROM sequences
         WHERE coalesce(expression, '') NOT LIKE '%snowflake.%'),
@@ -2961,7 +2973,7 @@ complete_node() {
   copy_own_sets "${database}" "${node}"
   close_gaps "${database}" "${node}" subscription
   restore_sequences "${database}" "${node}"
-  close_gaps "${database}" "${node}" view
+  refresh_views "${database}" "${node}"
   report_uncopied_data "${database}" "${node}"
 }
 
@@ -2980,13 +2992,13 @@ read_profiles() {
   jq -r "${filter}" "${SCRATCH}/profiles-${node}.json"
 }
 
-# Runs statements on the primary of the target, as the profiles of a node name it.
+# Runs statements on the primary of the target, as the profiles of a node name it. Some of them read a whole table.
 change_node() {
   local database="$1" node="$2" target="$3" sql="$4"
   local name instance
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
   instance=$(read_profiles "${node}" ".profiles[\"${target}\"].instance")
-  run query_instance "${database}" "${instance}" "${name}" "${sql}" </dev/null
+  query_seconds="${DEADLINE_TRANSFER}" run query_instance "${database}" "${instance}" "${name}" "${sql}" </dev/null
 }
 
 # Without an entry in the baseline, the next backup would record the node as it is now, with whatever it lacks.
@@ -3052,13 +3064,18 @@ copy_own_sets() {
   for provider in ${providers}; do wait_until_received "${database}" "${node}" "${node}" "${provider}"; done
 }
 
+# Waits for as long as the copies make progress, and for a day at most.
 wait_for_table_copies() {
   local database="$1" node="$2"
-  local subject="the tables of ${node} in ${database}"
-  if ! poll_until "${DEADLINE_TASK}" "${subject}" ready probe_table_copies "${database}" "${node}"; then
-    die 75 "timed out after ${DEADLINE_TASK} s waiting for ${subject}: ${LAST_STATE}" \
-      "run this script again to keep waiting. Look for errors in the Postgres log of ${node}, and end any transaction that stays open on its source"
-  fi
+  local subject="the tables of ${node} in ${database}" deadline progress=''
+  deadline=$(($(get_uptime) + 86400))
+  until poll_until "${DEADLINE_TASK}" "${subject}" ready probe_table_copies "${database}" "${node}"; do
+    if [[ "${LAST_STATE}" == "${progress}" ]] || ! is_before "${deadline}"; then
+      die 75 "timed out waiting for ${subject}: ${LAST_STATE}" "run this script again to keep waiting. Look for \
+errors in the Postgres log of ${node}, and end any transaction that stays open on its source"
+    fi
+    progress="${LAST_STATE}"
+  done
 }
 
 # Spock starts, retries and finishes the copy of a table only when it next applies a commit of the source.
@@ -3081,7 +3098,8 @@ restart_table_copies() {
   sql=$(sql_restart_table_copies)
   # Rarely: Spock has failed to copy a table
   # Change: psql DELETE FROM ... (on the rebuilt node only: the rows of that copy, which starts over)
-  tables=$(ask_instance "${database}" "${instance}" "${database_name}" "${sql}" | jq -r 'arrays | join(", ")')
+  tables=$(query_seconds="${DEADLINE_TRANSFER}" ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
+    | jq -r 'arrays | join(", ")')
   if [[ -n "${tables}" ]]; then warn "Spock failed to copy ${tables} to ${node} in database ${database}. Retrying"; fi
 }
 
@@ -3107,6 +3125,15 @@ restore_sequences() {
     # Change: psql ALTER SEQUENCE ... (on the rebuilt node only: its old range, after its last key)
     change_node "${database}" "${node}" "${node}" "${sql}" || warn_failed_statement "${database}" "${node}"
   done <<<"${sequences}"
+}
+
+refresh_views() {
+  local database="$1" node="$2"
+  if jq -e '.profiles[.rebuilt].views | all(.is_populated)' "${SCRATCH}/profiles-${node}.json" >/dev/null; then
+    return 0
+  fi
+  info "Refreshing the materialized views of ${node} in database ${database}"
+  close_gaps "${database}" "${node}" view
 }
 
 # Says what no other node could give to a copy.
@@ -3181,6 +3208,7 @@ check_room_for_wal() {
 # the opening, takes the rule out again and adds what had to wait:
 #   services   they cannot start while their node rejects them
 #   replicas   see back_up_before_replicas
+# A restored node is closed and opened in the same way.
 
 # The Control Plane puts the rules for its own users, which Spock and Patroni connect as, ahead of this one.
 get_closing_rule() { echo 'host all all all reject # closed by plan-recovery until this node is verified'; }
@@ -4312,7 +4340,8 @@ jq_describe_readiness() {
     input as $database | input as {$profiles, $rebuilt}
     | ([$database.spec.nodes[].name] - ($profiles | keys)) as $silent
     | if $silent != [] then "no primary of \($silent | join(", ")) answers"
-      elif $profiles[$rebuilt].syncing != [] then "copying \($profiles[$rebuilt].syncing[0])"
+      elif $profiles[$rebuilt].syncing != [] then
+        $profiles[$rebuilt] | ["copying \(.syncing[0])", "\(.copied_mb | values) MB so far"] | join(", ")
       else "ready" end' "$@"
 }
 
@@ -4751,7 +4780,8 @@ add_closed_nodes() {
   closed=$(get_closed_nodes - "${file}" <<<"${record}") || return
   if ! jq -e '.closed[0]' <<<"${record}" >/dev/null; then command+=" --database ${database}"; fi
   jq -c --arg closed "${closed}" --arg command "${command}" \
-    '.problems += ($closed / "," | map("\(.) is closed to clients since it was copied: run \($command)"))' <<<"${row}"
+    '.problems += ($closed / "," | map(
+      "\(.) is closed to clients, because its rebuild is unfinished: run \($command)"))' <<<"${row}"
 }
 
 # Prints the rows of the final table.

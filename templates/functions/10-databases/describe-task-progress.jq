@@ -9,16 +9,25 @@ def describe_resource: {
     replication_slot_advance_from_cts: "a replication slot", replication_slot: "a replication slot",
     switchover: "the choice of a primary", check_will_restart: "a Postgres service", dir: "a directory",
     postgres_service_spec: "a Postgres service", patroni_member: "Patroni's keys", patroni_cluster: "Patroni's keys",
-    postgres_certs: "an instance's certificates", etcd_creds: "Patroni's login", pgbackrest_config: "backup settings"
+    postgres_certs: "an instance's certificates", etcd_creds: "Patroni's login", pgbackrest_config: "backup settings",
+    dump_roles: "the roles", roles_source: "the roles", pg_service_conf: "connection settings",
+    replication_slot_create: "a replication slot", replication_origin_advance: "a subscription",
+    lag_tracker_commit_ts: "the replication backlog", sync_event: "the replication backlog",
+    scale_service: "a Postgres service", network: "the database's network", job: "a backup schedule"
   }[sub(".*[.]"; "")] // .;
+
+# An update begins by reading the state of every resource, and logs nothing meanwhile.
+def describe_step:
+  if .fields.resource_type then "working on \(.fields.resource_type | describe_resource) since"
+  elif .message == "refreshing current state" then "inspecting every instance since"
+  else "last message at" end;
 
 (input.entries // []) as $entries | $entries[-1] as $entry | (input | to_entries) as $keys
 # Once its copy is over, a node that follows a busy source keeps writing, even if the task hangs.
 | [$entries[].fields | select(.resource_type | IN("database.subscription", "database.wait_for_sync_event",
   "database.peer_catchup"))]
 | any(group_by([.resource_type, .resource_id])[]; last.duration_ms == null) as $is_copying
-| [($entry | values | (.fields.resource_type | values | "working on \(describe_resource) since") // "last message at"
-    | "\(.) \($entry.timestamp)"),
+| [($entry | values | "\(describe_step) \(.timestamp)"),
   (select($is_copying) | $copied[] as $node
     | [$keys[] | select(.key | startswith("\($node)/members/")).value.xlog_location? | numbers] | max | values
     | "\($node) has written \(. / 1000000 | floor) MB")]
