@@ -63,7 +63,7 @@
 #       etcdctl put plan-recovery/losses/<database>/<loss>  @record_loss:6
 #       psql SELECT pg_current_xact_id()  (an empty transaction)  @move_subscription:8
 #     ! psql SELECT pg_replication_origin_advance(...)  (to the last commit that the subscriber shares with the new primary)  @move_subscription:13
-#       psql SELECT pg_copy_logical_replication_slot(...)  (gives a subscriber its slot back)  @resume_subscriber:16
+#       psql SELECT pg_copy_logical_replication_slot(...)  (gives a subscriber its slot back)  @resume_subscriber:17
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data)  @catch_up:6
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
@@ -3353,6 +3353,7 @@ resume_subscriber() {
   # A peer that has its slot has been checked, or has been added again.
   if [[ -n "${slot}" ]] && ! jq -e --arg node "${node}" --arg slot "${slot}" \
     'any(.[$node].slots[]; . == $slot)' "${SCRATCH}/profiles-${scope}" >/dev/null; then
+    info "Resuming replication from ${scope} to ${peer}, and checking it for gaps"
     check_subscriber "$@" "${progress}"
   fi
   sql=$(sql_unpark_slot peer="${peer}" slot="${slot}")

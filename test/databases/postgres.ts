@@ -14,6 +14,7 @@ export interface Answers {
   readonly progress?: object;
   readonly received?: object;
   readonly syncEvent?: () => number;
+  readonly streamedMegabytes?: () => number;
   readonly hasCommits?: boolean | null;
   readonly disk?: object;
   readonly isArchived?: boolean | null;
@@ -80,6 +81,7 @@ export function answerQuery(
         ...(hasSentEvents ? answers.received : answers.progress),
       }),
     }),
+    pg_stat_progress_basebackup: answers.streamedMegabytes ?? (() => 0),
     node_local_interface: () => true,
     jsonb_each_text: () => ('hasCommits' in answers ? answers.hasCommits : true),
     pg_switch_wal: () => (answers.isArchived === null ? null : '000000010000000000000003'),

@@ -287,6 +287,22 @@ test('a copy is waited for while it grows, and reported when it stalls', async (
   );
 });
 
+test('the copy of a replica is waited for while it grows, too', async () => {
+  const { cluster, call, read } = await startHost();
+  const path = '/v1/databases/db1/tasks/t';
+  const primary = 'db1-n2-9ptayhma';
+  cluster.task = { status: 'running' };
+  cluster.overrides.set(`GET ${path}/log?limit=100`, [200, { entries: [] }]);
+  cluster.etcd.set('/patroni/db1:n2/leader', primary);
+  cluster.etcd.set('/patroni/db1:n2/members/new', '{"state": "creating replica"}');
+  cluster.postgres[primary] = { streamedMegabytes: () => Math.min(Number(read('clock')), 240) };
+  expectExit(
+    await call('re-add-host-2', `load_databases; wait_for_task copy ${path} db1`),
+    75,
+    'n2 has sent 240 MB to new replicas, no progress for 600 s',
+  );
+});
+
 test('the copy of a single table is waited for while it grows, too', async () => {
   const { call } = await startHost();
   const probe = `probe_table_copies() {

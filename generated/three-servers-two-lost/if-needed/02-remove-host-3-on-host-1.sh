@@ -80,11 +80,11 @@
 #       etcdctl put plan-recovery/removed/<database>  @edit_removal_record:7
 #       etcdctl del plan-recovery/retired/host-3  @remove_host_entry:11
 #     ! DELETE http://192.168.104.1:3000/v1/hosts/host-3  @remove_host_entry:13
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied from an idle database]  @commit_empty_transaction:6
-#       docker service rm plan-recovery-query-<database>  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #     ! etcdctl member remove <the member of host-3>  @remove_etcd_member:6
 #   record_retirement:  [rarely, if --retire is given]
 #       etcdctl put plan-recovery/retired/host-3  @record_retirement:3
@@ -189,7 +189,9 @@ apply() {
     step '5.2 Remove host-3 from the etcd member list, and keep its host entry and databases' drop_membership
     return
   fi
-  step "5.1 Save the database specs, without secrets, in ${RUN_DIR}/specs" save_database_specs
+  if [[ ! -e "${RUN_DIR}/specs" ]]; then
+    step "5.1 Save the database specs, without secrets, in ${RUN_DIR}/specs" save_database_specs
+  fi
   # Rarely: a database has no node left, and an option names it
   for database in "${DELETIONS[@]}"; do
     title=$(describe_deletion "${database}")
@@ -1886,18 +1888,33 @@ follow_task() {
   done
 }
 
-# Prints the task's latest step, and how much each node that it copies has written. Fails if that could not be read.
-# Saves the end of its log to a file.
+# Prints the task's latest step, and how far it has got with each node or replica that it copies. Fails if that could not
+# be read. Saves the end of its log to a file.
 get_task_progress() {
   local path="$1" database="$2"
-  local directory copied='[]' keys='{}'
+  local directory copied='[]' keys='{}' replicas=''
   api_get "${path}/log?limit=100" >"${SCRATCH}/task-log.json" 2>/dev/null || return
   if [[ -n "${database}" ]]; then
     directory=$(get_database_directory "${database}")
     copied=$(jq -c '.copied // []' "${directory}/record.json")
+    keys=$(get_keys_below "/patroni/${database}:" 3>/dev/null) || return
+    replicas=$(describe_replica_copies "${database}" <<<"${keys}")
   fi
-  if [[ "${copied}" != '[]' ]]; then keys=$(get_keys_below "/patroni/${database}:" 3>/dev/null) || return; fi
-  jq_describe_task_progress -nr --argjson copied "${copied}" "${SCRATCH}/task-log.json" - <<<"${keys}" 2>/dev/null
+  jq_describe_task_progress -nr --argjson copied "${copied}" --arg replicas "${replicas}" \
+    "${SCRATCH}/task-log.json" - <<<"${keys}" 2>/dev/null
+}
+
+# Reads the Patroni keys of a database, and prints a line for each node whose primary is sending a base backup.
+describe_replica_copies() {
+  local database="$1"
+  local sql node primary megabytes
+  sql=$(sql_streamed_megabytes)
+  jq -r '([to_entries[] | select(.value.state? == "creating replica").key | split("/")[0]] | unique[]) as $node
+    | "\($node) \(.["\($node)/leader"] | values)"' \
+    | while read -r node primary; do
+      megabytes=$(ask_instance "${database}" "${primary}" postgres "${sql}")
+      if [[ "${megabytes}" != 'null' ]]; then echo "${node} has sent ${megabytes} MB to new replicas"; fi
+    done
 }
 
 # While it copies a node, the Control Plane twice waits for a commit on each other node.
@@ -2057,8 +2074,8 @@ SQL
 # == describe-task-progress.jq
 
 # Reads a task's log and then the Patroni keys of its database. Prints the latest step, and the amount of WAL of each of
-# the $copied nodes, which grows with the rows and indexes that arrive there. Only the names of resources are shown,
-# because other messages quote the command lines of pgBackRest.
+# the $copied nodes, which grows with the rows and indexes that arrive there, and the lines of $replicas.
+# Only the names of resources are shown, because other messages quote the command lines of pgBackRest.
 jq_describe_task_progress() {
   jq '
     def describe_resource: {
@@ -2090,7 +2107,8 @@ jq_describe_task_progress() {
     | [($entry | values | "\(describe_step) \(.timestamp)"),
       (select($is_copying) | $copied[] as $node
         | [$keys[] | select(.key | startswith("\($node)/members/")).value.xlog_location? | numbers] | max | values
-        | "\($node) has written \(. / 1000000 | floor) MB")]
+        | "\($node) has written \(. / 1000000 | floor) MB"),
+      ($replicas / "\n")[]]
     | join(", ")' "$@"
 }
 
@@ -2287,6 +2305,15 @@ jq_rebuild_resource_state() {
     | select(.state)
     | [.steps[] | .result // (.request | as_failed)] as $changes
     | {database_id, state: (reduce $changes[] as $change (.state; record($change)))}' "$@"
+}
+
+# == streamed-megabytes.sql
+
+# How much a primary has sent to the replicas that are being copied from it.
+sql_streamed_megabytes() {
+  cat <<'SQL'
+    SELECT coalesce(floor(sum(backup_streamed) / 1e6), 0) FROM pg_stat_progress_basebackup
+SQL
 }
 
 # == swarm/list-query-options.jq

@@ -62,18 +62,18 @@
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]  @mark_database_failed:6
 #       etcdctl put <key root>/resource_state/$database  (bypasses the API, to record what that task has changed)  [rarely, if an earlier attempt has failed]  [rarely, if the last update was cancelled]  @save_cancelled_work:17
 #       etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]  @edit_removal_record:7
+#       docker service rm plan-recovery-query-<database>  [rarely, if an earlier attempt has failed]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if an earlier attempt has failed]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if an earlier attempt has failed]  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [rarely, if an earlier attempt has failed]  [if a node is copied from an idle database]  @commit_empty_transaction:6
-#       docker service rm plan-recovery-query-<database>  [rarely, if an earlier attempt has failed]  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if an earlier attempt has failed]  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]  @start_first_backup:11
 #       etcdctl put plan-recovery/removed/$database  [if the database has backups]  @edit_removal_record:7
+#       docker service rm plan-recovery-query-<database>  [if the database has backups]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [if the database has backups]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [if the database has backups]  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [if the database has backups]  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if the database has backups]  [if a node is copied from an idle database]  @commit_empty_transaction:6
-#       docker service rm plan-recovery-query-<database>  [if the database has backups]  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [if the database has backups]  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       etcdctl put plan-recovery/removed/$database  @edit_removal_record:7
 #       psql UPDATE spock.node_interface ...  (adds a node's current instances to its own address)  [if a node is copied]  @extend_own_address:10
 #       docker service rm plan-recovery-query-$database  [if a node is copied]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
@@ -83,11 +83,11 @@
 #       POST http://192.168.104.1:3000/v1/databases/$database  (with force_update, if nothing could be marked)  @add_database_hosts:30
 #     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]  @release_database:10
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]  @mark_database_failed:6
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied from an idle database]  @commit_empty_transaction:6
-#       docker service rm plan-recovery-query-<database>  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [if a node is copied from an idle database]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       psql DELETE FROM ...  (on the rebuilt node only: the rows of that copy, which starts over)  [if a node is copied]  [rarely, if an earlier run has left a table being copied]  [rarely, if Spock has failed to copy a table]  @restart_table_copies:7
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied]  [rarely, if an earlier run has left a table being copied]  @commit_empty_transaction:6
 #       etcdctl put plan-recovery/baselines/$database  [if a node is copied]  @save_baseline:6
@@ -102,8 +102,6 @@
 #     ! psql INSERT ... UPDATE ... DELETE ...  (the changes that a node has missed; keeps the rows that they replace)  [if a node is copied]  @repair_rows:6
 #       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  [if a node is copied]  @run_comparison:12
 #       etcdctl del --prefix plan-recovery/losses/<database>/  [if a node is copied]  [if a replica has been promoted]  @forget_losses:7
-#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
 #       POST http://192.168.104.1:3000/v1/databases/$database  (opens the new nodes, and adds their replicas and services)  [if a node is copied]  @open_database:14
@@ -1693,18 +1691,33 @@ follow_task() {
   done
 }
 
-# Prints the task's latest step, and how much each node that it copies has written. Fails if that could not be read.
-# Saves the end of its log to a file.
+# Prints the task's latest step, and how far it has got with each node or replica that it copies. Fails if that could not
+# be read. Saves the end of its log to a file.
 get_task_progress() {
   local path="$1" database="$2"
-  local directory copied='[]' keys='{}'
+  local directory copied='[]' keys='{}' replicas=''
   api_get "${path}/log?limit=100" >"${SCRATCH}/task-log.json" 2>/dev/null || return
   if [[ -n "${database}" ]]; then
     directory=$(get_database_directory "${database}")
     copied=$(jq -c '.copied // []' "${directory}/record.json")
+    keys=$(get_keys_below "/patroni/${database}:" 3>/dev/null) || return
+    replicas=$(describe_replica_copies "${database}" <<<"${keys}")
   fi
-  if [[ "${copied}" != '[]' ]]; then keys=$(get_keys_below "/patroni/${database}:" 3>/dev/null) || return; fi
-  jq_describe_task_progress -nr --argjson copied "${copied}" "${SCRATCH}/task-log.json" - <<<"${keys}" 2>/dev/null
+  jq_describe_task_progress -nr --argjson copied "${copied}" --arg replicas "${replicas}" \
+    "${SCRATCH}/task-log.json" - <<<"${keys}" 2>/dev/null
+}
+
+# Reads the Patroni keys of a database, and prints a line for each node whose primary is sending a base backup.
+describe_replica_copies() {
+  local database="$1"
+  local sql node primary megabytes
+  sql=$(sql_streamed_megabytes)
+  jq -r '([to_entries[] | select(.value.state? == "creating replica").key | split("/")[0]] | unique[]) as $node
+    | "\($node) \(.["\($node)/leader"] | values)"' \
+    | while read -r node primary; do
+      megabytes=$(ask_instance "${database}" "${primary}" postgres "${sql}")
+      if [[ "${megabytes}" != 'null' ]]; then echo "${node} has sent ${megabytes} MB to new replicas"; fi
+    done
 }
 
 # While it copies a node, the Control Plane twice waits for a commit on each other node.
@@ -1864,8 +1877,8 @@ SQL
 # == describe-task-progress.jq
 
 # Reads a task's log and then the Patroni keys of its database. Prints the latest step, and the amount of WAL of each of
-# the $copied nodes, which grows with the rows and indexes that arrive there. Only the names of resources are shown,
-# because other messages quote the command lines of pgBackRest.
+# the $copied nodes, which grows with the rows and indexes that arrive there, and the lines of $replicas.
+# Only the names of resources are shown, because other messages quote the command lines of pgBackRest.
 jq_describe_task_progress() {
   jq '
     def describe_resource: {
@@ -1897,7 +1910,8 @@ jq_describe_task_progress() {
     | [($entry | values | "\(describe_step) \(.timestamp)"),
       (select($is_copying) | $copied[] as $node
         | [$keys[] | select(.key | startswith("\($node)/members/")).value.xlog_location? | numbers] | max | values
-        | "\($node) has written \(. / 1000000 | floor) MB")]
+        | "\($node) has written \(. / 1000000 | floor) MB"),
+      ($replicas / "\n")[]]
     | join(", ")' "$@"
 }
 
@@ -2324,6 +2338,15 @@ jq_rebuild_resource_state() {
     | select(.state)
     | [.steps[] | .result // (.request | as_failed)] as $changes
     | {database_id, state: (reduce $changes[] as $change (.state; record($change)))}' "$@"
+}
+
+# == streamed-megabytes.sql
+
+# How much a primary has sent to the replicas that are being copied from it.
+sql_streamed_megabytes() {
+  cat <<'SQL'
+    SELECT coalesce(floor(sum(backup_streamed) / 1e6), 0) FROM pg_stat_progress_basebackup
+SQL
 }
 
 # == swarm/list-query-options.jq

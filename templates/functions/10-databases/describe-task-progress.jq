@@ -1,6 +1,6 @@
 # Reads a task's log and then the Patroni keys of its database. Prints the latest step, and the amount of WAL of each of
-# the $copied nodes, which grows with the rows and indexes that arrive there. Only the names of resources are shown,
-# because other messages quote the command lines of pgBackRest.
+# the $copied nodes, which grows with the rows and indexes that arrive there, and the lines of $replicas.
+# Only the names of resources are shown, because other messages quote the command lines of pgBackRest.
 def describe_resource: {
     postgres_service: "a Postgres service", unit: "a systemd unit", instance: "an instance", node: "a node's primary",
     patroni_config: "Patroni's configuration", postgres_database: "the Postgres database",
@@ -30,5 +30,6 @@ def describe_step:
 | [($entry | values | "\(describe_step) \(.timestamp)"),
   (select($is_copying) | $copied[] as $node
     | [$keys[] | select(.key | startswith("\($node)/members/")).value.xlog_location? | numbers] | max | values
-    | "\($node) has written \(. / 1000000 | floor) MB")]
+    | "\($node) has written \(. / 1000000 | floor) MB"),
+  ($replicas / "\n")[]]
 | join(", ")

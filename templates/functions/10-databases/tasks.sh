@@ -64,18 +64,33 @@ follow_task() {
   done
 }
 
-# Prints the task's latest step, and how much each node that it copies has written. Fails if that could not be read.
-# Saves the end of its log to a file.
+# Prints the task's latest step, and how far it has got with each node or replica that it copies. Fails if that could not
+# be read. Saves the end of its log to a file.
 get_task_progress() {
   local path="$1" database="$2"
-  local directory copied='[]' keys='{}'
+  local directory copied='[]' keys='{}' replicas=''
   api_get "${path}/log?limit=100" >"${SCRATCH}/task-log.json" 2>/dev/null || return
   if [[ -n "${database}" ]]; then
     directory=$(get_database_directory "${database}")
     copied=$(jq -c '.copied // []' "${directory}/record.json")
+    keys=$(get_keys_below "/patroni/${database}:" 3>/dev/null) || return
+    replicas=$(describe_replica_copies "${database}" <<<"${keys}")
   fi
-  if [[ "${copied}" != '[]' ]]; then keys=$(get_keys_below "/patroni/${database}:" 3>/dev/null) || return; fi
-  jq_describe_task_progress -nr --argjson copied "${copied}" "${SCRATCH}/task-log.json" - <<<"${keys}" 2>/dev/null
+  jq_describe_task_progress -nr --argjson copied "${copied}" --arg replicas "${replicas}" \
+    "${SCRATCH}/task-log.json" - <<<"${keys}" 2>/dev/null
+}
+
+# Reads the Patroni keys of a database, and prints a line for each node whose primary is sending a base backup.
+describe_replica_copies() {
+  local database="$1"
+  local sql node primary megabytes
+  sql=$(sql_streamed_megabytes)
+  jq -r '([to_entries[] | select(.value.state? == "creating replica").key | split("/")[0]] | unique[]) as $node
+    | "\($node) \(.["\($node)/leader"] | values)"' \
+    | while read -r node primary; do
+      megabytes=$(ask_instance "${database}" "${primary}" postgres "${sql}")
+      if [[ "${megabytes}" != 'null' ]]; then echo "${node} has sent ${megabytes} MB to new replicas"; fi
+    done
 }
 
 # While it copies a node, the Control Plane twice waits for a commit on each other node.

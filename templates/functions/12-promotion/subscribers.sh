@@ -84,6 +84,7 @@ resume_subscriber() {
   # A peer that has its slot has been checked, or has been added again.
   if [[ -n "${slot}" ]] && ! jq -e --arg node "${node}" --arg slot "${slot}" \
     'any(.[$node].slots[]; . == $slot)' "${SCRATCH}/profiles-${scope}" >/dev/null; then
+    info "Resuming replication from ${scope} to ${peer}, and checking it for gaps"
     check_subscriber "$@" "${progress}"
   fi
   sql=$(sql_unpark_slot peer="${peer}" slot="${slot}")
