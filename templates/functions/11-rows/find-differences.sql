@@ -13,18 +13,26 @@ CREATE TEMP TABLE repairs (node text, action text, rows bigint, error text);
 CREATE TEMP TABLE inserted (name text, key text, node text);
 CREATE INDEX ON inserted USING hash (key);
 
--- The SQL for the values of these columns as a list of literals.
-CREATE FUNCTION pg_temp.list_values(columns text[]) RETURNS text LANGUAGE sql AS $$
-  SELECT format('array_to_string(ARRAY[%s]::text[], %L)', string_agg(format('quote_nullable(%s)', name), ', '), ', ')
+-- The SQL for a text array that has an expression for each of these columns. Their own collations might conflict, or
+-- ignore case.
+CREATE FUNCTION pg_temp.map_columns(columns text[], expression text) RETURNS text LANGUAGE sql AS $$
+  SELECT format('ARRAY[%s]::text[]', string_agg(format(expression, name) || ' COLLATE "default"', ', '))
   FROM unnest(columns) AS name $$;
 
--- The query for a table's rows. Rows without a key are counted, which needs an end.
+-- The SQL for the values of these columns as a list of literals.
+CREATE FUNCTION pg_temp.list_values(columns text[]) RETURNS text LANGUAGE sql AS $$
+  SELECT format('array_to_string(%s, %L)', pg_temp.map_columns(columns, 'quote_nullable(%s)'), ', ') $$;
+
+-- The query for a table's rows. Rows without a key are counted, which needs an end. The hash is not taken of `others`,
+-- because quoting takes several times as long as hashing.
 CREATE FUNCTION pg_temp.select_rows(t tables) RETURNS text LANGUAGE sql AS $$
   SELECT format($sql$
-    SELECT *, abs(hashtext(key) %% %s) AS bucket, CASE WHEN %L THEN hashtextextended(others, 0) ELSE 0 END AS hash
-    FROM (SELECT %s AS key, %s AS others, coalesce(%s, false) AS is_shared, xmin AS xid, ctid AS tid
+    SELECT *, abs(hashtext(key) %% %s) AS bucket
+    FROM (SELECT %s AS key, %s AS others, CASE WHEN %L THEN hash_array_extended(%s, 0) ELSE 0 END AS hash,
+        coalesce(%s, false) AS is_shared, xmin AS xid, ctid AS tid
       FROM ONLY %s WHERE %L OR coalesce(pg_xact_commit_timestamp(xmin) <= %L, true)) AS rows $sql$,
-    (t.size / 100 + 1)::int, t.has_updates, pg_temp.list_values(t.keys), pg_temp.list_values(t.others), t.filter,
+    (t.size / 100 + 1)::int, pg_temp.list_values(t.keys), pg_temp.list_values(t.others),
+    t.has_updates, pg_temp.map_columns(t.others, '%s::text'), t.filter,
     t.name, t.has_key, current_setting('plan.cutoff')) $$;
 
 -- Reads the rows that meet a condition, and returns the keys on which the nodes differ. Identical rows are

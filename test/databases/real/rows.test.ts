@@ -21,9 +21,9 @@ const loss = (node: string, origin: string, after: number, before: number) =>
   JSON.stringify({ node, origin, after, before });
 
 /** n1 and n2 have survived n3. `receive` commits a transaction of n3 from a given second on some of them. */
-async function startSurvivors() {
+async function startSurvivors(tables = schema) {
   const nodes = await startNodes('n1', 'n2', 'n3');
-  await nodes.replicate('n1', schema);
+  await nodes.replicate('n1', tables);
   nodes.stop('n3');
   nodes.describe('n1', 'n2');
   nodes.cluster.database.spec.nodes.pop();
@@ -59,6 +59,30 @@ test('a survivor gets the inserts, updates and deletes that it has missed, and k
   ).toBe('4');
   expect(sql('n2', "SELECT pg_replication_origin_oid('plan_recovery')")).toBe('');
   expect([...cluster.etcd.keys()].join()).not.toContain('losses');
+}, 240_000);
+
+test('columns of any type and collation are compared by their exact text', async () => {
+  const { sql, receive, lose, verify } = await startSurvivors(
+    `CREATE TABLE mixed (key text COLLATE "C", hash text COLLATE "POSIX", first text COLLATE "C",
+      last text COLLATE "POSIX", amount numeric, data json, place point, tags text[], PRIMARY KEY (key, hash))`,
+  );
+  const changes = [
+    'first = last, last = first',
+    "last = ''",
+    'amount = 1.00',
+    `data = '{"a": 1}'`,
+    "tags = '{NULL}'",
+  ];
+  receive(
+    ['n1', 'n2'],
+    1,
+    `INSERT INTO mixed SELECT n, '', 'a', NULL, 1.0, '{}', '(1,2)', '{}' FROM generate_series(0, 9) AS n`,
+  );
+  for (const [key, change] of changes.entries())
+    receive(['n1'], 2, `UPDATE mixed SET ${change} WHERE key = '${key}'`);
+  lose('n2', 1, 5);
+  expectExit(await verify(), 0, 'on n2 (5 updates)', /db1 +ok/u);
+  expect(sql('n2', 'TABLE mixed ORDER BY key')).toBe(sql('n1', 'TABLE mixed ORDER BY key'));
 }, 240_000);
 
 test('a row that is deleted while it is being copied does not come back', async () => {
