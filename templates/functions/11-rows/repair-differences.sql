@@ -3,6 +3,14 @@
 -- A row gets its original commit time, so that a later change still wins against it. It also gets an origin, so that Spock
 -- does not replicate it. Triggers stay off, as they do for Spock. A row that has changed since it was read is left alone.
 -- Writes: INSERT, UPDATE and DELETE on the nodes that have missed them, and the old rows to plan_recovery.replaced_rows
+CREATE FUNCTION pg_temp.write_update(d differences, t tables) RETURNS text LANGUAGE sql AS $$
+  -- A column that is GENERATED ALWAYS AS IDENTITY cannot be set. The union gives the literals their names and types.
+  SELECT format('UPDATE ONLY %1$s SET (%2$s) = (SELECT %2$s FROM (
+      SELECT %3$s FROM ONLY %1$s WHERE false UNION ALL SELECT %4$s) AS latest) WHERE %5$s',
+    t.name, string_agg(quote_ident(attname), ', '), array_to_string(t.others, ', '), d.others, d.address)
+  FROM pg_attribute
+  WHERE attrelid = t.name::regclass AND quote_ident(attname) = ANY (t.others) AND attidentity <> 'a' $$;
+
 CREATE FUNCTION pg_temp.write_statement(d differences, t tables) RETURNS text LANGUAGE sql AS $$
   SELECT CASE WHEN d.action <> 'insert' THEN format(
       'INSERT INTO plan_recovery.replaced_rows SELECT now(), %L, to_jsonb(t.*) FROM ONLY %1$s AS t WHERE %s; ',
@@ -10,8 +18,7 @@ CREATE FUNCTION pg_temp.write_statement(d differences, t tables) RETURNS text LA
     || CASE d.action
       WHEN 'insert' THEN format('INSERT INTO %s (%s) OVERRIDING SYSTEM VALUE VALUES (%s)',
         t.name, array_to_string(t.keys || t.others, ', '), concat_ws(', ', d.key, nullif(d.others, '')))
-      WHEN 'update' THEN format('UPDATE ONLY %s SET (%s) = ROW(%s) WHERE %s',
-        t.name, array_to_string(t.others, ', '), d.others, d.address)
+      WHEN 'update' THEN pg_temp.write_update(d, t)
       ELSE format('DELETE FROM ONLY %s WHERE %s', t.name, d.address) END $$;
 
 -- The rows of one commit go into one transaction again. Deletes come first, because they may free a unique value.

@@ -61,10 +61,11 @@ test('a survivor gets the inserts, updates and deletes that it has missed, and k
   expect([...cluster.etcd.keys()].join()).not.toContain('losses');
 }, 240_000);
 
-test('columns of any type and collation are compared by their exact text', async () => {
+test('columns of any type and collation are compared by their exact text, and repaired', async () => {
   const { sql, receive, lose, verify } = await startSurvivors(
     `CREATE TABLE mixed (key text COLLATE "C", hash text COLLATE "POSIX", first text COLLATE "C",
-      last text COLLATE "POSIX", amount numeric, data json, place point, tags text[], PRIMARY KEY (key, hash))`,
+      last text COLLATE "POSIX", amount numeric, data json, place point, tags text[],
+      code char(3) DEFAULT 'ab', flags bit(3) DEFAULT '101', number int GENERATED ALWAYS AS IDENTITY, PRIMARY KEY (key, hash))`,
   );
   const changes = [
     'first = last, last = first',
