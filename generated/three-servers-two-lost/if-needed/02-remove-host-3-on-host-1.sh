@@ -2636,18 +2636,26 @@ sql_find_differences() {
     CREATE TEMP TABLE inserted (name text, key text, node text);
     CREATE INDEX ON inserted USING hash (key);
 
-    -- The SQL for the values of these columns as a list of literals.
-    CREATE FUNCTION pg_temp.list_values(columns text[]) RETURNS text LANGUAGE sql AS $$
-      SELECT format('array_to_string(ARRAY[%s]::text[], %L)', string_agg(format('quote_nullable(%s)', name), ', '), ', ')
+    -- The SQL for a text array that has an expression for each of these columns. Their own collations might conflict, or
+    -- ignore case.
+    CREATE FUNCTION pg_temp.map_columns(columns text[], expression text) RETURNS text LANGUAGE sql AS $$
+      SELECT format('ARRAY[%s]::text[]', string_agg(format(expression, name) || ' COLLATE "default"', ', '))
       FROM unnest(columns) AS name $$;
 
-    -- The query for a table's rows. Rows without a key are counted, which needs an end.
+    -- The SQL for the values of these columns as a list of literals.
+    CREATE FUNCTION pg_temp.list_values(columns text[]) RETURNS text LANGUAGE sql AS $$
+      SELECT format('array_to_string(%s, %L)', pg_temp.map_columns(columns, 'quote_nullable(%s)'), ', ') $$;
+
+    -- The query for a table's rows. Rows without a key are counted, which needs an end. The hash is not taken of `others`,
+    -- because quoting takes several times as long as hashing.
     CREATE FUNCTION pg_temp.select_rows(t tables) RETURNS text LANGUAGE sql AS $$
       SELECT format($sql$
-        SELECT *, abs(hashtext(key) %% %s) AS bucket, CASE WHEN %L THEN hashtextextended(others, 0) ELSE 0 END AS hash
-        FROM (SELECT %s AS key, %s AS others, coalesce(%s, false) AS is_shared, xmin AS xid, ctid AS tid
+        SELECT *, abs(hashtext(key) %% %s) AS bucket
+        FROM (SELECT %s AS key, %s AS others, CASE WHEN %L THEN hash_array_extended(%s, 0) ELSE 0 END AS hash,
+            coalesce(%s, false) AS is_shared, xmin AS xid, ctid AS tid
           FROM ONLY %s WHERE %L OR coalesce(pg_xact_commit_timestamp(xmin) <= %L, true)) AS rows $sql$,
-        (t.size / 100 + 1)::int, t.has_updates, pg_temp.list_values(t.keys), pg_temp.list_values(t.others), t.filter,
+        (t.size / 100 + 1)::int, pg_temp.list_values(t.keys), pg_temp.list_values(t.others),
+        t.has_updates, pg_temp.map_columns(t.others, '%s::text'), t.filter,
         t.name, t.has_key, current_setting('plan.cutoff')) $$;
 
     -- Reads the rows that meet a condition, and returns the keys on which the nodes differ. Identical rows are
@@ -2775,6 +2783,14 @@ SQL
 # Writes: INSERT, UPDATE and DELETE on the nodes that have missed them, and the old rows to plan_recovery.replaced_rows
 sql_repair_differences() {
   cat <<'SQL'
+    CREATE FUNCTION pg_temp.write_update(d differences, t tables) RETURNS text LANGUAGE sql AS $$
+      -- A column that is GENERATED ALWAYS AS IDENTITY cannot be set. The union gives the literals their names and types.
+      SELECT format('UPDATE ONLY %1$s SET (%2$s) = (SELECT %2$s FROM (
+          SELECT %3$s FROM ONLY %1$s WHERE false UNION ALL SELECT %4$s) AS latest) WHERE %5$s',
+        t.name, string_agg(quote_ident(attname), ', '), array_to_string(t.others, ', '), d.others, d.address)
+      FROM pg_attribute
+      WHERE attrelid = t.name::regclass AND quote_ident(attname) = ANY (t.others) AND attidentity <> 'a' $$;
+
     CREATE FUNCTION pg_temp.write_statement(d differences, t tables) RETURNS text LANGUAGE sql AS $$
       SELECT CASE WHEN d.action <> 'insert' THEN format(
           'INSERT INTO plan_recovery.replaced_rows SELECT now(), %L, to_jsonb(t.*) FROM ONLY %1$s AS t WHERE %s; ',
@@ -2782,8 +2798,7 @@ sql_repair_differences() {
         || CASE d.action
           WHEN 'insert' THEN format('INSERT INTO %s (%s) OVERRIDING SYSTEM VALUE VALUES (%s)',
             t.name, array_to_string(t.keys || t.others, ', '), concat_ws(', ', d.key, nullif(d.others, '')))
-          WHEN 'update' THEN format('UPDATE ONLY %s SET (%s) = ROW(%s) WHERE %s',
-            t.name, array_to_string(t.others, ', '), d.others, d.address)
+          WHEN 'update' THEN pg_temp.write_update(d, t)
           ELSE format('DELETE FROM ONLY %s WHERE %s', t.name, d.address) END $$;
 
     -- The rows of one commit go into one transaction again. Deletes come first, because they may free a unique value.
