@@ -2830,8 +2830,8 @@ sql_find_differences() {
     CREATE TEMP TABLE inserted (name text, key text, node text);
     CREATE INDEX ON inserted USING hash (key);
 
-    -- The SQL for a text array that has an expression for each of these columns. Their own collations might conflict, or
-    -- ignore case.
+    -- The SQL for a text array that has an expression for each of these columns. Their own collations might
+    -- conflict, or ignore case.
     CREATE FUNCTION pg_temp.map_columns(columns text[], expression text) RETURNS text LANGUAGE sql AS $$
       SELECT format('ARRAY[%s]::text[]', string_agg(format(expression, name) || ' COLLATE "default"', ', '))
       FROM unnest(columns) AS name $$;
@@ -2840,8 +2840,8 @@ sql_find_differences() {
     CREATE FUNCTION pg_temp.list_values(columns text[]) RETURNS text LANGUAGE sql AS $$
       SELECT format('array_to_string(%s, %L)', pg_temp.map_columns(columns, 'quote_nullable(%s)'), ', ') $$;
 
-    -- The query for a table's rows. Rows without a key are counted, which needs an end. The hash is not taken of `others`,
-    -- because quoting takes several times as long as hashing.
+    -- The query for a table's rows. Rows without a key are counted, which needs an end. The hash is not taken of
+    -- `others`, because quoting takes several times as long as hashing.
     CREATE FUNCTION pg_temp.select_rows(t tables) RETURNS text LANGUAGE sql AS $$
       SELECT format($sql$
         SELECT *, abs(hashtext(key) %% %s) AS bucket
@@ -2978,7 +2978,8 @@ SQL
 sql_repair_differences() {
   cat <<'SQL'
     CREATE FUNCTION pg_temp.write_update(d differences, t tables) RETURNS text LANGUAGE sql AS $$
-      -- A column that is GENERATED ALWAYS AS IDENTITY cannot be set. The union gives the literals their names and types.
+      -- A column that is GENERATED ALWAYS AS IDENTITY cannot be set.
+      -- The union gives the literals their names and types.
       SELECT format('UPDATE ONLY %1$s SET (%2$s) = (SELECT %2$s FROM (
           SELECT %3$s FROM ONLY %1$s WHERE false UNION ALL SELECT %4$s) AS latest) WHERE %5$s',
         t.name, string_agg(quote_ident(attname), ', '), array_to_string(t.others, ', '), d.others, d.address)

@@ -13,8 +13,8 @@ CREATE TEMP TABLE repairs (node text, action text, rows bigint, error text);
 CREATE TEMP TABLE inserted (name text, key text, node text);
 CREATE INDEX ON inserted USING hash (key);
 
--- The SQL for a text array that has an expression for each of these columns. Their own collations might conflict, or
--- ignore case.
+-- The SQL for a text array that has an expression for each of these columns. Their own collations might
+-- conflict, or ignore case.
 CREATE FUNCTION pg_temp.map_columns(columns text[], expression text) RETURNS text LANGUAGE sql AS $$
   SELECT format('ARRAY[%s]::text[]', string_agg(format(expression, name) || ' COLLATE "default"', ', '))
   FROM unnest(columns) AS name $$;
@@ -23,8 +23,8 @@ CREATE FUNCTION pg_temp.map_columns(columns text[], expression text) RETURNS tex
 CREATE FUNCTION pg_temp.list_values(columns text[]) RETURNS text LANGUAGE sql AS $$
   SELECT format('array_to_string(%s, %L)', pg_temp.map_columns(columns, 'quote_nullable(%s)'), ', ') $$;
 
--- The query for a table's rows. Rows without a key are counted, which needs an end. The hash is not taken of `others`,
--- because quoting takes several times as long as hashing.
+-- The query for a table's rows. Rows without a key are counted, which needs an end. The hash is not taken of
+-- `others`, because quoting takes several times as long as hashing.
 CREATE FUNCTION pg_temp.select_rows(t tables) RETURNS text LANGUAGE sql AS $$
   SELECT format($sql$
     SELECT *, abs(hashtext(key) %% %s) AS bucket

@@ -4,7 +4,8 @@
 -- does not replicate it. Triggers stay off, as they do for Spock. A row that has changed since it was read is left alone.
 -- Writes: INSERT, UPDATE and DELETE on the nodes that have missed them, and the old rows to plan_recovery.replaced_rows
 CREATE FUNCTION pg_temp.write_update(d differences, t tables) RETURNS text LANGUAGE sql AS $$
-  -- A column that is GENERATED ALWAYS AS IDENTITY cannot be set. The union gives the literals their names and types.
+  -- A column that is GENERATED ALWAYS AS IDENTITY cannot be set.
+  -- The union gives the literals their names and types.
   SELECT format('UPDATE ONLY %1$s SET (%2$s) = (SELECT %2$s FROM (
       SELECT %3$s FROM ONLY %1$s WHERE false UNION ALL SELECT %4$s) AS latest) WHERE %5$s',
     t.name, string_agg(quote_ident(attname), ', '), array_to_string(t.others, ', '), d.others, d.address)
