@@ -116,7 +116,10 @@ test('a restored node rejects clients until it is complete, even if the opening 
   expect(read('plan-recovery/closed/db1')).toBe('n1\n');
   cluster.onRequest = () => {};
   cluster.task = { status: 'completed' };
+  const sent = cluster.commands.length;
   expectExit(await restore(), 0, 'Opening node n1');
+  // The failed update may have let clients in, so the node is not examined and completed again.
+  expect(cluster.commands.slice(sent).join()).not.toContain('has_large_objects');
   expect(cluster.changes.slice(0, 3)).toEqual([creation, update, update]);
   expect(cluster.bodies.slice(0, 3).map(({ spec }) => spec.nodes[0]?.pg_hba_conf ?? [])).toEqual([
     [expect.stringContaining('reject')],

@@ -329,7 +329,7 @@ require_verified_nodes() {
   local directory closed findings finding
   directory=$(get_database_directory "${database}")
   closed=$(get_closed_nodes "${directory}"/{record,request}.json)
-  if [[ -z "${closed}" ]] || jq -e '.update.kind == "opening"' "${directory}/record.json" >/dev/null; then return 0; fi
+  if [[ -z "${closed}" ]] || is_opening_sent "${database}"; then return 0; fi
   poll_until "${DEADLINE_API}" "the verification of ${database}" 'verified|final' probe_verification "${database}" || true
   if [[ "${LAST_STATE}" == 'verified' ]]; then return 0; fi
   findings=$(jq -r '(.problems + .unknowns)[]' "${SCRATCH}/row.json")
@@ -3183,13 +3183,13 @@ read_profiles() {
   jq -r "${filter}" "${SCRATCH}/profiles-${node}.json"
 }
 
-# Runs statements on the primary of the target, as the profiles of a node name it. Some of them read a whole table.
+# Runs statements on the primary of the target, as the profiles of a node name it.
 change_node() {
   local database="$1" node="$2" target="$3" sql="$4"
   local name instance
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
   instance=$(read_profiles "${node}" ".profiles[\"${target}\"].instance")
-  query_seconds="${DEADLINE_TRANSFER}" run query_instance "${database}" "${instance}" "${name}" "${sql}" </dev/null
+  run query_instance "${database}" "${instance}" "${name}" "${sql}" </dev/null
 }
 
 # Without an entry in the baseline, the next backup would record the node as it is now, with whatever it lacks.
@@ -3314,7 +3314,8 @@ restore_sequences() {
   while read -r sequence; do
     sql=$(sql_restore_sequence sequence="${sequence}")
     # Change: psql ALTER SEQUENCE ... (on the rebuilt node only: its old range, after its last key)
-    change_node "${database}" "${node}" "${node}" "${sql}" || warn_failed_statement "${database}" "${node}"
+    query_seconds="${DEADLINE_TRANSFER}" change_node "${database}" "${node}" "${node}" "${sql}" \
+      || warn_failed_statement "${database}" "${node}"
   done <<<"${sequences}"
 }
 
@@ -3324,7 +3325,7 @@ refresh_views() {
     return 0
   fi
   info "Refreshing the materialized views of ${node} in database ${database}"
-  close_gaps "${database}" "${node}" view
+  query_seconds="${DEADLINE_TRANSFER}" close_gaps "${database}" "${node}" view
 }
 
 # Says what no other node could give to a copy.
@@ -3566,6 +3567,13 @@ needs_opening() {
   closed=$(get_closed_nodes "${directory}"/{record,request}.json)
   postponed=$(get_postponed_hosts "${directory}/record.json")
   [[ -n "${closed}${postponed}" ]]
+}
+
+is_opening_sent() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -e '.update.kind == "opening"' "${directory}/record.json" >/dev/null
 }
 
 has_unfinished_addition() {
@@ -4428,7 +4436,8 @@ restore_from_repository() {
   report_restore_point "${database}"
   report_dropped_repositories "${database}"
   node=$(jq -r '.spec.nodes[0].name' "${directory}/request.json")
-  complete_nodes "${database}" "${node}"
+  # Completing a node restarts sequences, which clients may be using by now.
+  if ! is_opening_sent "${database}"; then complete_nodes "${database}" "${node}"; fi
   open_restored_node "${database}"
   voters=$(get_voters)
   record_missing_hosts "${database}" "${voters}"

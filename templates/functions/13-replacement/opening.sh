@@ -68,6 +68,13 @@ needs_opening() {
   [[ -n "${closed}${postponed}" ]]
 }
 
+is_opening_sent() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -e '.update.kind == "opening"' "${directory}/record.json" >/dev/null
+}
+
 has_unfinished_addition() {
   local database="$1"
   local directory

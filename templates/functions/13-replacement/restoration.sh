@@ -120,7 +120,8 @@ restore_from_repository() {
   report_restore_point "${database}"
   report_dropped_repositories "${database}"
   node=$(jq -r '.spec.nodes[0].name' "${directory}/request.json")
-  complete_nodes "${database}" "${node}"
+  # Completing a node restarts sequences, which clients may be using by now.
+  if ! is_opening_sent "${database}"; then complete_nodes "${database}" "${node}"; fi
   open_restored_node "${database}"
   voters=$(get_voters)
   record_missing_hosts "${database}" "${voters}"
