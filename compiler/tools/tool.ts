@@ -5,7 +5,7 @@ import { line, type ValueOf } from '../cluster/hosts.ts';
 
 /** Bundled together or not at all. */
 export const etcdTools = ['etcd', 'etcdctl', 'etcdutl'] as const;
-export const toolNames = [...etcdTools, 'jq', 'age'] as const;
+export const toolNames = [...etcdTools, 'jq', 'age', 'ace'] as const;
 export type ToolName = (typeof toolNames)[number];
 
 /** Supported architectures, named as in etcd releases. */

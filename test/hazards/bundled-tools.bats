@@ -10,6 +10,7 @@ setup_file() {
     printf '# %s\n' "${name}" >>"${tools}/${name}"
   done
   cp -- "${WORLD_SUITE}/tools/"{age,jq} "${tools}/"
+  printf '#!/bin/sh\necho ace version 2.1.0\n' >"${tools}/ace"
   "${TEST_HOME}/tools/tsx" "${TEST_HOME}/scripts/with-tools.ts" "${GENERATED}/${three}" "${tools}" \
     "${BATS_FILE_TMPDIR}/bundles/${three}"
   # Only scripts with bundled tools call uname.
