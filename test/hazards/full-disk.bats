@@ -15,11 +15,22 @@ load ../scripts/case
   run_script "${prepare}" --apply "${OPTIONS_FOR[@]}"
   assert_refuses 1 'No space left on device'
   assert_fix 'then run this script again'
-  fault 'etcdctl *snapshot save*' fail '1 Error: could not write snapshot: no space left on device' 1
+  fault 'mv *saving.db' fail '1 mv: No space left on device' 1
   run_script "${prepare}" --apply "${OPTIONS_FOR[@]}"
-  assert_refuses 1 'no space left on device'
+  assert_refuses 1 'No space left on device'
   assert [ ! -e "$(run_dir host-1)/snapshot.db" ]
   assert_sound
+  applied "${prepare}" "${OPTIONS_FOR[@]}"
+}
+
+@test "the database of a temporary etcd that has died is not taken for a snapshot" {
+  build_world "${three}"
+  options_for "${prepare}"
+  # shellcheck disable=SC2016 # the fake expands it
+  fault 'etcdctl *get plan-recovery' run 'cd "${WORLD}/processes" && kill -KILL *; exit 0' 1
+  run_script "${prepare}" --apply "${OPTIONS_FOR[@]}"
+  assert_refuses 75 'did not shut down cleanly: status 137'
+  assert [ ! -e "$(run_dir host-1)/snapshot.db" ]
   applied "${prepare}" "${OPTIONS_FOR[@]}"
 }
 

@@ -52,4 +52,4 @@ stops_on_signal() {
 }
 
 @test "Ctrl-C stops a script during a Docker command" { stops_on_signal INT 130 'docker swarm init*' 'mv *snapshot.db'; }
-@test "SIGTERM stops a script and its temporary etcd" { stops_on_signal TERM 143 'etcdctl *snapshot save*' 'etcdctl *get *'; }
+@test "SIGTERM stops a script and its temporary etcd" { stops_on_signal TERM 143 'etcdctl *get *' 'cp -a * etcd *'; }

@@ -63,7 +63,7 @@ load ../scripts/case
   world_before "${start}"
   clear_journal
   applied "${prepare}" "${fenced[@]}"
-  assert_not_ran 'etcdctl .*snapshot save'
+  assert_not_ran 'etcd .*--force-new-cluster'
   applied "${start}"
   assert_equal "$(members_now | cut -d '|' -f 2)" 'host-1'
 }

@@ -44,9 +44,7 @@ export function checkRefusal({ status, calls }: Result): void {
 
 function isOnCopy(command: string): boolean {
   if (command.startsWith('mv ')) return /-- plan-recovery\/\S+ plan-recovery\//u.test(command);
-  return /^(?:mkdir |(?:rm|cp|chown|chmod|etcd|etcdutl|etcdctl .*snapshot save) .*plan-recovery\/)/u.test(
-    command,
-  );
+  return /^(?:mkdir |(?:rm|cp|chown|chmod|etcd|etcdutl) .*plan-recovery\/)/u.test(command);
 }
 
 function getCurrentCluster(): string {

@@ -1,5 +1,5 @@
-# etcd cannot save a snapshot without quorum. So a temporary etcd does it, as a one-member cluster on a copy of the
-# data. Unlike member/snap/db, the result includes the write-ahead log and has a checksum.
+# etcd cannot save a snapshot without quorum. So a temporary one-member etcd applies the write-ahead log to a copy of
+# the data. A snapshot is that database followed by its SHA-256; "etcdctl snapshot save" takes far longer to stream it.
 salvage_snapshot() {
   local file="$1"
   local copy="${RUN_DIR}/copy"
@@ -10,10 +10,34 @@ salvage_snapshot() {
     skip_newest_raft_snapshot "${copy}"
   done
   if [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then require_known_stored_servers; fi
-  # Change: etcdctl snapshot save ${file}
-  run etcdctl_within "${DEADLINE_TRANSFER}" snapshot save "${file}"
-  stop_temporary_etcd
+  shut_down_temporary_etcd
+  run mv -T -- "${copy}/member/snap/db" "${file}"
+  run append_checksum "${file}"
   run rm -rf -- "${copy:?}"
+}
+
+# Unlike a kill, a clean shutdown leaves everything in the database file. etcd then ends itself with the same signal.
+shut_down_temporary_etcd() {
+  local status=0 terminated=143
+  kill -TERM "${ETCD_PID}" 2>/dev/null || true
+  wait_for "${DEADLINE_TRANSFER}" 'the temporary etcd to shut down' exited probe_process "${ETCD_PID}"
+  wait "${ETCD_PID}" 2>/dev/null || status=$?
+  ETCD_PID=''
+  if ((status != 0 && status != terminated)); then
+    die 75 "the temporary etcd did not shut down cleanly: status ${status}" \
+      "check ${DATA_DIR}/${RUN_DIR}/etcd.log and the free disk space, then run this script again"
+  fi
+}
+
+probe_process() {
+  local pid="$1"
+  if [[ -d "/proc/${pid}" ]]; then echo running; else echo exited; fi
+}
+
+append_checksum() {
+  local file="$1"
+  openssl dgst -sha256 -binary -out "${SCRATCH}/checksum" "${file}" && cat -- "${SCRATCH}/checksum" >>"${file}" \
+    && sync -- "${file}"
 }
 
 # A member without a leader writes nothing unless it restarts, so it can keep running. Sets COPIED_DIGEST.
