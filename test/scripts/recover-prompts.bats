@@ -19,6 +19,8 @@ echo "${name}" "$@" >>calls
 if [[ -e "done.${name}" ]]; then exit 0; fi
 if [[ -e "refuse.${name}" ]]; then echo 'ERROR: run another script first' && exit 78; fi
 if [[ "$*" != *--apply* ]]; then exit 3; fi
+if [[ -e "interrupt.${name}" ]]; then kill -TERM "${PPID}" && exit 0; fi
+if [[ -e "terminate.${name}" ]]; then exit 143; fi
 if [[ -e "ask.${name}" ]]; then read -rp 'Type host-2: ' typed && echo "typed ${typed}"; fi
 : >"done.${name}"
 mkdir -p /data/pgedge/control-plane/plan-recovery
@@ -59,6 +61,20 @@ type_in_terminal() {
   run_recover host-2 --yes
   assert_refuses 78 'ERROR: run another script first'
   assert_line --partial '05-reattach-on-host-2.sh stopped.'
+}
+
+@test "recover.sh ends with one next step, whether it or its script is interrupted" {
+  local signalled
+  for signalled in interrupt terminate; do
+    touch "${copy}/${signalled}.02-restore-on-host-1.sh"
+    run_recover host-1 --yes
+    assert_ended 143
+    assert_line --index -1 --partial 'Interrupted. To continue, run the same command again.'
+    refute_line --partial 'Follow its advice'
+    rm "${copy}/${signalled}.02-restore-on-host-1.sh"
+  done
+  run grep -c '^03-' "${copy}/calls"
+  assert_output 0
 }
 
 @test "recover.sh --status and --json only dry-run, even with --yes" {
