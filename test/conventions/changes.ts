@@ -42,6 +42,7 @@ const harmless = [
   /^log: > \$\{LOG_FILE/u,
   /^require_etcd_tools: \$\{name\} \$\{argument\}$/u, // prints the version
   /^get_tool_version: \$@$/u, // prints the version
+  /^has_ace: ace --version$/u,
   /^decode_backup: \$\{decoder\} -dc$/u, // a decompressor, to standard output
   /^call_rclone: rclone /u, // lists features; transfers go through run
   /^get_repository_info: .* pgbackrest info /u,
@@ -56,7 +57,8 @@ const harmless = [
   /^(edit_removal_record|update_database|take_first_backups|start_first_backup): > \$\{directory\}\/\w+\.json$/u,
   /^(write_archive_head|collect_stack_file): (>|truncate .*) (\$\{target\}|manifest\.sha256)$/u,
   /^call_tar: tar /u, // to standard output; its other uses go through run
-  /: > \$\{(samples|response|task|error|database|profiles)_file\}$/u,
+  /: > \$\{(samples|response|task|error|database|profiles|container)_file\}$/u,
+  /^(configure_ace|write_certificates): (>|mkdir -p --) \$\{(directory|prefix)\}/u,
   /^get_instance_access: > \$\{access_file\}$/u,
   // The one real exception: a temporary Swarm service is the only way to query a database on another host.
   /^run_beside_instance: docker(_once|_retry)? service (create|logs|rm) /u,

@@ -15,6 +15,7 @@ export interface Answers {
   readonly received?: object;
   readonly syncEvent?: () => number;
   readonly streamedMegabytes?: () => number;
+  readonly backedUpMegabytes?: () => number;
   readonly hasCommits?: boolean | null;
   readonly disk?: object;
   readonly isArchived?: boolean | null;
@@ -82,6 +83,7 @@ export function answerQuery(
       }),
     }),
     pg_stat_progress_basebackup: answers.streamedMegabytes ?? (() => 0),
+    szCplt: answers.backedUpMegabytes ?? (() => 0),
     node_local_interface: () => true,
     jsonb_each_text: () => ('hasCommits' in answers ? answers.hasCommits : true),
     pg_switch_wal: () => (answers.isArchived === null ? null : '000000010000000000000003'),

@@ -303,6 +303,39 @@ test('the copy of a replica is waited for while it grows, too', async () => {
   );
 });
 
+test('a backup is waited for while it grows, too', async () => {
+  const { cluster, call, read } = await startHost();
+  const path = '/v1/databases/db1/tasks/t';
+  const primary = 'db1-n2-9ptayhma';
+  const task = { status: 'running', type: 'node_backup', database_id: 'db1', node_name: 'n2' };
+  cluster.overrides.set(`GET ${path}`, [200, task]);
+  cluster.overrides.set(`GET ${path}/log?limit=100`, [200, { entries: [] }]);
+  cluster.etcd.set('/patroni/db1:n2/leader', primary);
+  cluster.postgres[primary] = { backedUpMegabytes: () => Math.min(Number(read('clock')), 240) };
+  expectExit(
+    await call('re-add-host-2', `wait_for_task backup ${path}`),
+    75,
+    '240 MB backed up, no progress for 600 s',
+  );
+});
+
+test('a restore on this host shows how much has arrived', async () => {
+  const { cluster, call } = await startHost();
+  const path = '/v1/databases/db1/tasks/t';
+  cluster.overrides.set(`GET ${path}`, [
+    200,
+    { status: 'running', type: 'create', database_id: 'db1' },
+  ]);
+  cluster.overrides.set(`GET ${path}/log?limit=100`, [200, { entries: [] }]);
+  const restore = `data="instances/$(get_database db1 | jq -r '.instances[0].id')/data"
+    mkdir -p "$data"; head -c 2500000 /dev/urandom >"$data/table"`;
+  expectExit(
+    await call('re-add-host-2', `${restore}; wait_for_task restore ${path}`),
+    75,
+    '3 MB restored, no progress for 600 s',
+  );
+});
+
 test('the copy of a single table is waited for while it grows, too', async () => {
   const { call } = await startHost();
   const probe = `probe_table_copies() {
@@ -463,6 +496,23 @@ test('warns if a survivor may not have room for the WAL that it retains', async 
   expect(JSON.parse(cluster.etcd.get('plan-recovery/removed/db1') ?? '').size).toBe(50_331_648);
   cluster.postgres['db1-n1-689qacsi'] = { disk: { free: null } };
   expectExit(await run('re-add-host-2'), 3, 'could not check the free disk space of db1-n1');
+});
+
+test('a container is looked up once, and again when it has been replaced', async () => {
+  const { cluster, call } = await startHost();
+  cluster.docker.ps = 'old';
+  cluster.onRequest = () => {
+    cluster.docker.ps = 'new';
+    cluster.failingCommand = 'exec old';
+  };
+  const ask = 'get_instance_state db1 db1-n1-689qacsi app | jq -c "{is_primary}"';
+  const result = await call(
+    'verify',
+    `${ask}; ${ask}; get_database db1 >/dev/null; ${ask}; ${ask}`,
+  );
+  expect(result.output.match(/"is_primary":true/gu)).toHaveLength(4);
+  const calls = cluster.commands.flatMap((one) => /^docker (ps|exec \w+)/u.exec(one)?.[1] ?? []);
+  expect(calls).toEqual(['ps', 'exec old', 'exec old', 'exec old', 'ps', 'exec new', 'exec new']);
 });
 
 test("an instance's address is read from etcd once, and again after an update", async () => {

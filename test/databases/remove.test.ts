@@ -1,6 +1,8 @@
 // @module-tag slow
 
+import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
+import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { readRecording, setHostState, storeCertificates } from './cluster.ts';
 import { expectExit, startHost } from './host.ts';
@@ -265,6 +267,66 @@ test.each([
   cluster.rows.repaired = result;
   expectExit(await remove(), 75, message, 'add --accept-divergence db1');
   expect(cluster.changes).toEqual([]);
+});
+
+test('rows that stay different can be rebuilt from the most complete node', async () => {
+  const { cluster, remove } = await loseHost2();
+  cluster.progress.n3 = { n2: 1000 };
+  cluster.rows.repaired = differing;
+  expectExit(await remove(), 75, 'add --source-of-truth db1=n3');
+  expectExit(await remove('--source-of-truth', 'db1=n2'), 64, 'db1=n1 or db1=n3');
+  expect(cluster.changes).toEqual([]);
+
+  cluster.rows.repaired = {};
+  expectExit(await remove('--source-of-truth', 'db1=n3'), 0);
+  expect(cluster.commands.join()).toContain("AND 'n3' <> ''");
+});
+
+/** n1 has missed rows of public.t, and a program called ace records its calls and its settings. */
+async function loseHost2WithAce(version: string, orchestrator?: 'systemd') {
+  const host = await loseHost2(orchestrator);
+  const { cluster, directory } = host;
+  storeCertificates(cluster);
+  cluster.progress.n3 = { n2: 1000 };
+  cluster.rows.compared = { for_ace: [{ table: 'public.t', source: 'n3' }] };
+  const program = `#!/bin/sh
+    if [ "$1" = --version ]; then echo '${version}' && exit; fi
+    echo "$*" >>${directory}/ace-calls
+    cp pg_service.conf ${directory}/
+    touch public_t_diffs-1.json`;
+  writeFileSync(join(directory, 'bin/ace'), program, { mode: 0o755 });
+  return host;
+}
+
+test('ACE inserts the missed rows first, and its success proves nothing', async () => {
+  const { cluster, run, remove, read } = await loseHost2WithAce('ace version 2.1.0', 'systemd');
+  expectExit(await run('remove-host-2'), 3);
+  expect(() => read('ace-calls')).toThrow('ENOENT');
+
+  cluster.rows.repaired = differing;
+  expectExit(await remove(), 75, 'ACE is copying the rows of n2 in public.t', 'differ in 160 rows');
+  expect(read('ace-calls').trim().split('\n')).toEqual([
+    'table-diff --against-origin n2 survivors public.t',
+    expect.stringMatching(
+      /^table-repair .* --insert-only --source-of-truth n3 survivors public.t$/u,
+    ),
+  ]);
+  expect(read('pg_service.conf').match(/^\[.*/gmu)).toEqual(['[survivors.n1]', '[survivors.n3]']);
+  expect(cluster.changes).toEqual([]);
+});
+
+test("on Swarm, ACE runs in an instance's network, and its failure stops nothing", async () => {
+  const { cluster, remove } = await loseHost2WithAce('ace version 2.1.0');
+  cluster.failingCommand = 'table-diff';
+  expectExit(await remove(), 0, 'ACE has found no missing rows of n2 in public.t');
+  expect(cluster.commands.join()).toMatch(/docker run --rm --network container:\S+ .* table-diff/u);
+  expect(cluster.commands.join()).toContain('pg_temp.repair_node');
+});
+
+test('another program called ace is left alone', async () => {
+  const { remove, read } = await loseHost2WithAce('Ace editor 2.1', 'systemd');
+  expectExit(await remove(), 0);
+  expect(() => read('ace-calls')).toThrow('ENOENT');
 });
 
 test('an accepted difference is counted and left alone, and verification repeats it', async () => {

@@ -3,4 +3,4 @@
 {
   printf '%s\0' "${0##*/}" "$@"
   if [[ " $* " == *' put '* ]]; then cat; fi
-} | curl -q -sf --noproxy '*' --unix-socket "${0%/*}/../socket" --data-binary @- http://localhost/tool
+} | curl -q -sf --noproxy '*' --unix-socket "${0%/*}/../socket" --data-binary @- http://localhost/tool || exit 1

@@ -11,7 +11,7 @@ load ../scripts/case
 @test "phase 8 reports a removed host and the remaining fault tolerance" {
   world_with_two_voters
   applied "${verify}"
-  assert_output --partial 'host-3 has been removed, and must never start with its old data'
+  assert_output --partial 'A removed host must never start with its old data: host-3'
   assert_output --partial '2 of 3 servers are voting members; the cluster tolerates the loss of 0'
   assert_output --partial 'stopping either loses quorum'
 }

@@ -136,7 +136,9 @@ export async function compileHealthyBundle(
 ): Promise<Bundle> {
   const { name = 'lab', stackFile, before } = settings;
   const inventory = { ...inventoryOf(cluster, {}, {}, stackFile), cluster: name, before };
-  const { directory, scripts } = await compileBundle(cluster, inventory, name, 'host-1');
+  const tools = process.env.PLAN_LAB_TOOLS;
+  const options = tools === undefined ? [] : ['--tools', tools];
+  const { directory, scripts } = await compileBundle(cluster, inventory, name, 'host-1', options);
   return { directory: join(directory, '..'), subdirectory: 'host-1', scripts };
 }
 

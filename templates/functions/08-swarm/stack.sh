@@ -155,7 +155,7 @@ write_corrected_stack() {
 }
 
 report_stack_file() {
-  local file text name node host
+  local file text name node host removed=''
   file=$(get_stack_file)
   if [[ -n "${CORRECTED_STACK}" ]]; then
     text="${file} has replaced nodes or former addresses, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
@@ -168,8 +168,9 @@ report_stack_file() {
     fi
   done <<<"${PINS}"
   for host in "${HOSTS[@]}"; do
-    if ! is_registered "${host}"; then
-      warn "unless ${host} joins again, delete its service from your stack file: a deploy would let it start with its old data"
-    fi
+    if ! is_registered "${host}"; then removed+="${removed:+ or }${host}"; fi
   done
+  if [[ -n "${removed}" ]]; then
+    warn "if ${removed} does not join again, delete its service from your stack file: a deploy would let it start with its old data"
+  fi
 }

@@ -30,6 +30,15 @@ get_instance_access() (
     && jq -nce --arg id "${instance}" 'input[$id]' "${access_file}"
 )
 
+# Writes the superuser's certificates from get_instance_access to PREFIX.NAME, which has to be in memory.
+write_certificates() {
+  local access="$1" prefix="$2"
+  local name
+  for name in ca_cert superuser_cert superuser_key; do
+    jq -er --arg name "${name}" '.[$name]' <<<"${access}" | base64 -d >"${prefix}.${name}" || return
+  done
+}
+
 forget_instance_access() {
   local database="$1"
   : >"${SCRATCH}/access.${database}"

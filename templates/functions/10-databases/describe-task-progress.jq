@@ -1,5 +1,5 @@
 # Reads a task's log and then the Patroni keys of its database. Prints the latest step, and the amount of WAL of each of
-# the $copied nodes, which grows with the rows and indexes that arrive there, and the lines of $replicas.
+# the $copied nodes, which grows with the rows and indexes that arrive there, and the lines of $amounts.
 # Only the names of resources are shown, because other messages quote the command lines of pgBackRest.
 def describe_resource: {
     postgres_service: "a Postgres service", unit: "a systemd unit", instance: "an instance", node: "a node's primary",
@@ -31,5 +31,5 @@ def describe_step:
   (select($is_copying) | $copied[] as $node
     | [$keys[] | select(.key | startswith("\($node)/members/")).value.xlog_location? | numbers] | max | values
     | "\($node) has written \(. / 1000000 | floor) MB"),
-  ($replicas / "\n")[]]
+  ($amounts / "\n")[]]
 | join(", ")

@@ -64,19 +64,21 @@ follow_task() {
   done
 }
 
-# Prints the task's latest step, and how far it has got with each node or replica that it copies. Fails if that could not
+# Prints the task's latest step, and how far it has got with whatever it copies. Fails if that could not
 # be read. Saves the end of its log to a file.
 get_task_progress() {
   local path="$1" database="$2"
-  local directory copied='[]' keys='{}' replicas=''
+  local directory copied='[]' keys='{}' amounts
   api_get "${path}/log?limit=100" >"${SCRATCH}/task-log.json" 2>/dev/null || return
   if [[ -n "${database}" ]]; then
     directory=$(get_database_directory "${database}")
     copied=$(jq -c '.copied // []' "${directory}/record.json")
     keys=$(get_keys_below "/patroni/${database}:" 3>/dev/null) || return
-    replicas=$(describe_replica_copies "${database}" <<<"${keys}")
+    amounts=$(describe_replica_copies "${database}" <<<"${keys}")
+  else
+    amounts=$(describe_pgbackrest_progress "${SCRATCH}/task.json") || return
   fi
-  jq_describe_task_progress -nr --argjson copied "${copied}" --arg replicas "${replicas}" \
+  jq_describe_task_progress -nr --argjson copied "${copied}" --arg amounts "${amounts}" \
     "${SCRATCH}/task-log.json" - <<<"${keys}" 2>/dev/null
 }
 
@@ -91,6 +93,37 @@ describe_replica_copies() {
       megabytes=$(ask_instance "${database}" "${primary}" postgres "${sql}")
       if [[ "${megabytes}" != 'null' ]]; then echo "${node} has sent ${megabytes} MB to new replicas"; fi
     done
+}
+
+# Prints how much the task in a file has backed up or restored, or nothing for any other task.
+describe_pgbackrest_progress() {
+  local task_file="$1"
+  local task type database node
+  task=$(jq -r '"\(.type) \(.database_id) \(.node_name)"' "${task_file}") || return
+  read -r type database node <<<"${task}"
+  if [[ "${type}" == 'node_backup' ]]; then
+    describe_backup_progress "${database}" "${node}"
+  elif [[ "${type}" == 'create' ]]; then
+    describe_restore_progress "${database}"
+  fi
+}
+
+describe_backup_progress() {
+  local database="$1" node="$2"
+  local primary sql megabytes
+  primary=$(get_keys_below "/patroni/${database}:${node}/" 3>/dev/null | jq -er .leader) || return 0
+  sql=$(sql_backed_up_megabytes instance="${primary}")
+  megabytes=$(ask_instance "${database}" "${primary}" postgres "${sql}")
+  if [[ "${megabytes}" != 'null' ]]; then echo "${megabytes} MB backed up"; fi
+}
+
+# Postgres does not run yet, so only an instance in this host's data directory can be measured.
+describe_restore_progress() {
+  local database="$1"
+  local instance size
+  instance=$(get_database "${database}" | jq -er '.instances[0].id') || return 0
+  size=$(timeout 30 du -s --block-size=MB -- "instances/${instance}" 2>/dev/null) || true # files come and go
+  if [[ -n "${size}" ]]; then echo "${size%%MB*} MB restored"; fi
 }
 
 # While it copies a node, the Control Plane twice waits for a commit on each other node.

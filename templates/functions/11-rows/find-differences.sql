@@ -58,6 +58,11 @@ CREATE FUNCTION pg_temp.read_rows(t tables, number int, condition text) RETURNS 
     SELECT key FROM readings WHERE round = number GROUP BY key, copy
     HAVING every(is_shared) AND (count(*) < (SELECT count(*) FROM nodes) OR min(hash) <> max(hash))) AS keys $$;
 
+-- Whether a node has had the same version of a row, or none, in all three readings.
+CREATE FUNCTION pg_temp.is_unmoved(node text, key text, copy bigint) RETURNS boolean LANGUAGE sql AS $$
+  SELECT count(*) IN (0, 3) AND count(DISTINCT address) <= 1
+  FROM readings WHERE (node, key, copy) = ($1, $2, $3) $$;
+
 -- Decides what each node has to do about these keys. A row has been deleted if a node lacks it without having
 -- missed it. Otherwise its latest version counts, except that a copy has stamped its rows with the time of copying.
 CREATE FUNCTION pg_temp.judge_rows(t tables, keys text[]) RETURNS void LANGUAGE sql AS $$
@@ -67,8 +72,7 @@ CREATE FUNCTION pg_temp.judge_rows(t tables, keys text[]) RETURNS void LANGUAGE 
     states AS (
       SELECT name AS node, latest.key, latest.copy, latest.others, latest.at, own, own.hash IS NULL AS is_absent,
         own.hash = latest.hash AS is_current,
-        ARRAY(SELECT r.address FROM readings r WHERE (r.node, r.key, r.copy) = (name, latest.key, latest.copy))
-          IN ('{}', ARRAY[own.address, own.address, own.address]) AS is_unmoved,
+        pg_temp.is_unmoved(name, latest.key, latest.copy) AS is_unmoved,
         -- A delete may have overtaken the repair that has inserted the row.
         EXISTS (SELECT FROM inserted i WHERE (i.name, i.key, i.node) = (t.name, latest.key, nodes.name))
           AS is_inserted,
@@ -95,6 +99,21 @@ CREATE FUNCTION pg_temp.judge_rows(t tables, keys text[]) RETURNS void LANGUAGE 
     WHEN t.has_deletes THEN 'unexplained' END AS action) AS decision
   WHERE action IS NOT NULL $$;
 
+-- Where nothing explains a difference, the other nodes take the version of the source of truth, if one is named.
+CREATE FUNCTION pg_temp.follow_source(t tables) RETURNS void LANGUAGE sql AS $$
+  WITH doubts AS (
+      SELECT key FROM differences WHERE name = t.name AND key IN (SELECT key FROM readings) AND :'source' <> ''
+      GROUP BY key HAVING every(action = 'unexplained')),
+    settled AS (DELETE FROM differences WHERE name = t.name AND key IN (TABLE doubts))
+  INSERT INTO differences
+  SELECT t.name, doubts.key, name, CASE WHEN NOT pg_temp.is_unmoved(name, doubts.key, 1) THEN 'unexplained'
+      WHEN truth.hash IS NULL THEN 'delete' WHEN own.hash IS NULL THEN 'insert' ELSE 'update' END,
+    truth.others, truth.at, own.address
+  FROM doubts CROSS JOIN nodes
+  LEFT JOIN readings truth ON (truth.round, truth.node, truth.key) = (3, :'source', doubts.key)
+  LEFT JOIN readings own ON (own.round, own.node, own.key) = (3, name, doubts.key)
+  WHERE own.hash IS DISTINCT FROM truth.hash $$;
+
 CREATE FUNCTION pg_temp.compare_buckets(t tables, buckets int[]) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE keys text[];
 BEGIN
@@ -108,6 +127,7 @@ BEGIN
   END LOOP;
   ANALYZE readings;
   PERFORM pg_temp.judge_rows(t, keys);
+  PERFORM pg_temp.follow_source(t);
 END $$;
 
 -- It reads 20,000 buckets at a time, and stops at a million differences. That limits the temporary files. So does

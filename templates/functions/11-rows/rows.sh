@@ -30,7 +30,8 @@ repair_rows() {
 run_comparison() {
   local database="$1" nodes="$2" losses="$3" repair_sql="$4"
   local database_file="${SCRATCH}/compared-${database}.json" response_file="${SCRATCH}/rows-${database}"
-  local name instance sql
+  local name instance source sql
+  source=$(get_source_of_truth "${database}" "${nodes}")
   if ! get_database "${database}" >"${database_file}" \
     || ! instance=$(get_profiles "${database}" "${database_file}" | jq -er 'first(.[]).instance') \
     || ! losses=$(get_losses "${database}" | jq -c --argjson more "${losses}" '. + $more'); then
@@ -43,7 +44,7 @@ run_comparison() {
     sql_connect_nodes nodes="${nodes}" patience="${DEADLINE_FRESH}"
     sql_describe_tables
     sql_describe_losses losses="${losses}"
-    sql_find_differences
+    sql_find_differences source="${source}"
     echo "${repair_sql}"
     sql_report_differences
   )
@@ -53,6 +54,20 @@ run_comparison() {
   else
     echo null
   fi
+}
+
+# Prints the node that --source-of-truth names for a database, or nothing. Any other name would count as a node that
+# has no rows.
+get_source_of_truth() {
+  local database="$1" nodes="$2"
+  local source choices
+  source=$(jq -Rr --arg database "${database}" '[. / "," | .[] / "=" | select(.[0] == $database)[1]] | unique | join(",")' \
+    <<<"${OPTIONS['--source-of-truth']:-}")
+  if [[ -n "${source}" ]] && ! jq -e --arg source "${source}" 'index($source)' <<<"${nodes}" >/dev/null; then
+    choices=$(jq -r --arg database "${database}" 'map("\($database)=\(.)") | join(" or ")' <<<"${nodes}")
+    die 64 "${source} is not one of the remaining nodes of database ${database}" "use --source-of-truth ${choices}"
+  fi
+  echo "${source}"
 }
 
 # Only the first line of an error is kept, because its details may quote a row.

@@ -50,9 +50,11 @@ compare_survivors() {
 # Reports every difference between survivors. Exits if one can neither be repaired nor has been accepted.
 require_comparable_survivors() {
   local databases=("$@")
-  local database directory findings finding unknown=''
+  local database directory nodes findings finding unknown=''
   for database in "${databases[@]}"; do
     directory=$(get_database_directory "${database}")
+    nodes=$(jq -c '[.spec.nodes[].name]' "${directory}/removal.json")
+    get_source_of_truth "${database}" "${nodes}" >/dev/null # exits if it is not one of them
     compare_survivors "${database}"
     findings=$(jq -r '.findings[]' "${directory}/progress.json")
     if [[ -z "${findings}" ]]; then continue; fi
@@ -89,7 +91,7 @@ report_accepted_divergence() {
 # The lost node's name is needed to tell which rows were its own, so this comes before the removal.
 converge_survivors() {
   local database="$1"
-  local directory nodes findings losses recorded difference
+  local directory nodes findings losses recorded difference source
   directory=$(get_database_directory "${database}")
   nodes=$(jq -c '[.spec.nodes[].name]' "${directory}/removal.json")
   # A node that is copied later would inherit a loss that nothing records for it.
@@ -103,10 +105,15 @@ converge_survivors() {
   recorded=$(get_losses "${database}") || die_unreadable "${database}"
   if [[ "${losses}" == '[]' && "${recorded}" == '[]' ]]; then return 0; fi
   require_checked_promotions "${database}" "${nodes}"
+  # Rarely: ACE is installed or bundled
+  if has_ace; then insert_rows_with_ace "${database}" "${nodes}" "${losses}"; fi
   # When: a surviving node has missed commits
   difference=$(repair_rows "${database}" "${nodes}" "${losses}" | describe_comparison differing)
   if [[ -n "${difference}" ]]; then
+    source=$(jq -r .source_node "${directory}/progress.json")
     die 78 "database ${database} has not been repaired: ${difference}" \
-      "run this script again, or see Repairing a node in databases.md. To go on regardless, add --accept-divergence ${database}"
+      "run this script again. To rebuild those rows from the most complete node \
+(see Repairing a node in databases.md), add --source-of-truth ${database}=${source}. To leave them, \
+add --accept-divergence ${database}"
   fi
 }

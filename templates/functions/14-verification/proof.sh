@@ -67,7 +67,7 @@ collect_replication_evidence() {
 }
 
 # A replica can stream from a primary whose history is not its own, so their commits are compared both ways.
-collect_replica_evidence() {
+collect_replica_evidence() (
   local database_file="$1"
   local database pairs primary replica primary_commits replica_commits
   database=$(jq -r .id "${database_file}")
@@ -75,11 +75,12 @@ collect_replica_evidence() {
   if [[ -z "${pairs}" ]]; then return 0; fi
   while read -r primary replica primary_commits replica_commits; do
     probe_commits "${database}" "${replica}" "${primary_commits}" \
-      | add_evidence "${database}" "${replica}" has_caught_up
+      | add_evidence "${database}" "${replica}" has_caught_up &
     probe_commits "${database}" "${primary}" "${replica_commits}" \
-      | add_evidence "${database}" "${replica}" is_contained
+      | add_evidence "${database}" "${replica}" is_contained &
   done <<<"${pairs}"
-}
+  wait
+)
 
 # The archiver's counters say nothing on an idle database, so each primary closes a WAL segment and waits for it.
 collect_archive_evidence() (

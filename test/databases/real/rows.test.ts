@@ -122,6 +122,63 @@ test('a difference that no loss explains is reported and left alone, until someb
   expectExit(await verify(), 0, /db1 +ok/u);
 }, 240_000);
 
+test('--source-of-truth settles what no loss explains, after the missed rows have arrived', async () => {
+  const { sql, receive, lose, verify, call } = await startSurvivors();
+  receive(['n1', 'n2'], 1, line(1, "'same'"));
+  receive(['n1'], 1, line(2, "'only on n1'"));
+  receive(['n2'], 7, `UPDATE "Order Lines" SET note = 'newer'; ${line(3, "'only on n2'")}`);
+  receive(['n2'], 9, line(4, "'missed by n1'"));
+  lose('n1', 8, 9);
+  const verifyWith = (choice: string) =>
+    call('verify', `set_option --source-of-truth ${choice}; verify_databases`);
+
+  const repaired = 'on n1 (1 insert) and n2 (1 insert, 1 update, 1 delete)';
+  expectExit(await verifyWith('db2=n2,db1=n1'), 0, repaired, /db1 +ok/u);
+  const notes = 'SELECT note FROM "Order Lines" ORDER BY id';
+  expect(sql('n1', notes)).toBe('same\nonly on n1\nmissed by n1');
+  expect(sql('n2', notes)).toBe(sql('n1', notes));
+  expect(sql('n2', "SELECT old_row->>'note' FROM plan_recovery.replaced_rows ORDER BY 1")).toBe(
+    'newer\nonly on n2',
+  );
+
+  receive(['n2'], 20, line(5, "'later'"));
+  expectExit(await verifyWith('db2=n1'), 0, /REPAIR .* --source-of-truth db1=NODE/u);
+  expectExit(await verify(), 0, /db1 +REPAIR/u);
+}, 240_000);
+
+test('a source of truth that is not among the nodes changes nothing', async () => {
+  const { sql, receive, call } = await startSurvivors();
+  receive(['n2'], 1, line(1, "'only on n2'"));
+  for (const choice of ['db1=n3', 'db1=n1,db1=n2']) {
+    const result = await call('verify', `set_option --source-of-truth ${choice}; verify_databases`);
+    expectExit(result, 64, '--source-of-truth db1=n1 or db1=n2');
+  }
+  expect(sql('n2', 'SELECT count(*) FROM "Order Lines"')).toBe('1');
+}, 240_000);
+
+test('ACE is offered only the tables whose missing rows it cannot get wrong', async () => {
+  const { sql, receive, call } = await startSurvivors(
+    `${schema}; CREATE TABLE plain (id int PRIMARY KEY); CREATE TABLE drifted (LIKE plain INCLUDING ALL);
+    CREATE TABLE both_ways (LIKE plain INCLUDING ALL); CREATE TABLE private (id int PRIMARY KEY, secret text)`,
+  );
+  for (const node of ['n1', 'n2'] as const)
+    sql(
+      node,
+      "UPDATE spock.replication_set_table SET set_att_list = '{id}' WHERE set_reloid = 'private'::regclass",
+    );
+  const tables = ['plain', 'drifted', 'both_ways', 'private', 'log'];
+  const inserts = tables.map((table) => `INSERT INTO ${table} VALUES (1);`);
+  receive(['n1'], 3, `${inserts.join('')} ${line(1, "'x'")}`);
+  receive(['n1'], 1, 'INSERT INTO drifted VALUES (2)');
+  receive(['n2'], 7, 'INSERT INTO both_ways VALUES (2)');
+  const losses = `[${loss('n2', 'n3', 2, 5)}, ${loss('n1', 'n3', 6, 8)}]`;
+  const result = await call(
+    'verify',
+    `compare_rows db1 '["n1","n2"]' '${losses}' | jq -c .for_ace`,
+  );
+  expectExit(result, 0, '[{"table":"public.plain","source":"n1"}]');
+}, 240_000);
+
 test('missed rows are found in a large table that only one node has purged', async () => {
   const { sql, receive, lose, verify } = await startSurvivors();
   receive(['n2'], 1, 'INSERT INTO log SELECT generate_series(1, 25000)');

@@ -22,7 +22,7 @@ const maxRepeats = 2;
 
 /** The options that the operator adds when an error or the final table suggests them. */
 const acceptedOption =
-  /--(?:accept-divergence|restore-database|release|promote) [a-z][\w,-]*\w|--writes-paused/gu;
+  /--(?:accept-divergence|restore-database|release|promote) [a-z][\w,-]*\w|--writes-paused|--source-of-truth [\w-]+=n\d/gu;
 
 /** Runs recover.sh wherever it says, and brings back the hosts that it asks for, until it has finished. Returns all output. */
 export async function followAdvice(

@@ -2,6 +2,7 @@
 -- Every table that the oracle probes has a `note`.
 
 CREATE EXTENSION IF NOT EXISTS snowflake;
+CREATE EXTENSION IF NOT EXISTS pgcrypto;
 CREATE SCHEMA shop;
 CREATE SCHEMA "Back Office";
 

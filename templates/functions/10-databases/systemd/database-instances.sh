@@ -28,13 +28,11 @@ can_query_database() {
 # new machine. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local access connection name directory search_path="${PATH}"
+  local access connection directory search_path="${PATH}"
   access=$(get_instance_access "${database}" "${instance}") || return
   connection=$(jq -r '"host=\(.PeerHost) port=\(.PeerPort)"' <<<"${access}")
   if has_moves; then connection=$(replace_former_addresses . <<<"${connection}"); fi
-  for name in ca_cert superuser_cert superuser_key; do
-    jq -er --arg name "${name}" '.[$name]' <<<"${access}" | base64 -d >"${SCRATCH}/${instance}.${name}" || return
-  done
+  write_certificates "${access}" "${SCRATCH}/${instance}" || return
   for directory in /usr/pgsql-*/bin /usr/lib/postgresql/*/bin; do search_path+=":${directory}"; done
   PATH="${search_path}" PGDATABASE="${database_name}" PGSSLROOTCERT="${SCRATCH}/${instance}.ca_cert" \
     PGSSLCERT="${SCRATCH}/${instance}.superuser_cert" PGSSLKEY="${SCRATCH}/${instance}.superuser_key" \
