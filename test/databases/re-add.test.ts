@@ -307,10 +307,9 @@ test('a backup is waited for while it grows, too', async () => {
   const { cluster, call, read } = await startHost();
   const path = '/v1/databases/db1/tasks/t';
   const primary = 'db1-n2-9ptayhma';
-  const task = { status: 'running', type: 'node_backup', database_id: 'db1', node_name: 'n2' };
+  const task = { status: 'running', type: 'node_backup', database_id: 'db1', instance_id: primary };
   cluster.overrides.set(`GET ${path}`, [200, task]);
   cluster.overrides.set(`GET ${path}/log?limit=100`, [200, { entries: [] }]);
-  cluster.etcd.set('/patroni/db1:n2/leader', primary);
   cluster.postgres[primary] = { backedUpMegabytes: () => Math.min(Number(read('clock')), 240) };
   expectExit(
     await call('re-add-host-2', `wait_for_task backup ${path}`),

@@ -98,22 +98,21 @@ describe_replica_copies() {
 # Prints how much the task in a file has backed up or restored, or nothing for any other task.
 describe_pgbackrest_progress() {
   local task_file="$1"
-  local task type database node
-  task=$(jq -r '"\(.type) \(.database_id) \(.node_name)"' "${task_file}") || return
-  read -r type database node <<<"${task}"
-  if [[ "${type}" == 'node_backup' ]]; then
-    describe_backup_progress "${database}" "${node}"
+  local task type database instance
+  task=$(jq -r '"\(.type) \(.database_id) \(.instance_id // "")"' "${task_file}") || return
+  read -r type database instance <<<"${task}"
+  if [[ "${type}" == 'node_backup' && -n "${instance}" ]]; then
+    describe_backup_progress "${database}" "${instance}"
   elif [[ "${type}" == 'create' ]]; then
     describe_restore_progress "${database}"
   fi
 }
 
 describe_backup_progress() {
-  local database="$1" node="$2"
-  local primary sql megabytes
-  primary=$(get_keys_below "/patroni/${database}:${node}/" 3>/dev/null | jq -er .leader) || return 0
-  sql=$(sql_backed_up_megabytes instance="${primary}")
-  megabytes=$(ask_instance "${database}" "${primary}" postgres "${sql}")
+  local database="$1" instance="$2"
+  local sql megabytes
+  sql=$(sql_backed_up_megabytes instance="${instance}")
+  megabytes=$(ask_instance "${database}" "${instance}" postgres "${sql}")
   if [[ "${megabytes}" != 'null' ]]; then echo "${megabytes} MB backed up"; fi
 }
 
