@@ -27,7 +27,6 @@
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   prepare_snapshot:
 #       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]  @salvage_snapshot:7
-#       etcdctl snapshot save $RUN_DIR/saving.db  [if no backup is restored]  @salvage_snapshot:13
 #   stage_restored_data:
 #       etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted  @stage_restored_data:6
 #       {chown,chmod,chcon} ... $RUN_DIR/half  @set_owner:6
@@ -50,7 +49,6 @@
 #       docker service scale control-plane_host-1=0  @stop_service:3
 #       docker kill <container>  (of control-plane_host-1)  @kill_containers:5
 #       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]  @salvage_snapshot:7
-#       etcdctl snapshot save $RUN_DIR/saving.db  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]  @salvage_snapshot:13
 #   scale_down_hosts:
 #       docker service scale {control-plane_host-2,control-plane_host-3}=0  @scale_down_hosts:6
 #   stop_database_containers:  [if the Swarm has no leader]
@@ -3509,7 +3507,7 @@ jq_swarm_settings() {
 # Chooses the data to recover from, this host's own or a backup, and restores it beside the original. A snapshot of
 # this host's data is taken from a copy, so the original stays as it is.
 #
-# Sets: BACKUP_FILE, BACKUP_REVISION, BACKUP_VOTERS, COPIED_DIGEST, CREDENTIALS_DIR, EXIT_HOOKS,
+# Sets: BACKUP_FILE, BACKUP_REVISION, BACKUP_VOTERS, COPIED_DIGEST, CREDENTIALS_DIR, ETCD_PID, EXIT_HOOKS,
 #   IS_SNAPSHOT_VERIFIED, SOURCE
 # State in $RUN_DIR: copy, etcd.log, half, id, new, revision, saving.db, snapshot.db, source
 # State in plan-recovery/, on disk or in etcd: seal
@@ -3530,8 +3528,8 @@ stage_restored_data() {
 
 # == salvage.sh
 
-# etcd cannot save a snapshot without quorum. So a temporary etcd does it, as a one-member cluster on a copy of the
-# data. Unlike member/snap/db, the result includes the write-ahead log and has a checksum.
+# etcd cannot save a snapshot without quorum. So a temporary one-member etcd applies the write-ahead log to a copy of
+# the data. A snapshot is that database followed by its SHA-256; "etcdctl snapshot save" takes far longer to stream it.
 salvage_snapshot() {
   local file="$1"
   local copy="${RUN_DIR}/copy"
@@ -3542,10 +3540,34 @@ salvage_snapshot() {
     skip_newest_raft_snapshot "${copy}"
   done
   if [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then require_known_stored_servers; fi
-  # Change: etcdctl snapshot save ${file}
-  run etcdctl_within "${DEADLINE_TRANSFER}" snapshot save "${file}"
-  stop_temporary_etcd
+  shut_down_temporary_etcd
+  run mv -T -- "${copy}/member/snap/db" "${file}"
+  run append_checksum "${file}"
   run rm -rf -- "${copy:?}"
+}
+
+# Unlike a kill, a clean shutdown leaves everything in the database file. etcd then ends itself with the same signal.
+shut_down_temporary_etcd() {
+  local status=0 terminated=143
+  kill -TERM "${ETCD_PID}" 2>/dev/null || true
+  wait_for "${DEADLINE_TRANSFER}" 'the temporary etcd to shut down' exited probe_process "${ETCD_PID}"
+  wait "${ETCD_PID}" 2>/dev/null || status=$?
+  ETCD_PID=''
+  if ((status != 0 && status != terminated)); then
+    die 75 "the temporary etcd did not shut down cleanly: status ${status}" \
+      "check ${DATA_DIR}/${RUN_DIR}/etcd.log and the free disk space, then run this script again"
+  fi
+}
+
+probe_process() {
+  local pid="$1"
+  if [[ -d "/proc/${pid}" ]]; then echo running; else echo exited; fi
+}
+
+append_checksum() {
+  local file="$1"
+  openssl dgst -sha256 -binary -out "${SCRATCH}/checksum" "${file}" && cat -- "${SCRATCH}/checksum" >>"${file}" \
+    && sync -- "${file}"
 }
 
 # A member without a leader writes nothing unless it restarts, so it can keep running. Sets COPIED_DIGEST.
@@ -3916,23 +3938,23 @@ is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 # Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
 report_failure() {
   local status="$1" line="$2"
-  local failed_command="${running_command:-}" output
+  local failed_command="${running_command:-}" output retry="run this script again: bash ${COMMAND_LINE}"
   if ((status >= 64 && status <= 78)); then exit "${status}"; fi
+  if is_guided; then retry='run recover.sh again'; fi
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output")
     if [[ -n "${output}" ]]; then info "${output}"; fi
   elif [[ -n "${etcd_request:-}" ]]; then
-    die 75 "etcdctl ${etcd_request} failed" "run this script again in a minute: bash ${COMMAND_LINE}"
+    die 75 "etcdctl ${etcd_request} failed" "wait a minute, then ${retry}"
   else
     failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
   fi
-  die 1 "command failed with status ${status}: ${failed_command% }" \
-    "correct the cause, then run this script again: bash ${COMMAND_LINE}"
+  die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
 }
 
 report_interrupt() {
   local status="$1"
-  info "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
+  advise "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
   exit "${status}"
 }
 

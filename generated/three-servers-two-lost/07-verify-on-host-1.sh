@@ -11,6 +11,7 @@
 #
 # Options:
 #   --apply   make the changes
+#   --source-of-truth DB=NODE,...   where rows differ for no known reason, give the other nodes this node's version
 #   --skip-verification DB,DB   list these databases as NOT VERIFIED, without asking their instances
 #   --address ADDRESS   this machine's IP address, if the inventory has another
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
@@ -28,7 +29,7 @@
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
-#       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  [if a database has several nodes]  @run_comparison:12
+#       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  [if a database has several nodes]  @run_comparison:13
 #   restart_hosts:
 #       docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its gate)  @restart_hosts:13
 #   close_recovery:
@@ -54,7 +55,7 @@
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
 #     ! psql INSERT ... UPDATE ... DELETE ...  (the changes that a node has missed; keeps the rows that they replace)  [if a database has several nodes]  @repair_rows:6
-#       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  [if a database has several nodes]  @run_comparison:12
+#       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  [if a database has several nodes]  @run_comparison:13
 #       etcdctl del --prefix plan-recovery/losses/<database>/  [if a database has several nodes]  [if a replica has been promoted]  @forget_losses:7
 #       etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]  @save_repair_notes:9
 
@@ -118,6 +119,7 @@ readonly -A OPTION_SYNTAX=(
   ['--moved']='HOST=ADDRESS,...'
   ['--incident']='N'
   ['--verbose']=''
+  ['--source-of-truth']='DB=NODE,...'
   ['--skip-verification']='DB,DB'
 )
 readonly IRREVERSIBLE='repairing rows, though the old ones are kept, and setting where nodes resume after a promotion.'
@@ -189,16 +191,19 @@ require_no_old_cluster() {
 }
 
 require_hosts_back() {
-  local host
+  local host removed=''
   for host in "${HOSTS[@]}"; do
     if ! is_registered "${host}"; then
-      info "${host} has been removed, and must never start with its old data"
-      advise "To add ${host} again, run bash recover.sh there"
+      removed+="${removed:+, }${host}"
     elif is_one_of "${host}" "${SERVERS[@]}" && ! is_one_of "${host}" "${VOTERS[@]}"; then
       die 78 "${host} has not rejoined" \
         "on ${host}, run bash recover.sh. Only if its disk is lost for good, run here: bash recover.sh --gone ${host}"
     fi
   done
+  if [[ -n "${removed}" ]]; then
+    info "A removed host must never start with its old data: ${removed}"
+    advise 'To add such a host again, run bash recover.sh there'
+  fi
 }
 
 verify_cluster() {
@@ -1720,7 +1725,7 @@ write_corrected_stack() {
 }
 
 report_stack_file() {
-  local file text name node host
+  local file text name node host removed=''
   file=$(get_stack_file)
   if [[ -n "${CORRECTED_STACK}" ]]; then
     text="${file} has replaced nodes or former addresses, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
@@ -1733,10 +1738,11 @@ report_stack_file() {
     fi
   done <<<"${PINS}"
   for host in "${HOSTS[@]}"; do
-    if ! is_registered "${host}"; then
-      warn "unless ${host} joins again, delete its service from your stack file: a deploy would let it start with its old data"
-    fi
+    if ! is_registered "${host}"; then removed+="${removed:+ or }${host}"; fi
   done
+  if [[ -n "${removed}" ]]; then
+    warn "if ${removed} does not join again, delete its service from your stack file: a deploy would let it start with its old data"
+  fi
 }
 
 # ==== 10. Databases ===================================================================================================
@@ -2021,20 +2027,37 @@ describe_stopping_instances() {
 
 can_query_database() { true; }
 
+# Prints the container of one of the database's instances on this host, or nothing. It also notes it for the next query.
+find_database_container() {
+  local database="$1"
+  local containers container_file="${SCRATCH}/container.${database}"
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
+    --filter "label=pgedge.database.id=${database}") || return
+  echo "${containers%%$'\n'*}" >"${container_file}"
+  echo "${containers%%$'\n'*}"
+}
+
 # Prints the result of a query on any host's instance. The superuser may only connect from the database's own
 # network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local connection containers
+  local connection noted='' container status=0
   local -a psql_command
   connection=$(get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
     + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"') || return
   psql_command=(env "PGDATABASE=${database_name}"
     psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
-  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
-    --filter "label=pgedge.database.id=${database}") || return
-  if [[ -n "${containers}" ]]; then
-    with_timeout "${query_seconds:-30}" 'docker' exec "${containers%%$'\n'*}" "${psql_command[@]}"
+  read -r noted 2>/dev/null <"${SCRATCH}/container.${database}" || true
+  if [[ -n "${noted}" ]]; then
+    with_timeout "${query_seconds:-30}" 'docker' exec "${noted}" "${psql_command[@]}" || status=$?
+    # Docker exits with these if the container has stopped. With any other status, the query may have taken effect.
+    if ((status != 1 && status != 126)); then return "${status}"; fi
+  fi
+  container=$(find_database_container "${database}") || return
+  if [[ -n "${noted}" && "${container}" == "${noted}" ]]; then
+    return "${status}"
+  elif [[ -n "${container}" ]]; then
+    with_timeout "${query_seconds:-30}" 'docker' exec "${container}" "${psql_command[@]}"
   else
     # Rarely: the database has no instance on this host
     run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
@@ -2520,7 +2543,8 @@ SQL
 
 # ==== 11. Rows ========================================================================================================
 # Compares the rows of a database's nodes while applications write, and copies what a node has missed. Spock keeps the origin
-# and commit time of every row, so a difference is repaired only if a known loss explains it. Any other is reported.
+# and commit time of every row, so a difference is repaired only if a known loss explains it. Any other is reported,
+# unless the operator names a source of truth.
 #
 # State in plan-recovery/, on disk or in etcd: losses, repairs
 
@@ -2557,7 +2581,8 @@ repair_rows() {
 run_comparison() {
   local database="$1" nodes="$2" losses="$3" repair_sql="$4"
   local database_file="${SCRATCH}/compared-${database}.json" response_file="${SCRATCH}/rows-${database}"
-  local name instance sql
+  local name instance source sql
+  source=$(get_source_of_truth "${database}" "${nodes}")
   if ! get_database "${database}" >"${database_file}" \
     || ! instance=$(get_profiles "${database}" "${database_file}" | jq -er 'first(.[]).instance') \
     || ! losses=$(get_losses "${database}" | jq -c --argjson more "${losses}" '. + $more'); then
@@ -2570,7 +2595,7 @@ run_comparison() {
     sql_connect_nodes nodes="${nodes}" patience="${DEADLINE_FRESH}"
     sql_describe_tables
     sql_describe_losses losses="${losses}"
-    sql_find_differences
+    sql_find_differences source="${source}"
     echo "${repair_sql}"
     sql_report_differences
   )
@@ -2580,6 +2605,20 @@ run_comparison() {
   else
     echo null
   fi
+}
+
+# Prints the node that --source-of-truth names for a database, or nothing. Any other name would count as a node that
+# has no rows.
+get_source_of_truth() {
+  local database="$1" nodes="$2"
+  local source choices
+  source=$(jq -Rr --arg database "${database}" '[. / "," | .[] / "=" | select(.[0] == $database)[1]] | unique | join(",")' \
+    <<<"${OPTIONS['--source-of-truth']:-}")
+  if [[ -n "${source}" ]] && ! jq -e --arg source "${source}" 'index($source)' <<<"${nodes}" >/dev/null; then
+    choices=$(jq -r --arg database "${database}" 'map("\($database)=\(.)") | join(" or ")' <<<"${nodes}")
+    die 64 "${source} is not one of the remaining nodes of database ${database}" "use --source-of-truth ${choices}"
+  fi
+  echo "${source}"
 }
 
 # Only the first line of an error is kept, because its details may quote a row.
@@ -2824,7 +2863,7 @@ SQL
 # if it differs each time, and one node's version of it has not moved.
 # Writes: temporary tables
 sql_find_differences() {
-  cat <<'SQL'
+  fill_sql "$@" <<'SQL'
     CREATE TEMP TABLE readings (round int, node text, key text, copy bigint, hash text, others text, is_shared boolean,
       origin_id oid, is_own boolean, is_replayed boolean, at timestamptz, address text);
     CREATE INDEX ON readings USING hash (key);
@@ -2879,6 +2918,11 @@ sql_find_differences() {
         SELECT key FROM readings WHERE round = number GROUP BY key, copy
         HAVING every(is_shared) AND (count(*) < (SELECT count(*) FROM nodes) OR min(hash) <> max(hash))) AS keys $$;
 
+    -- Whether a node has had the same version of a row, or none, in all three readings.
+    CREATE FUNCTION pg_temp.is_unmoved(node text, key text, copy bigint) RETURNS boolean LANGUAGE sql AS $$
+      SELECT count(*) IN (0, 3) AND count(DISTINCT address) <= 1
+      FROM readings WHERE (node, key, copy) = ($1, $2, $3) $$;
+
     -- Decides what each node has to do about these keys. A row has been deleted if a node lacks it without having
     -- missed it. Otherwise its latest version counts, except that a copy has stamped its rows with the time of copying.
     CREATE FUNCTION pg_temp.judge_rows(t tables, keys text[]) RETURNS void LANGUAGE sql AS $$
@@ -2888,8 +2932,7 @@ sql_find_differences() {
         states AS (
           SELECT name AS node, latest.key, latest.copy, latest.others, latest.at, own, own.hash IS NULL AS is_absent,
             own.hash = latest.hash AS is_current,
-            ARRAY(SELECT r.address FROM readings r WHERE (r.node, r.key, r.copy) = (name, latest.key, latest.copy))
-              IN ('{}', ARRAY[own.address, own.address, own.address]) AS is_unmoved,
+            pg_temp.is_unmoved(name, latest.key, latest.copy) AS is_unmoved,
             -- A delete may have overtaken the repair that has inserted the row.
             EXISTS (SELECT FROM inserted i WHERE (i.name, i.key, i.node) = (t.name, latest.key, nodes.name))
               AS is_inserted,
@@ -2916,6 +2959,21 @@ sql_find_differences() {
         WHEN t.has_deletes THEN 'unexplained' END AS action) AS decision
       WHERE action IS NOT NULL $$;
 
+    -- Where nothing explains a difference, the other nodes take the version of the source of truth, if one is named.
+    CREATE FUNCTION pg_temp.follow_source(t tables) RETURNS void LANGUAGE sql AS $$
+      WITH doubts AS (
+          SELECT key FROM differences WHERE name = t.name AND key IN (SELECT key FROM readings) AND :'source' <> ''
+          GROUP BY key HAVING every(action = 'unexplained')),
+        settled AS (DELETE FROM differences WHERE name = t.name AND key IN (TABLE doubts))
+      INSERT INTO differences
+      SELECT t.name, doubts.key, name, CASE WHEN NOT pg_temp.is_unmoved(name, doubts.key, 1) THEN 'unexplained'
+          WHEN truth.hash IS NULL THEN 'delete' WHEN own.hash IS NULL THEN 'insert' ELSE 'update' END,
+        truth.others, truth.at, own.address
+      FROM doubts CROSS JOIN nodes
+      LEFT JOIN readings truth ON (truth.round, truth.node, truth.key) = (3, :'source', doubts.key)
+      LEFT JOIN readings own ON (own.round, own.node, own.key) = (3, name, doubts.key)
+      WHERE own.hash IS DISTINCT FROM truth.hash $$;
+
     CREATE FUNCTION pg_temp.compare_buckets(t tables, buckets int[]) RETURNS void LANGUAGE plpgsql AS $$
     DECLARE keys text[];
     BEGIN
@@ -2929,6 +2987,7 @@ sql_find_differences() {
       END LOOP;
       ANALYZE readings;
       PERFORM pg_temp.judge_rows(t, keys);
+      PERFORM pg_temp.follow_source(t);
     END $$;
 
     -- It reads 20,000 buckets at a time, and stops at a million differences. That limits the temporary files. So does
@@ -3058,6 +3117,8 @@ SQL
 #   differing           {TABLE: ROWS} that still differ. If `is_partial`, there are more
 #   errors              why a repair has failed
 #   skipped             the tables that could not be compared, if a node may have missed changes to them
+#   for_ace             [{table, source}] in which ACE would insert the same rows as a repair does. It knows nothing of
+#                       row filters, column lists, quoted names, or what the source has missed
 sql_report_differences() {
   cat <<'SQL'
     SELECT jsonb_build_object(
@@ -3069,7 +3130,14 @@ sql_report_differences() {
         FROM (SELECT name, count(DISTINCT key) FILTER (WHERE action <> 'more') AS rows FROM differences GROUP BY 1) AS t),
       'is_partial', EXISTS (SELECT FROM differences WHERE action = 'more'),
       'errors', ARRAY(SELECT DISTINCT format('%s on %s', error, node) FROM repairs WHERE error IS NOT NULL),
-      'skipped', ARRAY(SELECT DISTINCT name FROM skipped WHERE EXISTS (SELECT FROM losses WHERE NOT is_copy) ORDER BY 1))
+      'skipped', ARRAY(SELECT DISTINCT name FROM skipped WHERE EXISTS (SELECT FROM losses WHERE NOT is_copy) ORDER BY 1),
+      'for_ace', ARRAY(SELECT jsonb_build_object('table', t.name, 'source', min(n.name)) FROM tables t, nodes n
+        WHERE has_deletes AND t.name NOT LIKE '%"%'
+          AND NOT EXISTS (
+            SELECT FROM spock.replication_set_table WHERE set_reloid = t.name::regclass AND set_att_list IS NOT NULL)
+          AND (SELECT bool_or(action = 'insert') AND every(action IN ('insert', 'update', 'delete') AND node <> n.name)
+            FROM differences WHERE name = t.name)
+        GROUP BY t.name ORDER BY t.name))
 SQL
 }
 
@@ -3663,7 +3731,7 @@ collect_replication_evidence() {
 }
 
 # A replica can stream from a primary whose history is not its own, so their commits are compared both ways.
-collect_replica_evidence() {
+collect_replica_evidence() (
   local database_file="$1"
   local database pairs primary replica primary_commits replica_commits
   database=$(jq -r .id "${database_file}")
@@ -3671,11 +3739,12 @@ collect_replica_evidence() {
   if [[ -z "${pairs}" ]]; then return 0; fi
   while read -r primary replica primary_commits replica_commits; do
     probe_commits "${database}" "${replica}" "${primary_commits}" \
-      | add_evidence "${database}" "${replica}" has_caught_up
+      | add_evidence "${database}" "${replica}" has_caught_up &
     probe_commits "${database}" "${primary}" "${replica_commits}" \
-      | add_evidence "${database}" "${replica}" is_contained
+      | add_evidence "${database}" "${replica}" is_contained &
   done <<<"${pairs}"
-}
+  wait
+)
 
 # The archiver's counters say nothing on an idle database, so each primary closes a WAL segment and waits for it.
 collect_archive_evidence() (
@@ -3971,13 +4040,15 @@ die_unreadable_databases() {
 # Reads the rows of the final table. Adds the $result of comparing the nodes of $database, in the words of $description.
 jq_add_comparison() {
   jq '
-    def add_note($text): .needs_repair = true | .notes += ["\($text): " + if .is_repairable then "run bash recover.sh"
-      else "see Repairing a node in databases.md" end];
+    def add_note($text; $remedy): .needs_repair = true | .notes += ["\($text): " + if .is_repairable then "run bash recover.sh"
+      else "see Repairing a node in databases.md\($remedy)" end];
 
     if .id != $database then .
     elif $result == null then .unknowns += ["\($description.differing): see the warning above"]
     else .is_repairable = ($result.pending != [] and $result.errors == [])
-      | reduce ($description | .differing, .skipped | values) as $text (.; add_note($text))
+      | reduce ($description.differing | values) as $text (.;
+        add_note($text; ", then run bash recover.sh --source-of-truth \($database)=NODE"))
+      | reduce ($description.skipped | values) as $text (.; add_note($text; ""))
     end' "$@"
 }
 
@@ -4231,23 +4302,23 @@ is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 # Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
 report_failure() {
   local status="$1" line="$2"
-  local failed_command="${running_command:-}" output
+  local failed_command="${running_command:-}" output retry="run this script again: bash ${COMMAND_LINE}"
   if ((status >= 64 && status <= 78)); then exit "${status}"; fi
+  if is_guided; then retry='run recover.sh again'; fi
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output")
     if [[ -n "${output}" ]]; then info "${output}"; fi
   elif [[ -n "${etcd_request:-}" ]]; then
-    die 75 "etcdctl ${etcd_request} failed" "run this script again in a minute: bash ${COMMAND_LINE}"
+    die 75 "etcdctl ${etcd_request} failed" "wait a minute, then ${retry}"
   else
     failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
   fi
-  die 1 "command failed with status ${status}: ${failed_command% }" \
-    "correct the cause, then run this script again: bash ${COMMAND_LINE}"
+  die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
 }
 
 report_interrupt() {
   local status="$1"
-  info "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
+  advise "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
   exit "${status}"
 }
 

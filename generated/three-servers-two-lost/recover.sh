@@ -40,6 +40,7 @@
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #
 # Databases:
+#   --source-of-truth DB=NODE,...   where rows differ for no known reason, give the other nodes this node's version
 #   --accept-divergence DB,DB   remove their lost nodes without first making the surviving ones equal
 #   --restore-database DB,DB   if none of their nodes has survived, restore these databases from their backups
 #   --delete-database DB,DB   delete these databases if none of their nodes has survived
@@ -107,6 +108,7 @@ readonly -A OPTION_SYNTAX=(
   ['--host']='HOST'
   ['--address']='ADDRESS'
   ['--moved']='HOST=ADDRESS,...'
+  ['--source-of-truth']='DB=NODE,...'
   ['--accept-divergence']='DB,DB'
   ['--restore-database']='DB,DB'
   ['--delete-database']='DB,DB'
@@ -127,12 +129,12 @@ readonly -a SCRIPTS=( # SCRIPT ROLE HOST SUBJECT WHEN FLAG...
   '04-start-on-host-1.sh start host-1 host-1 always --also'
   '05-reattach-on-host-2.sh reattach host-2 host-2 always --swarm-token-file'
   '06-reattach-on-host-3.sh reattach host-3 host-3 always --swarm-token-file'
-  'if-needed/01-remove-host-2-on-host-1.sh remove host-1 host-2 if-needed --also --retire --reattach --quorum-intact --accept-divergence --restore-database --delete-database --release --connect-as --parallel'
-  'if-needed/02-remove-host-3-on-host-1.sh remove host-1 host-3 if-needed --also --retire --reattach --quorum-intact --accept-divergence --restore-database --delete-database --release --connect-as --parallel'
+  'if-needed/01-remove-host-2-on-host-1.sh remove host-1 host-2 if-needed --also --retire --reattach --quorum-intact --source-of-truth --accept-divergence --restore-database --delete-database --release --connect-as --parallel'
+  'if-needed/02-remove-host-3-on-host-1.sh remove host-1 host-3 if-needed --also --retire --reattach --quorum-intact --source-of-truth --accept-divergence --restore-database --delete-database --release --connect-as --parallel'
   'if-needed/03-join-on-host-2.sh join host-2 host-2 if-needed --swarm-token-file'
   'if-needed/04-join-on-host-3.sh join host-3 host-3 if-needed --swarm-token-file'
-  'if-needed/re-add-host-1-on-host-1.sh re-add host-1 host-1 if-needed --accept-divergence --restore-database --delete-database --all --writes-paused --skip-verification --database --source-node --release --connect-as --parallel --no-verification'
-  '07-verify-on-host-1.sh verify host-1 host-1 always --skip-verification'
+  'if-needed/re-add-host-1-on-host-1.sh re-add host-1 host-1 if-needed --accept-divergence --restore-database --delete-database --all --writes-paused --skip-verification --source-of-truth --database --source-node --release --connect-as --parallel --no-verification'
+  '07-verify-on-host-1.sh verify host-1 host-1 always --source-of-truth --skip-verification'
 )
 
 # Each round observes the cluster, decides what comes next, and does it. The last one exits through `finish`.
@@ -144,6 +146,8 @@ main() {
   if [[ ! -f "${caller_dir}/recover.sh" ]]; then info "To paste the commands that follow, first run: cd ${PWD@Q}"; fi
   require_valid_host_options
   OPTIONS[--all]='yes' OPTIONS['--no-verification']='yes'
+  trap 'finish_interrupted 130' INT
+  trap 'finish_interrupted 143' TERM
   observe_this_host
   release_held_nodes
   while true; do
@@ -670,6 +674,7 @@ show_restore_phases() {
 # If the databases have to wait, typically for a pause in writes, phase 8 still runs, so that backups resume.
 handle_failure() {
   local status="$1" script="$2" role="$3"
+  if ((status == 130 || status == 143)); then finish_interrupted "${status}"; fi
   if [[ "${role}" == 're-add' ]] && ((status == 78)); then
     POSTPONED="${script}"
     LEFT+=('the databases lack instances')
@@ -747,14 +752,30 @@ print_summary() {
   if [[ -z "${databases}" ]]; then databases=$(describe_unverified_databases); fi
   info "Cluster: the API is up${cluster:+; ${cluster}}"
   info "Databases: ${databases}"
+  report_closed_nodes
   reminder=$(sed -n 's/^Reminder: //p' /dev/fd/8 | tail -n 1)
   if [[ -n "${reminder}" ]]; then info "Reminder: ${reminder}"; fi
+}
+
+report_closed_nodes() {
+  local file nodes
+  for file in "${DATA_DIR_OF["${HOST}"]}"/plan-recovery/closed/*; do
+    if [[ ! -f "${file}" ]]; then continue; fi
+    nodes=$(paste -sd , -- "${file}")
+    info "Closed to clients: node ${nodes//,/, } of database ${file##*/}"
+  done
 }
 
 describe_unverified_databases() {
   local held
   held=$(list_recorded holds | paste -sd ' ') || held=''
   echo "not verified by this run${held:+. Without a primary: ${held}}"
+}
+
+finish_interrupted() {
+  local status="$1"
+  trap - INT TERM # a second one cuts the summary short
+  finish "${status}" stopped 'Interrupted. To continue, run the same command again.'
 }
 
 finish() {

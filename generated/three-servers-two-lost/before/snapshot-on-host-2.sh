@@ -1370,20 +1370,37 @@ ask_instance() {
 
 can_query_database() { true; }
 
+# Prints the container of one of the database's instances on this host, or nothing. It also notes it for the next query.
+find_database_container() {
+  local database="$1"
+  local containers container_file="${SCRATCH}/container.${database}"
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
+    --filter "label=pgedge.database.id=${database}") || return
+  echo "${containers%%$'\n'*}" >"${container_file}"
+  echo "${containers%%$'\n'*}"
+}
+
 # Prints the result of a query on any host's instance. The superuser may only connect from the database's own
 # network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local connection containers
+  local connection noted='' container status=0
   local -a psql_command
   connection=$(get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
     + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"') || return
   psql_command=(env "PGDATABASE=${database_name}"
     psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
-  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
-    --filter "label=pgedge.database.id=${database}") || return
-  if [[ -n "${containers}" ]]; then
-    with_timeout "${query_seconds:-30}" 'docker' exec "${containers%%$'\n'*}" "${psql_command[@]}"
+  read -r noted 2>/dev/null <"${SCRATCH}/container.${database}" || true
+  if [[ -n "${noted}" ]]; then
+    with_timeout "${query_seconds:-30}" 'docker' exec "${noted}" "${psql_command[@]}" || status=$?
+    # Docker exits with these if the container has stopped. With any other status, the query may have taken effect.
+    if ((status != 1 && status != 126)); then return "${status}"; fi
+  fi
+  container=$(find_database_container "${database}") || return
+  if [[ -n "${noted}" && "${container}" == "${noted}" ]]; then
+    return "${status}"
+  elif [[ -n "${container}" ]]; then
+    with_timeout "${query_seconds:-30}" 'docker' exec "${container}" "${psql_command[@]}"
   else
     # Rarely: the database has no instance on this host
     run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
@@ -2221,23 +2238,23 @@ is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 # Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
 report_failure() {
   local status="$1" line="$2"
-  local failed_command="${running_command:-}" output
+  local failed_command="${running_command:-}" output retry="run this script again: bash ${COMMAND_LINE}"
   if ((status >= 64 && status <= 78)); then exit "${status}"; fi
+  if is_guided; then retry='run recover.sh again'; fi
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output")
     if [[ -n "${output}" ]]; then info "${output}"; fi
   elif [[ -n "${etcd_request:-}" ]]; then
-    die 75 "etcdctl ${etcd_request} failed" "run this script again in a minute: bash ${COMMAND_LINE}"
+    die 75 "etcdctl ${etcd_request} failed" "wait a minute, then ${retry}"
   else
     failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
   fi
-  die 1 "command failed with status ${status}: ${failed_command% }" \
-    "correct the cause, then run this script again: bash ${COMMAND_LINE}"
+  die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
 }
 
 report_interrupt() {
   local status="$1"
-  info "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
+  advise "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
   exit "${status}"
 }
 

@@ -16,6 +16,7 @@
 #   --retire HOST,HOST   no machine will replace these hosts
 #   --reattach HOST,HOST   only the etcd data of these servers is bad: drop their membership, and keep their databases
 #   --quorum-intact   the cluster has kept its quorum, so phases 1 to 4 have not run
+#   --source-of-truth DB=NODE,...   where rows differ for no known reason, give the other nodes this node's version
 #   --accept-divergence DB,DB   remove their lost nodes without first making the surviving ones equal
 #   --restore-database DB,DB   if none of their nodes has survived, restore these databases from their backups
 #   --delete-database DB,DB   delete these databases if none of their nodes has survived
@@ -36,7 +37,7 @@
 #   preflight:
 #       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
-#       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  @run_comparison:12
+#       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  @run_comparison:13
 #   announce:  [rarely, if the cluster has kept its quorum]
 #       etcdctl put plan-recovery ...  @announce_replacement:7
 #   drop_membership:  [rarely, if --reattach is given]
@@ -54,8 +55,11 @@
 #   remove_database_hosts:
 #       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
-#       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  @run_comparison:12
+#       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  @run_comparison:13
 #       etcdctl del --prefix plan-recovery/losses/<database>/  [if a replica has been promoted]  @forget_losses:7
+#       docker service rm plan-recovery-query-$database  [rarely, if ACE is installed or bundled]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if ACE is installed or bundled]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
+#     ! docker run --rm ... --entrypoint /ace ...  (ACE inserts the rows that a surviving node has missed)  [rarely, if ACE is installed or bundled]  @run_ace:9
 #     ! psql INSERT ... UPDATE ... DELETE ...  (the changes that a node has missed; keeps the rows that they replace)  [if a surviving node has missed commits]  @repair_rows:6
 #       docker service rm plan-recovery-query-$database  [if a surviving node has missed commits]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [if a surviving node has missed commits]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
@@ -120,6 +124,7 @@ readonly DEADLINE_ETCD='60'
 readonly DEADLINE_API='180'
 readonly DEADLINE_FRESH='90'
 readonly DEADLINE_TASK='600'
+readonly DEADLINE_TRANSFER='3600'
 readonly -a API_TLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
@@ -155,6 +160,7 @@ readonly -A OPTION_SYNTAX=(
   ['--retire']='HOST,HOST'
   ['--reattach']='HOST,HOST'
   ['--quorum-intact']=''
+  ['--source-of-truth']='DB=NODE,...'
   ['--accept-divergence']='DB,DB'
   ['--restore-database']='DB,DB'
   ['--delete-database']='DB,DB'
@@ -1556,6 +1562,15 @@ get_instance_access() (
     && jq -nce --arg id "${instance}" 'input[$id]' "${access_file}"
 )
 
+# Writes the superuser's certificates from get_instance_access to PREFIX.NAME, which has to be in memory.
+write_certificates() {
+  local access="$1" prefix="$2"
+  local name
+  for name in ca_cert superuser_cert superuser_key; do
+    jq -er --arg name "${name}" '.[$name]' <<<"${access}" | base64 -d >"${prefix}.${name}" || return
+  done
+}
+
 forget_instance_access() {
   local database="$1"
   : >"${SCRATCH}/access.${database}"
@@ -1769,20 +1784,37 @@ remove_database_services() {
   for service_id in ${service_ids}; do run docker_retry service rm "${service_id}"; done
 }
 
+# Prints the container of one of the database's instances on this host, or nothing. It also notes it for the next query.
+find_database_container() {
+  local database="$1"
+  local containers container_file="${SCRATCH}/container.${database}"
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
+    --filter "label=pgedge.database.id=${database}") || return
+  echo "${containers%%$'\n'*}" >"${container_file}"
+  echo "${containers%%$'\n'*}"
+}
+
 # Prints the result of a query on any host's instance. The superuser may only connect from the database's own
 # network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local connection containers
+  local connection noted='' container status=0
   local -a psql_command
   connection=$(get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
     + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"') || return
   psql_command=(env "PGDATABASE=${database_name}"
     psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
-  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
-    --filter "label=pgedge.database.id=${database}") || return
-  if [[ -n "${containers}" ]]; then
-    with_timeout "${query_seconds:-30}" 'docker' exec "${containers%%$'\n'*}" "${psql_command[@]}"
+  read -r noted 2>/dev/null <"${SCRATCH}/container.${database}" || true
+  if [[ -n "${noted}" ]]; then
+    with_timeout "${query_seconds:-30}" 'docker' exec "${noted}" "${psql_command[@]}" || status=$?
+    # Docker exits with these if the container has stopped. With any other status, the query may have taken effect.
+    if ((status != 1 && status != 126)); then return "${status}"; fi
+  fi
+  container=$(find_database_container "${database}") || return
+  if [[ -n "${noted}" && "${container}" == "${noted}" ]]; then
+    return "${status}"
+  elif [[ -n "${container}" ]]; then
+    with_timeout "${query_seconds:-30}" 'docker' exec "${container}" "${psql_command[@]}"
   else
     # Rarely: the database has no instance on this host
     run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
@@ -1888,19 +1920,21 @@ follow_task() {
   done
 }
 
-# Prints the task's latest step, and how far it has got with each node or replica that it copies. Fails if that could not
+# Prints the task's latest step, and how far it has got with whatever it copies. Fails if that could not
 # be read. Saves the end of its log to a file.
 get_task_progress() {
   local path="$1" database="$2"
-  local directory copied='[]' keys='{}' replicas=''
+  local directory copied='[]' keys='{}' amounts
   api_get "${path}/log?limit=100" >"${SCRATCH}/task-log.json" 2>/dev/null || return
   if [[ -n "${database}" ]]; then
     directory=$(get_database_directory "${database}")
     copied=$(jq -c '.copied // []' "${directory}/record.json")
     keys=$(get_keys_below "/patroni/${database}:" 3>/dev/null) || return
-    replicas=$(describe_replica_copies "${database}" <<<"${keys}")
+    amounts=$(describe_replica_copies "${database}" <<<"${keys}")
+  else
+    amounts=$(describe_pgbackrest_progress "${SCRATCH}/task.json") || return
   fi
-  jq_describe_task_progress -nr --argjson copied "${copied}" --arg replicas "${replicas}" \
+  jq_describe_task_progress -nr --argjson copied "${copied}" --arg amounts "${amounts}" \
     "${SCRATCH}/task-log.json" - <<<"${keys}" 2>/dev/null
 }
 
@@ -1915,6 +1949,36 @@ describe_replica_copies() {
       megabytes=$(ask_instance "${database}" "${primary}" postgres "${sql}")
       if [[ "${megabytes}" != 'null' ]]; then echo "${node} has sent ${megabytes} MB to new replicas"; fi
     done
+}
+
+# Prints how much the task in a file has backed up or restored, or nothing for any other task.
+describe_pgbackrest_progress() {
+  local task_file="$1"
+  local task type database instance
+  task=$(jq -r '"\(.type) \(.database_id) \(.instance_id // "")"' "${task_file}") || return
+  read -r type database instance <<<"${task}"
+  if [[ "${type}" == 'node_backup' && -n "${instance}" ]]; then
+    describe_backup_progress "${database}" "${instance}"
+  elif [[ "${type}" == 'create' ]]; then
+    describe_restore_progress "${database}"
+  fi
+}
+
+describe_backup_progress() {
+  local database="$1" instance="$2"
+  local sql megabytes
+  sql=$(sql_backed_up_megabytes instance="${instance}")
+  megabytes=$(ask_instance "${database}" "${instance}" postgres "${sql}")
+  if [[ "${megabytes}" != 'null' ]]; then echo "${megabytes} MB backed up"; fi
+}
+
+# Postgres does not run yet, so only an instance in this host's data directory can be measured.
+describe_restore_progress() {
+  local database="$1"
+  local instance size
+  instance=$(get_database "${database}" | jq -er '.instances[0].id') || return 0
+  size=$(timeout 30 du -s --block-size=MB -- "instances/${instance}" 2>/dev/null) || true # files come and go
+  if [[ -n "${size}" ]]; then echo "${size%%MB*} MB restored"; fi
 }
 
 # While it copies a node, the Control Plane twice waits for a commit on each other node.
@@ -2026,6 +2090,18 @@ list_workflow_events() {
     | while read -r value; do base64 -d <<<"${value}" | gzip -cdf || exit; done
 }
 
+# == backed-up-megabytes.sql
+
+# How much pgBackRest has backed up on an instance. It keeps that in its lock file, and logs nothing until the end.
+sql_backed_up_megabytes() {
+  fill_sql "$@" <<'SQL'
+    SELECT coalesce(floor(max(substring(content FROM '"szCplt":(\d+)')::bigint) / 1e6), 0)
+    FROM concat('/tmp/pgbackrest/', :'instance') AS directory, pg_ls_dir(directory, true, false) AS file,
+      pg_read_file(directory || '/' || file, 0, 4096, true) AS content
+    WHERE file LIKE '%backup%.lock'
+SQL
+}
+
 # == build-update-request.jq
 
 # Reads the spec in etcd, and prints the API's description of that $database as an update request that changes nothing.
@@ -2074,7 +2150,7 @@ SQL
 # == describe-task-progress.jq
 
 # Reads a task's log and then the Patroni keys of its database. Prints the latest step, and the amount of WAL of each of
-# the $copied nodes, which grows with the rows and indexes that arrive there, and the lines of $replicas.
+# the $copied nodes, which grows with the rows and indexes that arrive there, and the lines of $amounts.
 # Only the names of resources are shown, because other messages quote the command lines of pgBackRest.
 jq_describe_task_progress() {
   jq '
@@ -2108,7 +2184,7 @@ jq_describe_task_progress() {
       (select($is_copying) | $copied[] as $node
         | [$keys[] | select(.key | startswith("\($node)/members/")).value.xlog_location? | numbers] | max | values
         | "\($node) has written \(. / 1000000 | floor) MB"),
-      ($replicas / "\n")[]]
+      ($amounts / "\n")[]]
     | join(", ")' "$@"
 }
 
@@ -2331,9 +2407,73 @@ jq_list_query_options() {
 
 # ==== 11. Rows ========================================================================================================
 # Compares the rows of a database's nodes while applications write, and copies what a node has missed. Spock keeps the origin
-# and commit time of every row, so a difference is repaired only if a known loss explains it. Any other is reported.
+# and commit time of every row, so a difference is repaired only if a known loss explains it. Any other is reported,
+# unless the operator names a source of truth.
 #
 # State in plan-recovery/, on disk or in etcd: losses, repairs
+
+# == ace.sh
+# Runs pgEdge's documented repair, where its tool ACE is installed or bundled. ACE only gets to insert: an update of its
+# would overwrite whatever an application has written since its diff. It also misses deletes, and exits with 0 after an
+# error. So repair_rows always follows, checks the result, and does the rest.
+
+# Other programs are called ace too.
+has_ace() {
+  local version
+  version=$(command 'ace' --version 2>/dev/null) || return
+  [[ "${version}" =~ ^ace\ version\ v?2\.[1-9] ]]
+}
+
+insert_rows_with_ace() {
+  local database="$1" nodes="$2" losses="$3"
+  local directory="${SCRATCH}/ace" tables origins table source origin
+  tables=$(compare_rows "${database}" "${nodes}" "${losses}" | jq -r '.for_ace[]? | "\(.table) \(.source)"')
+  origins=$(jq -r 'map(.origin) | unique[]' <<<"${losses}")
+  if [[ -z "${tables}" ]]; then return 0; fi
+  if ! configure_ace "${database}" "${nodes}" "${directory}"; then
+    warn "going on without ACE, because the addresses and certificates of database ${database} could not be read"
+    return 0
+  fi
+  while read -r table source; do
+    for origin in ${origins}; do
+      copy_missing_rows "${database}" "${directory}" "${table}" "${origin}" "${source}" </dev/null
+    done
+  done <<<"${tables}"
+}
+
+# The directory is in memory, because it gets the superuser's keys and the rows that differ.
+configure_ace() {
+  local database="$1" nodes="$2" directory="$3"
+  local database_file="${directory}/database.json" name primaries node instance access
+  mkdir -p -- "${directory}"
+  get_database "${database}" >"${database_file}" || return
+  name=$(jq -r .spec.database_name "${database_file}")
+  primaries=$(get_profiles "${database}" "${database_file}" \
+    | jq -r --argjson nodes "${nodes}" '$nodes[] as $node | "\($node) \(.[$node].instance)"') || return
+  jq_build_ace_settings -n >"${directory}/ace.yaml"
+  while read -r node instance; do
+    access=$(get_instance_access "${database}" "${instance}") || return
+    write_certificates "${access}" "${directory}/${node}" || return
+    jq_describe_ace_node -r --arg node "${node}" --arg name "${name}" <<<"${access}"
+  done <<<"${primaries}" | replace_former_addresses '^host=' >"${directory}/pg_service.conf"
+}
+
+copy_missing_rows() {
+  local database="$1" directory="$2" table="$3" origin="$4" source="$5"
+  local diff_file error
+  run rm -f -- "${directory}"/*_diffs-*.json
+  run_ace "${database}" "${directory}" table-diff --against-origin "${origin}" survivors "${table}" || true
+  if diff_file=$(compgen -G "${directory}/*_diffs-*.json"); then
+    info "ACE is copying the rows of ${origin} in ${table} from ${source}, in database ${database}"
+    run_ace "${database}" "${directory}" table-repair --diff-file "${diff_file}" --recovery-mode --preserve-origin \
+      --insert-only --source-of-truth "${source}" survivors "${table}" \
+      || info "ACE has failed, so ${table} is repaired without it"
+  else
+    # Unlike those of a repair, the errors of a diff quote no rows.
+    error=$(grep -m 1 -E 'ERRO|FATA' "${SCRATCH}/output") || error='it reports no error'
+    info "ACE has found no missing rows of ${origin} in ${table}, in database ${database}: ${error}"
+  fi
+}
 
 # == rows.sh
 # Runs the comparison. It is one session on a primary, which reads from all nodes, so no row passes through this script.
@@ -2368,7 +2508,8 @@ repair_rows() {
 run_comparison() {
   local database="$1" nodes="$2" losses="$3" repair_sql="$4"
   local database_file="${SCRATCH}/compared-${database}.json" response_file="${SCRATCH}/rows-${database}"
-  local name instance sql
+  local name instance source sql
+  source=$(get_source_of_truth "${database}" "${nodes}")
   if ! get_database "${database}" >"${database_file}" \
     || ! instance=$(get_profiles "${database}" "${database_file}" | jq -er 'first(.[]).instance') \
     || ! losses=$(get_losses "${database}" | jq -c --argjson more "${losses}" '. + $more'); then
@@ -2381,7 +2522,7 @@ run_comparison() {
     sql_connect_nodes nodes="${nodes}" patience="${DEADLINE_FRESH}"
     sql_describe_tables
     sql_describe_losses losses="${losses}"
-    sql_find_differences
+    sql_find_differences source="${source}"
     echo "${repair_sql}"
     sql_report_differences
   )
@@ -2391,6 +2532,20 @@ run_comparison() {
   else
     echo null
   fi
+}
+
+# Prints the node that --source-of-truth names for a database, or nothing. Any other name would count as a node that
+# has no rows.
+get_source_of_truth() {
+  local database="$1" nodes="$2"
+  local source choices
+  source=$(jq -Rr --arg database "${database}" '[. / "," | .[] / "=" | select(.[0] == $database)[1]] | unique | join(",")' \
+    <<<"${OPTIONS['--source-of-truth']:-}")
+  if [[ -n "${source}" ]] && ! jq -e --arg source "${source}" 'index($source)' <<<"${nodes}" >/dev/null; then
+    choices=$(jq -r --arg database "${database}" 'map("\($database)=\(.)") | join(" or ")' <<<"${nodes}")
+    die 64 "${source} is not one of the remaining nodes of database ${database}" "use --source-of-truth ${choices}"
+  fi
+  echo "${source}"
 }
 
 # Only the first line of an error is kept, because its details may quote a row.
@@ -2432,6 +2587,33 @@ add_repair_note() {
   local database="$1" note="$2"
   run mkdir -p -- plan-recovery/repairs
   run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
+}
+
+# == swarm/run-ace.sh
+
+# Runs ACE in a directory. The superuser may only connect from the database's own network, so ACE borrows that of an
+# instance on this host. Fails if there is none.
+run_ace() {
+  local database="$1" directory="$2" arguments=("${@:3}")
+  local container image program
+  container=$(find_database_container "${database}")
+  image=$(docker_once inspect --format '{{.Image}}' "${container}" 2>"${SCRATCH}/output") || return
+  program=$(type -P 'ace')
+  # Irreversible: docker run --rm ... --entrypoint /ace ... (ACE inserts the rows that a surviving node has missed)
+  run with_timeout "${DEADLINE_TRANSFER}" 'docker' run --rm --network "container:${container}" --user 0 \
+    --security-opt label=disable --volume "${directory}:${directory}" --workdir "${directory}" \
+    --volume "${program}:/ace:ro" --entrypoint /ace "${image}" "${arguments[@]}"
+}
+
+# == build-ace-settings.jq
+
+# Prints ace.yaml, which ACE cannot run without. JSON is valid YAML.
+jq_build_ace_settings() {
+  jq '
+    {postgres: {connection_timeout: 10}, cert_auth: {use_cert_auth: true},
+      table_diff: {concurrency_factor: 1, max_diff_rows: 100000, compare_unit_size: 10000,
+        diff_block_size: 10000, min_diff_block_size: 1, max_diff_block_size: 1000000,
+        diff_batch_size: 1, max_diff_batch_size: 1000}}' "$@"
 }
 
 # == connect-nodes.sql
@@ -2510,6 +2692,17 @@ sql_connect_nodes() {
       END LOOP;
     END $$;
 SQL
+}
+
+# == describe-ace-node.jq
+
+# Reads the address of a primary, and prints the section of pg_service.conf for its $node. $name is the Postgres database.
+jq_describe_ace_node() {
+  jq '
+    "[survivors.\($node)]",
+    "host=\(.PeerHost)", "port=\(.PeerPort)", "dbname=\($name)", "user=pgedge",
+    "sslmode=verify-ca", "sslrootcert=\($node).ca_cert",
+    "sslcert=\($node).superuser_cert", "sslkey=\($node).superuser_key"' "$@"
 }
 
 # == describe-comparison.jq
@@ -2626,7 +2819,7 @@ SQL
 # if it differs each time, and one node's version of it has not moved.
 # Writes: temporary tables
 sql_find_differences() {
-  cat <<'SQL'
+  fill_sql "$@" <<'SQL'
     CREATE TEMP TABLE readings (round int, node text, key text, copy bigint, hash text, others text, is_shared boolean,
       origin_id oid, is_own boolean, is_replayed boolean, at timestamptz, address text);
     CREATE INDEX ON readings USING hash (key);
@@ -2681,6 +2874,11 @@ sql_find_differences() {
         SELECT key FROM readings WHERE round = number GROUP BY key, copy
         HAVING every(is_shared) AND (count(*) < (SELECT count(*) FROM nodes) OR min(hash) <> max(hash))) AS keys $$;
 
+    -- Whether a node has had the same version of a row, or none, in all three readings.
+    CREATE FUNCTION pg_temp.is_unmoved(node text, key text, copy bigint) RETURNS boolean LANGUAGE sql AS $$
+      SELECT count(*) IN (0, 3) AND count(DISTINCT address) <= 1
+      FROM readings WHERE (node, key, copy) = ($1, $2, $3) $$;
+
     -- Decides what each node has to do about these keys. A row has been deleted if a node lacks it without having
     -- missed it. Otherwise its latest version counts, except that a copy has stamped its rows with the time of copying.
     CREATE FUNCTION pg_temp.judge_rows(t tables, keys text[]) RETURNS void LANGUAGE sql AS $$
@@ -2690,8 +2888,7 @@ sql_find_differences() {
         states AS (
           SELECT name AS node, latest.key, latest.copy, latest.others, latest.at, own, own.hash IS NULL AS is_absent,
             own.hash = latest.hash AS is_current,
-            ARRAY(SELECT r.address FROM readings r WHERE (r.node, r.key, r.copy) = (name, latest.key, latest.copy))
-              IN ('{}', ARRAY[own.address, own.address, own.address]) AS is_unmoved,
+            pg_temp.is_unmoved(name, latest.key, latest.copy) AS is_unmoved,
             -- A delete may have overtaken the repair that has inserted the row.
             EXISTS (SELECT FROM inserted i WHERE (i.name, i.key, i.node) = (t.name, latest.key, nodes.name))
               AS is_inserted,
@@ -2718,6 +2915,21 @@ sql_find_differences() {
         WHEN t.has_deletes THEN 'unexplained' END AS action) AS decision
       WHERE action IS NOT NULL $$;
 
+    -- Where nothing explains a difference, the other nodes take the version of the source of truth, if one is named.
+    CREATE FUNCTION pg_temp.follow_source(t tables) RETURNS void LANGUAGE sql AS $$
+      WITH doubts AS (
+          SELECT key FROM differences WHERE name = t.name AND key IN (SELECT key FROM readings) AND :'source' <> ''
+          GROUP BY key HAVING every(action = 'unexplained')),
+        settled AS (DELETE FROM differences WHERE name = t.name AND key IN (TABLE doubts))
+      INSERT INTO differences
+      SELECT t.name, doubts.key, name, CASE WHEN NOT pg_temp.is_unmoved(name, doubts.key, 1) THEN 'unexplained'
+          WHEN truth.hash IS NULL THEN 'delete' WHEN own.hash IS NULL THEN 'insert' ELSE 'update' END,
+        truth.others, truth.at, own.address
+      FROM doubts CROSS JOIN nodes
+      LEFT JOIN readings truth ON (truth.round, truth.node, truth.key) = (3, :'source', doubts.key)
+      LEFT JOIN readings own ON (own.round, own.node, own.key) = (3, name, doubts.key)
+      WHERE own.hash IS DISTINCT FROM truth.hash $$;
+
     CREATE FUNCTION pg_temp.compare_buckets(t tables, buckets int[]) RETURNS void LANGUAGE plpgsql AS $$
     DECLARE keys text[];
     BEGIN
@@ -2731,6 +2943,7 @@ sql_find_differences() {
       END LOOP;
       ANALYZE readings;
       PERFORM pg_temp.judge_rows(t, keys);
+      PERFORM pg_temp.follow_source(t);
     END $$;
 
     -- It reads 20,000 buckets at a time, and stops at a million differences. That limits the temporary files. So does
@@ -2860,6 +3073,8 @@ SQL
 #   differing           {TABLE: ROWS} that still differ. If `is_partial`, there are more
 #   errors              why a repair has failed
 #   skipped             the tables that could not be compared, if a node may have missed changes to them
+#   for_ace             [{table, source}] in which ACE would insert the same rows as a repair does. It knows nothing of
+#                       row filters, column lists, quoted names, or what the source has missed
 sql_report_differences() {
   cat <<'SQL'
     SELECT jsonb_build_object(
@@ -2871,7 +3086,14 @@ sql_report_differences() {
         FROM (SELECT name, count(DISTINCT key) FILTER (WHERE action <> 'more') AS rows FROM differences GROUP BY 1) AS t),
       'is_partial', EXISTS (SELECT FROM differences WHERE action = 'more'),
       'errors', ARRAY(SELECT DISTINCT format('%s on %s', error, node) FROM repairs WHERE error IS NOT NULL),
-      'skipped', ARRAY(SELECT DISTINCT name FROM skipped WHERE EXISTS (SELECT FROM losses WHERE NOT is_copy) ORDER BY 1))
+      'skipped', ARRAY(SELECT DISTINCT name FROM skipped WHERE EXISTS (SELECT FROM losses WHERE NOT is_copy) ORDER BY 1),
+      'for_ace', ARRAY(SELECT jsonb_build_object('table', t.name, 'source', min(n.name)) FROM tables t, nodes n
+        WHERE has_deletes AND t.name NOT LIKE '%"%'
+          AND NOT EXISTS (
+            SELECT FROM spock.replication_set_table WHERE set_reloid = t.name::regclass AND set_att_list IS NOT NULL)
+          AND (SELECT bool_or(action = 'insert') AND every(action IN ('insert', 'update', 'delete') AND node <> n.name)
+            FROM differences WHERE name = t.name)
+        GROUP BY t.name ORDER BY t.name))
 SQL
 }
 
@@ -3605,9 +3827,11 @@ compare_survivors() {
 # Reports every difference between survivors. Exits if one can neither be repaired nor has been accepted.
 require_comparable_survivors() {
   local databases=("$@")
-  local database directory findings finding unknown=''
+  local database directory nodes findings finding unknown=''
   for database in "${databases[@]}"; do
     directory=$(get_database_directory "${database}")
+    nodes=$(jq -c '[.spec.nodes[].name]' "${directory}/removal.json")
+    get_source_of_truth "${database}" "${nodes}" >/dev/null # exits if it is not one of them
     compare_survivors "${database}"
     findings=$(jq -r '.findings[]' "${directory}/progress.json")
     if [[ -z "${findings}" ]]; then continue; fi
@@ -3644,7 +3868,7 @@ report_accepted_divergence() {
 # The lost node's name is needed to tell which rows were its own, so this comes before the removal.
 converge_survivors() {
   local database="$1"
-  local directory nodes findings losses recorded difference
+  local directory nodes findings losses recorded difference source
   directory=$(get_database_directory "${database}")
   nodes=$(jq -c '[.spec.nodes[].name]' "${directory}/removal.json")
   # A node that is copied later would inherit a loss that nothing records for it.
@@ -3658,11 +3882,16 @@ converge_survivors() {
   recorded=$(get_losses "${database}") || die_unreadable "${database}"
   if [[ "${losses}" == '[]' && "${recorded}" == '[]' ]]; then return 0; fi
   require_checked_promotions "${database}" "${nodes}"
+  # Rarely: ACE is installed or bundled
+  if has_ace; then insert_rows_with_ace "${database}" "${nodes}" "${losses}"; fi
   # When: a surviving node has missed commits
   difference=$(repair_rows "${database}" "${nodes}" "${losses}" | describe_comparison differing)
   if [[ -n "${difference}" ]]; then
+    source=$(jq -r .source_node "${directory}/progress.json")
     die 78 "database ${database} has not been repaired: ${difference}" \
-      "run this script again, or see Repairing a node in databases.md. To go on regardless, add --accept-divergence ${database}"
+      "run this script again. To rebuild those rows from the most complete node \
+(see Repairing a node in databases.md), add --source-of-truth ${database}=${source}. To leave them, \
+add --accept-divergence ${database}"
   fi
 }
 
@@ -4039,23 +4268,23 @@ is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 # Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
 report_failure() {
   local status="$1" line="$2"
-  local failed_command="${running_command:-}" output
+  local failed_command="${running_command:-}" output retry="run this script again: bash ${COMMAND_LINE}"
   if ((status >= 64 && status <= 78)); then exit "${status}"; fi
+  if is_guided; then retry='run recover.sh again'; fi
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output")
     if [[ -n "${output}" ]]; then info "${output}"; fi
   elif [[ -n "${etcd_request:-}" ]]; then
-    die 75 "etcdctl ${etcd_request} failed" "run this script again in a minute: bash ${COMMAND_LINE}"
+    die 75 "etcdctl ${etcd_request} failed" "wait a minute, then ${retry}"
   else
     failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
   fi
-  die 1 "command failed with status ${status}: ${failed_command% }" \
-    "correct the cause, then run this script again: bash ${COMMAND_LINE}"
+  die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
 }
 
 report_interrupt() {
   local status="$1"
-  info "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
+  advise "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
   exit "${status}"
 }
 

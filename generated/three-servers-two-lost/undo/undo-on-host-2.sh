@@ -1339,23 +1339,23 @@ is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 # Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
 report_failure() {
   local status="$1" line="$2"
-  local failed_command="${running_command:-}" output
+  local failed_command="${running_command:-}" output retry="run this script again: bash ${COMMAND_LINE}"
   if ((status >= 64 && status <= 78)); then exit "${status}"; fi
+  if is_guided; then retry='run recover.sh again'; fi
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output")
     if [[ -n "${output}" ]]; then info "${output}"; fi
   elif [[ -n "${etcd_request:-}" ]]; then
-    die 75 "etcdctl ${etcd_request} failed" "run this script again in a minute: bash ${COMMAND_LINE}"
+    die 75 "etcdctl ${etcd_request} failed" "wait a minute, then ${retry}"
   else
     failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
   fi
-  die 1 "command failed with status ${status}: ${failed_command% }" \
-    "correct the cause, then run this script again: bash ${COMMAND_LINE}"
+  die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
 }
 
 report_interrupt() {
   local status="$1"
-  info "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
+  advise "Interrupted. To continue, run this script again: bash ${COMMAND_LINE}"
   exit "${status}"
 }
 
