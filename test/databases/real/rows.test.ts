@@ -125,7 +125,7 @@ test('a difference that no loss explains is reported and left alone, until someb
 test('--source-of-truth settles what no loss explains, after the missed rows have arrived', async () => {
   const { sql, receive, lose, verify, call } = await startSurvivors();
   receive(['n1', 'n2'], 1, line(1, "'same'"));
-  receive(['n1'], 1, line(2, "'only on n1'"));
+  receive(['n1'], 10, line(2, "'only on n1'"));
   receive(['n2'], 7, `UPDATE "Order Lines" SET note = 'newer'; ${line(3, "'only on n2'")}`);
   receive(['n2'], 9, line(4, "'missed by n1'"));
   lose('n1', 8, 9);
