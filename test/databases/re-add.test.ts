@@ -1,7 +1,15 @@
 // @module-tag slow
 
+import { rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { type Cluster, type Database, readRecording, setHostState } from './cluster.ts';
+import {
+  type Cluster,
+  type Database,
+  readRecording,
+  setHostState,
+  storeCertificates,
+} from './cluster.ts';
 import { expectExit, startHost } from './host.ts';
 import { describeResources } from './postgres.ts';
 import { storedSpec } from './specs.ts';
@@ -318,6 +326,18 @@ test('a backup is waited for while it grows, too', async () => {
   );
 });
 
+test('a progress query that fails now and then does not hide a stall', async () => {
+  const { cluster, call, read } = await startHost();
+  const path = '/v1/databases/db1/tasks/t';
+  cluster.overrides.set(`GET ${path}`, [200, { status: 'running' }]);
+  const flapping = `get_task_progress() {
+    if (($(get_uptime) / 60 % 2 && $(get_uptime) < 1500)); then echo '5 MB'; else echo started; fi
+  }`;
+  const result = await call('re-add-host-2', `${flapping}; wait_for_task backup ${path}`);
+  expectExit(result, 75, 'no progress for 600 s');
+  expect(Number(read('clock'))).toBeLessThan(900);
+});
+
 test('a restore on this host shows how much has arrived', async () => {
   const { cluster, call } = await startHost();
   const path = '/v1/databases/db1/tasks/t';
@@ -497,21 +517,15 @@ test('warns if a survivor may not have room for the WAL that it retains', async 
   expectExit(await run('re-add-host-2'), 3, 'could not check the free disk space of db1-n1');
 });
 
-test('a container is looked up once, and again when it has been replaced', async () => {
-  const { cluster, call } = await startHost();
-  cluster.docker.ps = 'old';
-  cluster.onRequest = () => {
-    cluster.docker.ps = 'new';
-    cluster.failingCommand = 'exec old';
-  };
-  const ask = 'get_instance_state db1 db1-n1-689qacsi app | jq -c "{is_primary}"';
-  const result = await call(
-    'verify',
-    `${ask}; ${ask}; get_database db1 >/dev/null; ${ask}; ${ask}`,
-  );
-  expect(result.output.match(/"is_primary":true/gu)).toHaveLength(4);
-  const calls = cluster.commands.flatMap((one) => /^docker (ps|exec \w+)/u.exec(one)?.[1] ?? []);
-  expect(calls).toEqual(['ps', 'exec old', 'exec old', 'exec old', 'ps', 'exec new', 'exec new']);
+test('on systemd, queries of one instance do not share certificate files', async () => {
+  const { cluster, call, directory, read } = await startHost('systemd');
+  storeCertificates(cluster);
+  rmSync(join(directory, 'bin/psql'));
+  const program = `#!/bin/sh\necho "$PGSSLKEY" >>${directory}/keys`;
+  writeFileSync(join(directory, 'bin/psql'), program, { mode: 0o755 });
+  const ask = 'get_instance_state db1 db1-n1-689qacsi app';
+  expectExit(await call('verify', `${ask} & ${ask} & wait`), 0);
+  expect(new Set(read('keys').trim().split('\n')).size).toBe(2);
 });
 
 test("an instance's address is read from etcd once, and again after an update", async () => {

@@ -275,6 +275,8 @@ test('rows that stay different can be rebuilt from the most complete node', asyn
   cluster.rows.repaired = differing;
   expectExit(await remove(), 75, 'add --source-of-truth db1=n3');
   expectExit(await remove('--source-of-truth', 'db1=n2'), 64, 'db1=n1 or db1=n3');
+  expectExit(await remove('--source-of-truth', 'db1=n3,bd1=n3'), 64, 'there is no database bd1');
+  expectExit(await remove('--source-of-truth', 'db1'), 64, 'use --source-of-truth DB=NODE');
   expect(cluster.changes).toEqual([]);
 
   cluster.rows.repaired = {};
@@ -318,9 +320,15 @@ test('ACE inserts the missed rows first, and its success proves nothing', async 
 test("on Swarm, ACE runs in an instance's network, and its failure stops nothing", async () => {
   const { cluster, remove } = await loseHost2WithAce('ace version 2.1.0');
   cluster.failingCommand = 'table-diff';
-  expectExit(await remove(), 0, 'ACE has found no missing rows of n2 in public.t');
+  expectExit(await remove(), 0, 'ACE could not compare public.t');
   expect(cluster.commands.join()).toMatch(/docker run --rm --network container:\S+ .* table-diff/u);
   expect(cluster.commands.join()).toContain('pg_temp.repair_node');
+});
+
+test('ACE is left out if no survivor lacks commits of a lost node', async () => {
+  const { cluster, call } = await loseHost2WithAce('ace version 2.1.0');
+  expectExit(await call('remove-host-2', `insert_rows_with_ace db1 '["n1","n3"]' '[]'`), 0);
+  expect(cluster.commands.join()).not.toContain('pg_temp.compare');
 });
 
 test('another program called ace is left alone', async () => {

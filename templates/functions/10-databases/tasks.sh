@@ -41,12 +41,16 @@ wait_for_task() {
 follow_task() {
   local subject="$1" path="$2" database="$3"
   local started elapsed status sample progress='' progressed=0 next_report=5
+  local -a earlier_samples=()
   started=$(get_uptime)
   until status=$(probe_task "${path}" "${SCRATCH}/task.json") && [[ "${status}" == 'finished' ]]; do
     elapsed=$(($(get_uptime) - started))
     if ((elapsed >= next_report || elapsed - progressed >= DEADLINE_TASK)); then
-      if sample=$(get_task_progress "${path}" "${database}") && [[ "${sample}" != "${progress}" ]]; then
-        progress="${sample}" progressed="${elapsed}"
+      if sample=$(get_task_progress "${path}" "${database}"); then progress="${sample}"; fi
+      # An amount is left out whenever its query fails, so a mere change is no progress.
+      if ! is_one_of "${progress}" '' "${earlier_samples[@]}"; then
+        earlier_samples+=("${progress}")
+        progressed="${elapsed}"
       fi
       LAST_STATE="${status}${progress:+, ${progress}}"
       if ((elapsed - progressed >= 60)); then

@@ -12,8 +12,9 @@ has_ace() {
 insert_rows_with_ace() {
   local database="$1" nodes="$2" losses="$3"
   local directory="${SCRATCH}/ace" tables origins table source origin
-  tables=$(compare_rows "${database}" "${nodes}" "${losses}" | jq -r '.for_ace[]? | "\(.table) \(.source)"')
   origins=$(jq -r 'map(.origin) | unique[]' <<<"${losses}")
+  if [[ -z "${origins}" ]]; then return 0; fi
+  tables=$(compare_rows "${database}" "${nodes}" "${losses}" | jq -r '.for_ace[]? | "\(.table) \(.source)"')
   if [[ -z "${tables}" ]]; then return 0; fi
   if ! configure_ace "${database}" "${nodes}" "${directory}"; then
     warn "going on without ACE, because the addresses and certificates of database ${database} could not be read"
@@ -45,17 +46,18 @@ configure_ace() {
 
 copy_missing_rows() {
   local database="$1" directory="$2" table="$3" origin="$4" source="$5"
-  local diff_file error
+  local diff_file error status=0
   run rm -f -- "${directory}"/*_diffs-*.json
-  run_ace "${database}" "${directory}" table-diff --against-origin "${origin}" survivors "${table}" || true
+  run_ace "${database}" "${directory}" table-diff --against-origin "${origin}" survivors "${table}" || status=$?
   if diff_file=$(compgen -G "${directory}/*_diffs-*.json"); then
     info "ACE is copying the rows of ${origin} in ${table} from ${source}, in database ${database}"
     run_ace "${database}" "${directory}" table-repair --diff-file "${diff_file}" --recovery-mode --preserve-origin \
       --insert-only --source-of-truth "${source}" survivors "${table}" \
       || info "ACE has failed, so ${table} is repaired without it"
-  else
+  elif error=$(grep -m 1 -E 'ERRO|FATA' "${SCRATCH}/output") || ((status != 0)); then
     # Unlike those of a repair, the errors of a diff quote no rows.
-    error=$(grep -m 1 -E 'ERRO|FATA' "${SCRATCH}/output") || error='it reports no error'
-    info "ACE has found no missing rows of ${origin} in ${table}, in database ${database}: ${error}"
+    info "ACE could not compare ${table} in database ${database}, so it is repaired without ACE: ${error:-status ${status}}"
+  else
+    debug "ACE reports no missing rows of ${origin} in ${table}, in database ${database}"
   fi
 }

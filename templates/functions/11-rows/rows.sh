@@ -56,6 +56,19 @@ run_comparison() {
   fi
 }
 
+# A misspelled database would leave its rows as they are, without a word.
+require_valid_source_option() {
+  local choices="${OPTIONS['--source-of-truth']:-}"
+  local databases choice
+  if [[ -z "${choices}" ]]; then return 0; fi
+  databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  for choice in ${choices//,/ }; do
+    if ! is_listed "${choice%=*}" "${databases}"; then
+      die 64 "there is no database ${choice%=*}" "give --source-of-truth one of: ${databases//$'\n'/ }"
+    fi
+  done
+}
+
 # Prints the node that --source-of-truth names for a database, or nothing. Any other name would count as a node that
 # has no rows.
 get_source_of_truth() {

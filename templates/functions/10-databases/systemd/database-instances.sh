@@ -28,14 +28,17 @@ can_query_database() {
 # new machine. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local access connection directory search_path="${PATH}"
+  local access connection directory search_path="${PATH}" status=0
+  local certificates="${SCRATCH}/query.${BASHPID}" # several queries of one instance can run at once
   access=$(get_instance_access "${database}" "${instance}") || return
   connection=$(jq -r '"host=\(.PeerHost) port=\(.PeerPort)"' <<<"${access}")
   if has_moves; then connection=$(replace_former_addresses . <<<"${connection}"); fi
-  write_certificates "${access}" "${SCRATCH}/${instance}" || return
+  write_certificates "${access}" "${certificates}" || return
   for directory in /usr/pgsql-*/bin /usr/lib/postgresql/*/bin; do search_path+=":${directory}"; done
-  PATH="${search_path}" PGDATABASE="${database_name}" PGSSLROOTCERT="${SCRATCH}/${instance}.ca_cert" \
-    PGSSLCERT="${SCRATCH}/${instance}.superuser_cert" PGSSLKEY="${SCRATCH}/${instance}.superuser_key" \
+  PATH="${search_path}" PGDATABASE="${database_name}" PGSSLROOTCERT="${certificates}.ca_cert" \
+    PGSSLCERT="${certificates}.superuser_cert" PGSSLKEY="${certificates}.superuser_key" \
     with_timeout "${query_seconds:-30}" psql -XAtw \
-    -d "${connection} user=pgedge sslmode=verify-ca connect_timeout=10" -c "${sql}"
+    -d "${connection} user=pgedge sslmode=verify-ca connect_timeout=10" -c "${sql}" || status=$?
+  rm -f -- "${certificates}".*
+  return "${status}"
 }
