@@ -207,6 +207,20 @@ load ../scripts/case
   refused 75 'host-2 accepts connections but does not answer' "${start}"
 }
 
+@test "only a phase that exposes the restored data waits for a lost packet" {
+  local host
+  world_after "${prepare}"
+  for host in host-2 host-3; do set_control_plane "${host}" stuck; done
+  refused 78 'host-2 host-3 can elect a leader' "${restore}"
+  for host in host-2 host-3; do set_state "host/${host}/lossy" yes; done
+  applied "${restore}"
+  touch "$(compgen -G "$(data_path host-1 plan-recovery)/*-1")/old-logins"
+  refused 78 'host-2 host-3 can elect a leader' "${rewrite}"
+  rm "$(data_path host-1 plan-recovery)"/*-1/old-logins
+  applied "${rewrite}"
+  refused 78 'host-2 host-3 can elect a leader' "${start}"
+}
+
 @test "phase 1 stops nothing if quorum returns while it saves the snapshot" {
   build_world "${three}"
   fault 'etcdutl snapshot restore*' run 'put host/host-1/cp intact' 1

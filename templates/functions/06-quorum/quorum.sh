@@ -74,6 +74,10 @@ require_no_other_cluster() {
   fi
 }
 
+# For a phase that shows the restored data to no other host. Databases are down meanwhile, so this does not wait for a
+# lost packet to be sent again. Phase 4 does, before it starts anything.
+require_no_other_cluster_quickly() { connect_seconds=0.3 require_no_other_cluster; }
+
 # Surveys the servers, and exits if one has a leader or might have one.
 require_no_leader() {
   local host

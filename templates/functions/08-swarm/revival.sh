@@ -206,9 +206,10 @@ stop_database_containers() (
 stop_database_container() {
   local id="$1"
   local status=0 not_running=3
-  local stop='pg_ctl stop --mode fast --timeout 2'
-  stop+=' || { test -e /opt/pgedge/data/pgdata/standby.signal && pg_ctl stop --mode immediate --timeout 1; }'
-  # Change: docker exec ... <container> sh -c pg_ctl stop --mode fast ... (each Postgres on ${HOST}; immediate for a replica that hangs)
+  local stop='if test -e /opt/pgedge/data/pgdata/standby.signal;'
+  stop+=' then pg_ctl stop --mode fast --timeout 1 || pg_ctl stop --mode immediate --timeout 1;'
+  stop+=' else pg_ctl stop --mode fast --timeout 2; fi'
+  # Change: docker exec ... <container> sh -c ... pg_ctl stop --mode fast ... (each Postgres on ${HOST}; immediate for a replica that hangs)
   run with_timeout 5 'docker' exec --env PGDATA=/opt/pgedge/data/pgdata "${id}" \
     sh -c "${stop}; pg_ctl status" || status=$?
   # Change: docker kill <container> (once its Postgres has stopped)

@@ -54,15 +54,17 @@ hold_node() {
   record=$(jq -nc --arg hosts "${fenced_hosts}" '{fenced: ($hosts / ",")}')
   name=$(get_hold_name)
   show_hold "${scope}"
-  # Change: etcdctl put plan-recovery/holds/<node> ...
-  run etcdctl_timed put "plan-recovery/holds/${scope}" "${record}"
-  # Change: etcdctl put /patroni/<node>/leader plan-recovery-hold (Patroni's own key: no instance is primary)
-  run etcdctl_timed put "/patroni/${scope}/leader" "${name}"
-  # A running Patroni writes its member key again, so afterwards these keys show which instances are back.
-  # Change: etcdctl del --prefix /patroni/<node>/members/
-  run etcdctl_timed del --prefix "/patroni/${scope}/members/"
-  # Change: etcdctl del /patroni/<node>/failover
-  run etcdctl_timed del "/patroni/${scope}/failover"
+  # A running Patroni writes its member key again, so afterwards those keys show which instances are back.
+  # Change: etcdctl txn (holds a node: writes plan-recovery-hold to /patroni/<node>/leader, and deletes failover and members/ there)
+  run etcdctl_timed txn <<END
+
+put plan-recovery/holds/${scope} ${record}
+put /patroni/${scope}/leader ${name}
+del /patroni/${scope}/failover
+del --prefix /patroni/${scope}/members/
+
+
+END
   info "Holding ${scope}: it serves reads, but has no primary until its instances have been compared"
 }
 

@@ -93,7 +93,7 @@ test('the test of a rare branch is on the usual path, and the branch is not', ()
 
 test('a promotion is listed for the first script that makes it, and the others refer to it', () => {
   const [usual = ''] = sheet.split('\n## Questions');
-  expect(usual.match(/`etcdctl txn`/gu)).toHaveLength(1);
+  expect(usual.match(/`etcdctl txn`.*promotes it/gu)).toHaveLength(1);
   expect(usual).toContain(
     'has replicas: the same changes as in `04-start-on-s-1.sh`, including those marked **!**',
   );

@@ -16,6 +16,7 @@ respond() {
       printf 'bash: connect: Connection refused\n' >&2
       return 1
       ;;
-    *) ;;
+    # The first packet is lost, and TCP sends it again after a second.
+    *) if is "host/${AT}/lossy" yes && [[ "${LIMIT}" == 0.* ]]; then return 124; fi ;;
   esac
 }

@@ -97,10 +97,20 @@ del_key() {
   rm -f -- "${KEY_FILE}" ${FLAG[prefix]:+"${KEY_FILE}"*}
 }
 
-# One comparison of a value, and one put if it holds.
+# Comparisons of values, an empty line, and the requests to make if they hold.
 txn_key() {
-  local comparison key value pattern='^value\("(.*)"\) = "(.*)"$'
-  { read -r comparison && read -r _ && read -r _ key value; } || unsupported 'an incomplete transaction'
-  [[ "${comparison}" =~ ${pattern} ]] || unsupported "${comparison}"
-  if is "keys/${CLUSTER}/${BASH_REMATCH[1]//\//%}" "${BASH_REMATCH[2]}"; then put_key "${key}" "${value}"; fi
+  local comparison verb first second pattern='^value\("(.*)"\) = "(.*)"$'
+  while read -r comparison && [[ -n "${comparison}" ]]; do
+    [[ "${comparison}" =~ ${pattern} ]] || unsupported "${comparison}"
+    is "keys/${CLUSTER}/${BASH_REMATCH[1]//\//%}" "${BASH_REMATCH[2]}" || return 0
+  done
+  while read -r verb first second && [[ -n "${verb}" ]]; do
+    case "${verb} ${first}" in
+      'put '*) put_key "${first}" "${second}" ;;
+      'del --prefix') (FLAG[prefix]=yes && del_key "${second}") ;;
+      'del '*) del_key "${first}" ;;
+      *) unsupported "${verb} in a transaction" ;;
+    esac
+  done
+  read -r _ || unsupported 'an incomplete transaction'
 }
