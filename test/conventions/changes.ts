@@ -59,7 +59,7 @@ const harmless = [
   /^call_tar: tar /u, // to standard output; its other uses go through run
   /: > \$\{(samples|response|task|error|database|profiles)_file\}$/u,
   /^(configure_ace|write_certificates): (>|mkdir -p --) \$\{(directory|prefix)\}/u,
-  /^query_instance: rm -f -- \$\{certificates\}/u,
+  /^query_instance: rm -f -- "\$\{certificates\}/u,
   /^get_instance_access: > \$\{access_file\}$/u,
   // The one real exception: a temporary Swarm service is the only way to query a database on another host.
   /^run_beside_instance: docker(_once|_retry)? service (create|logs|rm) /u,

@@ -309,6 +309,7 @@ test('the copy of a replica is waited for while it grows, too', async () => {
     75,
     'n2 has sent 240 MB to new replicas, no progress for 600 s',
   );
+  expect(cluster.commands.find((command) => command.includes('CHECKPOINT'))).toContain(primary);
 });
 
 test('a backup is waited for while it grows, too', async () => {

@@ -228,11 +228,11 @@ prepare_snapshot() {
   if [[ "${SOURCE}" == 'backup' ]] || [[ -n "${BACKUP_FILE}" && "${BACKUP_REVISION}" -gt "${revision}" ]]; then
     run rm -f -- "${candidate}"
     run extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${candidate}"
-    # What comes out of an archive has just been hashed, so a restore in this script need not do it again.
-    # shellcheck disable=SC2034  # not every script restores
-    if [[ -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
     origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
   fi
+  # What was salvaged or came out of an archive has just been hashed, so a restore in this script need not do it again.
+  # shellcheck disable=SC2034  # not every script restores
+  if [[ "${origin}" == "${DATA_DIR}/etcd" || -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
   require_highest_revision "${revision}"
   if [[ "${SOURCE}" == 'local' ]]; then report_salvage_loss "${revision}"; fi
 

@@ -62,6 +62,8 @@ follow_task() {
       info "Waiting for ${subject} (${elapsed} s): ${LAST_STATE}"
       # When: a node is copied from an idle database
       end_wait_for_commit "${database}"
+      # When: a replica is copied
+      end_wait_for_checkpoint "${database}"
       next_report=$((elapsed + 20))
     fi
     if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 300)); then sleep 1; else sleep 3; fi
@@ -86,17 +88,21 @@ get_task_progress() {
     "${SCRATCH}/task-log.json" - <<<"${keys}" 2>/dev/null
 }
 
+# Reads the Patroni keys of a database, and prints NODE PRIMARY for each node that is getting a new replica.
+list_replica_sources() {
+  jq -r '([to_entries[] | select(.value.state? == "creating replica").key | split("/")[0]] | unique[]) as $node
+    | "\($node) \(.["\($node)/leader"] | values)"'
+}
+
 # Reads the Patroni keys of a database, and prints a line for each node whose primary is sending a base backup.
 describe_replica_copies() {
   local database="$1"
   local sql node primary megabytes
   sql=$(sql_streamed_megabytes)
-  jq -r '([to_entries[] | select(.value.state? == "creating replica").key | split("/")[0]] | unique[]) as $node
-    | "\($node) \(.["\($node)/leader"] | values)"' \
-    | while read -r node primary; do
-      megabytes=$(ask_instance "${database}" "${primary}" postgres "${sql}")
-      if [[ "${megabytes}" != 'null' ]]; then echo "${node} has sent ${megabytes} MB to new replicas"; fi
-    done
+  list_replica_sources | while read -r node primary; do
+    megabytes=$(ask_instance "${database}" "${primary}" postgres "${sql}")
+    if [[ "${megabytes}" != 'null' ]]; then echo "${node} has sent ${megabytes} MB to new replicas"; fi
+  done
 }
 
 # Prints how much the task in a file has backed up or restored, or nothing for any other task.
@@ -139,6 +145,17 @@ end_wait_for_commit() {
   name=$(jq -r .spec.database_name "${directory}/database.json")
   instances=$(jq -r '.instances[]?.id' "${directory}/database.json")
   for instance in ${instances}; do commit_empty_transaction "${database}" "${instance}" "${name}"; done
+}
+
+# The copy of a replica begins with a Postgres checkpoint that is spread over as much as 13 minutes, and would look stalled.
+end_wait_for_checkpoint() {
+  local database="$1"
+  local primaries primary sql
+  if [[ -z "${database}" ]]; then return 0; fi
+  primaries=$(get_keys_below "/patroni/${database}:" 3>/dev/null | list_replica_sources | cut -d ' ' -f 2) || return 0
+  sql=$(sql_finish_checkpoint)
+  # Change: psql CHECKPOINT (on a primary, if the copy of a new replica is waiting for one)
+  for primary in ${primaries}; do ask_instance "${database}" "${primary}" postgres "${sql}" >/dev/null; done
 }
 
 # Checks the task that wait_for_task saw finish. Most errors only show up there.

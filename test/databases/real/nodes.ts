@@ -12,7 +12,7 @@ import { startHost } from '../host.ts';
 import { describeResources } from '../postgres.ts';
 
 export const hasSpock = process.env.POSTGRES_BIN !== undefined;
-const programs = process.env.POSTGRES_BIN ?? (await installPostgres());
+export const programs = process.env.POSTGRES_BIN ?? (await installPostgres());
 const standIn = readFileSync(new URL('stand-in.sql', import.meta.url), 'utf8');
 
 const spockSettings = `shared_preload_libraries = spock
