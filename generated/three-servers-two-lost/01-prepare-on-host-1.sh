@@ -52,8 +52,8 @@
 #   scale_down_hosts:
 #       docker service scale {control-plane_host-2,control-plane_host-3}=0  @scale_down_hosts:6
 #   stop_database_containers:  [if the Swarm has no leader]
-#       docker exec ... <container> sh -c pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate for a replica that hangs)  @stop_database_container:8
-#       docker kill <container>  (once its Postgres has stopped)  @stop_database_container:11
+#       docker exec ... <container> sh -c ... pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate for a replica that hangs)  @stop_database_container:9
+#       docker kill <container>  (once its Postgres has stopped)  @stop_database_container:12
 #   apply_new_address:  [rarely, if this host has moved]
 #       docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-1  @set_service_address:10
 #   install_credentials:  [rarely, if this host has lost its credentials]
@@ -1110,6 +1110,7 @@ get_revision_from_peer() {
 #   uninitialized             it has no data
 #   unreachable               no port accepts a connection, which does not prove that it is off
 #   unknown                   a port is open, but there is no usable answer
+# It allows for one lost packet, unless the caller lowers connect_seconds.
 probe_server() {
   local host="$1"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
@@ -1119,7 +1120,7 @@ probe_server() {
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
     client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
     peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening 1.3 "${api_url}" "${client_url}" "${peer_url}") # allows for one lost packet
+    listening=$(get_listening "${connect_seconds:-1.3}" "${api_url}" "${client_url}" "${peer_url}")
     if [[ -n "${listening}" ]]; then
       probe_server_at "${api_url}" "${client_url}" "${peer_url}"
       return
@@ -2938,9 +2939,10 @@ stop_database_containers() (
 stop_database_container() {
   local id="$1"
   local status=0 not_running=3
-  local stop='pg_ctl stop --mode fast --timeout 2'
-  stop+=' || { test -e /opt/pgedge/data/pgdata/standby.signal && pg_ctl stop --mode immediate --timeout 1; }'
-  # Change: docker exec ... <container> sh -c pg_ctl stop --mode fast ... (each Postgres on ${HOST}; immediate for a replica that hangs)
+  local stop='if test -e /opt/pgedge/data/pgdata/standby.signal;'
+  stop+=' then pg_ctl stop --mode fast --timeout 1 || pg_ctl stop --mode immediate --timeout 1;'
+  stop+=' else pg_ctl stop --mode fast --timeout 2; fi'
+  # Change: docker exec ... <container> sh -c ... pg_ctl stop --mode fast ... (each Postgres on ${HOST}; immediate for a replica that hangs)
   run with_timeout 5 'docker' exec --env PGDATA=/opt/pgedge/data/pgdata "${id}" \
     sh -c "${stop}; pg_ctl status" || status=$?
   # Change: docker kill <container> (once its Postgres has stopped)
@@ -3870,11 +3872,11 @@ prepare_snapshot() {
   if [[ "${SOURCE}" == 'backup' ]] || [[ -n "${BACKUP_FILE}" && "${BACKUP_REVISION}" -gt "${revision}" ]]; then
     run rm -f -- "${candidate}"
     run extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${candidate}"
-    # What comes out of an archive has just been hashed, so a restore in this script need not do it again.
-    # shellcheck disable=SC2034  # not every script restores
-    if [[ -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
     origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
   fi
+  # What was salvaged or came out of an archive has just been hashed, so a restore in this script need not do it again.
+  # shellcheck disable=SC2034  # not every script restores
+  if [[ "${origin}" == "${DATA_DIR}/etcd" || -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
   require_highest_revision "${revision}"
   if [[ "${SOURCE}" == 'local' ]]; then report_salvage_loss "${revision}"; fi
 

@@ -98,7 +98,7 @@ preflight() {
   require_etcd_tools 'etcdutl'
   require_valid_checkpoint
   require_no_rival_recovery
-  require_no_other_cluster
+  require_no_other_cluster_quickly
 }
 
 apply() {
@@ -852,6 +852,7 @@ get_revision_from_peer() {
 #   uninitialized             it has no data
 #   unreachable               no port accepts a connection, which does not prove that it is off
 #   unknown                   a port is open, but there is no usable answer
+# It allows for one lost packet, unless the caller lowers connect_seconds.
 probe_server() {
   local host="$1"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
@@ -861,7 +862,7 @@ probe_server() {
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
     client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
     peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening 1.3 "${api_url}" "${client_url}" "${peer_url}") # allows for one lost packet
+    listening=$(get_listening "${connect_seconds:-1.3}" "${api_url}" "${client_url}" "${peer_url}")
     if [[ -n "${listening}" ]]; then
       probe_server_at "${api_url}" "${client_url}" "${peer_url}"
       return
@@ -1447,6 +1448,10 @@ require_no_other_cluster() {
     require_highest_revision "${revision}"
   fi
 }
+
+# For a phase that shows the restored data to no other host. Databases are down meanwhile, so this does not wait for a
+# lost packet to be sent again. Phase 4 does, before it starts anything.
+require_no_other_cluster_quickly() { connect_seconds=0.3 require_no_other_cluster; }
 
 # Surveys the servers, and exits if one has a leader or might have one.
 require_no_leader() {

@@ -26,10 +26,7 @@
 #       etcdctl alarm disarm  [rarely, if etcd had reached its quota]  @clear_space_alarm:10
 #       etcdctl del plan-recovery  (our own key, in the Control Plane's etcd)  @start_restored_etcd:8
 #   hold_promotions:  [if a database node has replicas]
-#       etcdctl put plan-recovery/holds/<node> ...  @hold_node:9
-#       etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  @hold_node:11
-#       etcdctl del --prefix /patroni/<node>/members/  @hold_node:14
-#       etcdctl del /patroni/<node>/failover  @hold_node:16
+#       etcdctl txn  (holds a node: writes plan-recovery-hold to /patroni/<node>/leader, and deletes failover and members/ there)  @hold_node:10
 #       etcdctl put plan-recovery/quarantine/<instance> ...  @quarantine_instance:9
 #       etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  @quarantine_instance:11
 #   reissue_server_certificate:  [rarely, if this host has moved]
@@ -117,7 +114,7 @@ preflight() {
   require_valid_checkpoint
   require_previous_phase
   require_no_rival_recovery
-  require_no_other_cluster
+  if has_marker old-logins; then require_no_other_cluster; else require_no_other_cluster_quickly; fi
 }
 
 apply() {
@@ -1073,6 +1070,7 @@ get_revision_from_peer() {
 #   uninitialized             it has no data
 #   unreachable               no port accepts a connection, which does not prove that it is off
 #   unknown                   a port is open, but there is no usable answer
+# It allows for one lost packet, unless the caller lowers connect_seconds.
 probe_server() {
   local host="$1"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
@@ -1082,7 +1080,7 @@ probe_server() {
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
     client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
     peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening 1.3 "${api_url}" "${client_url}" "${peer_url}") # allows for one lost packet
+    listening=$(get_listening "${connect_seconds:-1.3}" "${api_url}" "${client_url}" "${peer_url}")
     if [[ -n "${listening}" ]]; then
       probe_server_at "${api_url}" "${client_url}" "${peer_url}"
       return
@@ -1667,6 +1665,10 @@ require_no_other_cluster() {
   fi
 }
 
+# For a phase that shows the restored data to no other host. Databases are down meanwhile, so this does not wait for a
+# lost packet to be sent again. Phase 4 does, before it starts anything.
+require_no_other_cluster_quickly() { connect_seconds=0.3 require_no_other_cluster; }
+
 # Surveys the servers, and exits if one has a leader or might have one.
 require_no_leader() {
   local host
@@ -1938,15 +1940,17 @@ hold_node() {
   record=$(jq -nc --arg hosts "${fenced_hosts}" '{fenced: ($hosts / ",")}')
   name=$(get_hold_name)
   show_hold "${scope}"
-  # Change: etcdctl put plan-recovery/holds/<node> ...
-  run etcdctl_timed put "plan-recovery/holds/${scope}" "${record}"
-  # Change: etcdctl put /patroni/<node>/leader plan-recovery-hold (Patroni's own key: no instance is primary)
-  run etcdctl_timed put "/patroni/${scope}/leader" "${name}"
-  # A running Patroni writes its member key again, so afterwards these keys show which instances are back.
-  # Change: etcdctl del --prefix /patroni/<node>/members/
-  run etcdctl_timed del --prefix "/patroni/${scope}/members/"
-  # Change: etcdctl del /patroni/<node>/failover
-  run etcdctl_timed del "/patroni/${scope}/failover"
+  # A running Patroni writes its member key again, so afterwards those keys show which instances are back.
+  # Change: etcdctl txn (holds a node: writes plan-recovery-hold to /patroni/<node>/leader, and deletes failover and members/ there)
+  run etcdctl_timed txn <<END
+
+put plan-recovery/holds/${scope} ${record}
+put /patroni/${scope}/leader ${name}
+del /patroni/${scope}/failover
+del --prefix /patroni/${scope}/members/
+
+
+END
   info "Holding ${scope}: it serves reads, but has no primary until its instances have been compared"
 }
 

@@ -47,10 +47,7 @@
 #   report_database_drift:  [rarely, if a backup is restored]
 #       etcdctl put plan-recovery/repairs/<instance> ...  @note_unknown_instances:11
 #   release_promotion_holds:  [if a database node has replicas]
-#       etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]  @hold_node:9
-#       etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]  @hold_node:11
-#       etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]  @hold_node:14
-#       etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]  @hold_node:16
+#       etcdctl txn  (holds a node: writes plan-recovery-hold to /patroni/<node>/leader, and deletes failover and members/ there)  [rarely, if a rollback has stopped instances]  @hold_node:10
 #       docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]  @scale_instance:5
 #       docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)  @read_wal:10
 #       etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]  @note_missing_rows:4
@@ -1229,6 +1226,7 @@ get_revision_from_peer() {
 #   uninitialized             it has no data
 #   unreachable               no port accepts a connection, which does not prove that it is off
 #   unknown                   a port is open, but there is no usable answer
+# It allows for one lost packet, unless the caller lowers connect_seconds.
 probe_server() {
   local host="$1"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
@@ -1238,7 +1236,7 @@ probe_server() {
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
     client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
     peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening 1.3 "${api_url}" "${client_url}" "${peer_url}") # allows for one lost packet
+    listening=$(get_listening "${connect_seconds:-1.3}" "${api_url}" "${client_url}" "${peer_url}")
     if [[ -n "${listening}" ]]; then
       probe_server_at "${api_url}" "${client_url}" "${peer_url}"
       return
@@ -2496,7 +2494,7 @@ get_hold_name() { echo plan-recovery-hold; }
 # Prints the result of the last statement as JSON, or null if the instance does not answer. The log then says why.
 ask_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local answer error_file="${SCRATCH}/error.${instance}"
+  local answer error_file="${SCRATCH}/error.${BASHPID}"
   if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
     && jq -nc input <<<"${answer##*$'\n'}" 2>/dev/null; then
     return 0
@@ -2613,13 +2611,12 @@ describe_stopping_instances() {
   echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
 }
 
-# Prints the container of one of the database's instances on this host, or nothing. It also notes it for the next query.
+# Prints the container of one of the database's instances on this host, or nothing.
 find_database_container() {
   local database="$1"
-  local containers container_file="${SCRATCH}/container.${database}"
+  local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
     --filter "label=pgedge.database.id=${database}") || return
-  echo "${containers%%$'\n'*}" >"${container_file}"
   echo "${containers%%$'\n'*}"
 }
 
@@ -2627,22 +2624,14 @@ find_database_container() {
 # network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local connection noted='' container status=0
+  local connection container
   local -a psql_command
   connection=$(get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
     + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"') || return
   psql_command=(env "PGDATABASE=${database_name}"
     psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
-  read -r noted 2>/dev/null <"${SCRATCH}/container.${database}" || true
-  if [[ -n "${noted}" ]]; then
-    with_timeout "${query_seconds:-30}" 'docker' exec "${noted}" "${psql_command[@]}" || status=$?
-    # Docker exits with these if the container has stopped. With any other status, the query may have taken effect.
-    if ((status != 1 && status != 126)); then return "${status}"; fi
-  fi
   container=$(find_database_container "${database}") || return
-  if [[ -n "${noted}" && "${container}" == "${noted}" ]]; then
-    return "${status}"
-  elif [[ -n "${container}" ]]; then
+  if [[ -n "${container}" ]]; then
     with_timeout "${query_seconds:-30}" 'docker' exec "${container}" "${psql_command[@]}"
   else
     # Rarely: the database has no instance on this host
@@ -3102,15 +3091,17 @@ hold_node() {
   record=$(jq -nc --arg hosts "${fenced_hosts}" '{fenced: ($hosts / ",")}')
   name=$(get_hold_name)
   show_hold "${scope}"
-  # Change: etcdctl put plan-recovery/holds/<node> ...
-  run etcdctl_timed put "plan-recovery/holds/${scope}" "${record}"
-  # Change: etcdctl put /patroni/<node>/leader plan-recovery-hold (Patroni's own key: no instance is primary)
-  run etcdctl_timed put "/patroni/${scope}/leader" "${name}"
-  # A running Patroni writes its member key again, so afterwards these keys show which instances are back.
-  # Change: etcdctl del --prefix /patroni/<node>/members/
-  run etcdctl_timed del --prefix "/patroni/${scope}/members/"
-  # Change: etcdctl del /patroni/<node>/failover
-  run etcdctl_timed del "/patroni/${scope}/failover"
+  # A running Patroni writes its member key again, so afterwards those keys show which instances are back.
+  # Change: etcdctl txn (holds a node: writes plan-recovery-hold to /patroni/<node>/leader, and deletes failover and members/ there)
+  run etcdctl_timed txn <<END
+
+put plan-recovery/holds/${scope} ${record}
+put /patroni/${scope}/leader ${name}
+del /patroni/${scope}/failover
+del --prefix /patroni/${scope}/members/
+
+
+END
   info "Holding ${scope}: it serves reads, but has no primary until its instances have been compared"
 }
 

@@ -132,6 +132,7 @@ preflight() {
   load_host_entries
   load_voters
   load_key_root
+  require_valid_source_option
   require_no_old_cluster
   require_silent_former_addresses
   require_hosts_back
@@ -1129,6 +1130,7 @@ get_revision_from_peer() {
 #   uninitialized             it has no data
 #   unreachable               no port accepts a connection, which does not prove that it is off
 #   unknown                   a port is open, but there is no usable answer
+# It allows for one lost packet, unless the caller lowers connect_seconds.
 probe_server() {
   local host="$1"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
@@ -1138,7 +1140,7 @@ probe_server() {
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
     client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
     peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening 1.3 "${api_url}" "${client_url}" "${peer_url}") # allows for one lost packet
+    listening=$(get_listening "${connect_seconds:-1.3}" "${api_url}" "${client_url}" "${peer_url}")
     if [[ -n "${listening}" ]]; then
       probe_server_at "${api_url}" "${client_url}" "${peer_url}"
       return
@@ -1938,7 +1940,7 @@ get_keys_below() {
 # Prints the result of the last statement as JSON, or null if the instance does not answer. The log then says why.
 ask_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local answer error_file="${SCRATCH}/error.${instance}"
+  local answer error_file="${SCRATCH}/error.${BASHPID}"
   if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
     && jq -nc input <<<"${answer##*$'\n'}" 2>/dev/null; then
     return 0
@@ -2027,13 +2029,12 @@ describe_stopping_instances() {
 
 can_query_database() { true; }
 
-# Prints the container of one of the database's instances on this host, or nothing. It also notes it for the next query.
+# Prints the container of one of the database's instances on this host, or nothing.
 find_database_container() {
   local database="$1"
-  local containers container_file="${SCRATCH}/container.${database}"
+  local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
     --filter "label=pgedge.database.id=${database}") || return
-  echo "${containers%%$'\n'*}" >"${container_file}"
   echo "${containers%%$'\n'*}"
 }
 
@@ -2041,22 +2042,14 @@ find_database_container() {
 # network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local connection noted='' container status=0
+  local connection container
   local -a psql_command
   connection=$(get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
     + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"') || return
   psql_command=(env "PGDATABASE=${database_name}"
     psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
-  read -r noted 2>/dev/null <"${SCRATCH}/container.${database}" || true
-  if [[ -n "${noted}" ]]; then
-    with_timeout "${query_seconds:-30}" 'docker' exec "${noted}" "${psql_command[@]}" || status=$?
-    # Docker exits with these if the container has stopped. With any other status, the query may have taken effect.
-    if ((status != 1 && status != 126)); then return "${status}"; fi
-  fi
   container=$(find_database_container "${database}") || return
-  if [[ -n "${noted}" && "${container}" == "${noted}" ]]; then
-    return "${status}"
-  elif [[ -n "${container}" ]]; then
+  if [[ -n "${container}" ]]; then
     with_timeout "${query_seconds:-30}" 'docker' exec "${container}" "${psql_command[@]}"
   else
     # Rarely: the database has no instance on this host
@@ -2605,6 +2598,19 @@ run_comparison() {
   else
     echo null
   fi
+}
+
+# A misspelled database would leave its rows as they are, without a word.
+require_valid_source_option() {
+  local choices="${OPTIONS['--source-of-truth']:-}"
+  local databases choice
+  if [[ -z "${choices}" ]]; then return 0; fi
+  databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  for choice in ${choices//,/ }; do
+    if ! is_listed "${choice%=*}" "${databases}"; then
+      die 64 "there is no database ${choice%=*}" "give --source-of-truth one of: ${databases//$'\n'/ }"
+    fi
+  done
 }
 
 # Prints the node that --source-of-truth names for a database, or nothing. Any other name would count as a node that

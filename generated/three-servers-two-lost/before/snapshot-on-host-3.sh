@@ -1356,7 +1356,7 @@ get_keys_below() {
 # Prints the result of the last statement as JSON, or null if the instance does not answer. The log then says why.
 ask_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local answer error_file="${SCRATCH}/error.${instance}"
+  local answer error_file="${SCRATCH}/error.${BASHPID}"
   if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
     && jq -nc input <<<"${answer##*$'\n'}" 2>/dev/null; then
     return 0
@@ -1370,13 +1370,12 @@ ask_instance() {
 
 can_query_database() { true; }
 
-# Prints the container of one of the database's instances on this host, or nothing. It also notes it for the next query.
+# Prints the container of one of the database's instances on this host, or nothing.
 find_database_container() {
   local database="$1"
-  local containers container_file="${SCRATCH}/container.${database}"
+  local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
     --filter "label=pgedge.database.id=${database}") || return
-  echo "${containers%%$'\n'*}" >"${container_file}"
   echo "${containers%%$'\n'*}"
 }
 
@@ -1384,22 +1383,14 @@ find_database_container() {
 # network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local connection noted='' container status=0
+  local connection container
   local -a psql_command
   connection=$(get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
     + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"') || return
   psql_command=(env "PGDATABASE=${database_name}"
     psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
-  read -r noted 2>/dev/null <"${SCRATCH}/container.${database}" || true
-  if [[ -n "${noted}" ]]; then
-    with_timeout "${query_seconds:-30}" 'docker' exec "${noted}" "${psql_command[@]}" || status=$?
-    # Docker exits with these if the container has stopped. With any other status, the query may have taken effect.
-    if ((status != 1 && status != 126)); then return "${status}"; fi
-  fi
   container=$(find_database_container "${database}") || return
-  if [[ -n "${noted}" && "${container}" == "${noted}" ]]; then
-    return "${status}"
-  elif [[ -n "${container}" ]]; then
+  if [[ -n "${container}" ]]; then
     with_timeout "${query_seconds:-30}" 'docker' exec "${container}" "${psql_command[@]}"
   else
     # Rarely: the database has no instance on this host

@@ -74,6 +74,7 @@
 #       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied from an idle database]  @commit_empty_transaction:6
+#       psql CHECKPOINT  (on a primary, if the copy of a new replica is waiting for one)  [if a replica is copied]  @end_wait_for_checkpoint:8
 #       etcdctl del /patroni/<node>/leader  [if a dropped node had replicas]  [rarely, if a held node has been removed from its database]  @drop_hold:8
 #       etcdctl del plan-recovery/holds/<node>  [if a dropped node had replicas]  @forget_hold:3
 #   revoke_removed_logins:
@@ -89,6 +90,7 @@
 #       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied from an idle database]  @commit_empty_transaction:6
+#       psql CHECKPOINT  (on a primary, if the copy of a new replica is waiting for one)  [if a replica is copied]  @end_wait_for_checkpoint:8
 #     ! etcdctl member remove <the member of host-2>  @remove_etcd_member:6
 #   record_retirement:  [rarely, if --retire is given]
 #       etcdctl put plan-recovery/retired/host-2  @record_retirement:3
@@ -180,6 +182,7 @@ preflight() {
   if is_reattaching; then return; fi
   if ! is_retirement_pending 'host-2'; then exit_if_removed 'host-2'; fi
   load_databases
+  require_valid_source_option
   LOST_HOSTS=$(select_lost_hosts "host-2,${OPTIONS[--also]:-}")
   require_other_hosts_down 'host-2' "${LOST_HOSTS}"
   require_removable_host "${LOST_HOSTS}"
@@ -1030,6 +1033,7 @@ get_revision_from_peer() {
 #   uninitialized             it has no data
 #   unreachable               no port accepts a connection, which does not prove that it is off
 #   unknown                   a port is open, but there is no usable answer
+# It allows for one lost packet, unless the caller lowers connect_seconds.
 probe_server() {
   local host="$1"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
@@ -1039,7 +1043,7 @@ probe_server() {
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
     client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
     peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening 1.3 "${api_url}" "${client_url}" "${peer_url}") # allows for one lost packet
+    listening=$(get_listening "${connect_seconds:-1.3}" "${api_url}" "${client_url}" "${peer_url}")
     if [[ -n "${listening}" ]]; then
       probe_server_at "${api_url}" "${client_url}" "${peer_url}"
       return
@@ -1755,7 +1759,7 @@ get_hold_name() { echo plan-recovery-hold; }
 # Prints the result of the last statement as JSON, or null if the instance does not answer. The log then says why.
 ask_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local answer error_file="${SCRATCH}/error.${instance}"
+  local answer error_file="${SCRATCH}/error.${BASHPID}"
   if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
     && jq -nc input <<<"${answer##*$'\n'}" 2>/dev/null; then
     return 0
@@ -1784,13 +1788,12 @@ remove_database_services() {
   for service_id in ${service_ids}; do run docker_retry service rm "${service_id}"; done
 }
 
-# Prints the container of one of the database's instances on this host, or nothing. It also notes it for the next query.
+# Prints the container of one of the database's instances on this host, or nothing.
 find_database_container() {
   local database="$1"
-  local containers container_file="${SCRATCH}/container.${database}"
+  local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
     --filter "label=pgedge.database.id=${database}") || return
-  echo "${containers%%$'\n'*}" >"${container_file}"
   echo "${containers%%$'\n'*}"
 }
 
@@ -1798,22 +1801,14 @@ find_database_container() {
 # network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local connection noted='' container status=0
+  local connection container
   local -a psql_command
   connection=$(get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
     + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"') || return
   psql_command=(env "PGDATABASE=${database_name}"
     psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
-  read -r noted 2>/dev/null <"${SCRATCH}/container.${database}" || true
-  if [[ -n "${noted}" ]]; then
-    with_timeout "${query_seconds:-30}" 'docker' exec "${noted}" "${psql_command[@]}" || status=$?
-    # Docker exits with these if the container has stopped. With any other status, the query may have taken effect.
-    if ((status != 1 && status != 126)); then return "${status}"; fi
-  fi
   container=$(find_database_container "${database}") || return
-  if [[ -n "${noted}" && "${container}" == "${noted}" ]]; then
-    return "${status}"
-  elif [[ -n "${container}" ]]; then
+  if [[ -n "${container}" ]]; then
     with_timeout "${query_seconds:-30}" 'docker' exec "${container}" "${psql_command[@]}"
   else
     # Rarely: the database has no instance on this host
@@ -1897,12 +1892,16 @@ wait_for_task() {
 follow_task() {
   local subject="$1" path="$2" database="$3"
   local started elapsed status sample progress='' progressed=0 next_report=5
+  local -a earlier_samples=()
   started=$(get_uptime)
   until status=$(probe_task "${path}" "${SCRATCH}/task.json") && [[ "${status}" == 'finished' ]]; do
     elapsed=$(($(get_uptime) - started))
     if ((elapsed >= next_report || elapsed - progressed >= DEADLINE_TASK)); then
-      if sample=$(get_task_progress "${path}" "${database}") && [[ "${sample}" != "${progress}" ]]; then
-        progress="${sample}" progressed="${elapsed}"
+      if sample=$(get_task_progress "${path}" "${database}"); then progress="${sample}"; fi
+      # An amount is left out whenever its query fails, so a mere change is no progress.
+      if ! is_one_of "${progress}" '' "${earlier_samples[@]}"; then
+        earlier_samples+=("${progress}")
+        progressed="${elapsed}"
       fi
       LAST_STATE="${status}${progress:+, ${progress}}"
       if ((elapsed - progressed >= 60)); then
@@ -1914,6 +1913,8 @@ follow_task() {
       info "Waiting for ${subject} (${elapsed} s): ${LAST_STATE}"
       # When: a node is copied from an idle database
       end_wait_for_commit "${database}"
+      # When: a replica is copied
+      end_wait_for_checkpoint "${database}"
       next_report=$((elapsed + 20))
     fi
     if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 300)); then sleep 1; else sleep 3; fi
@@ -1938,17 +1939,21 @@ get_task_progress() {
     "${SCRATCH}/task-log.json" - <<<"${keys}" 2>/dev/null
 }
 
+# Reads the Patroni keys of a database, and prints NODE PRIMARY for each node that is getting a new replica.
+list_replica_sources() {
+  jq -r '([to_entries[] | select(.value.state? == "creating replica").key | split("/")[0]] | unique[]) as $node
+    | "\($node) \(.["\($node)/leader"] | values)"'
+}
+
 # Reads the Patroni keys of a database, and prints a line for each node whose primary is sending a base backup.
 describe_replica_copies() {
   local database="$1"
   local sql node primary megabytes
   sql=$(sql_streamed_megabytes)
-  jq -r '([to_entries[] | select(.value.state? == "creating replica").key | split("/")[0]] | unique[]) as $node
-    | "\($node) \(.["\($node)/leader"] | values)"' \
-    | while read -r node primary; do
-      megabytes=$(ask_instance "${database}" "${primary}" postgres "${sql}")
-      if [[ "${megabytes}" != 'null' ]]; then echo "${node} has sent ${megabytes} MB to new replicas"; fi
-    done
+  list_replica_sources | while read -r node primary; do
+    megabytes=$(ask_instance "${database}" "${primary}" postgres "${sql}")
+    if [[ "${megabytes}" != 'null' ]]; then echo "${node} has sent ${megabytes} MB to new replicas"; fi
+  done
 }
 
 # Prints how much the task in a file has backed up or restored, or nothing for any other task.
@@ -1991,6 +1996,17 @@ end_wait_for_commit() {
   name=$(jq -r .spec.database_name "${directory}/database.json")
   instances=$(jq -r '.instances[]?.id' "${directory}/database.json")
   for instance in ${instances}; do commit_empty_transaction "${database}" "${instance}" "${name}"; done
+}
+
+# The copy of a replica begins with a Postgres checkpoint that is spread over as much as 13 minutes, and would look stalled.
+end_wait_for_checkpoint() {
+  local database="$1"
+  local primaries primary sql
+  if [[ -z "${database}" ]]; then return 0; fi
+  primaries=$(get_keys_below "/patroni/${database}:" 3>/dev/null | list_replica_sources | cut -d ' ' -f 2) || return 0
+  sql=$(sql_finish_checkpoint)
+  # Change: psql CHECKPOINT (on a primary, if the copy of a new replica is waiting for one)
+  for primary in ${primaries}; do ask_instance "${database}" "${primary}" postgres "${sql}" >/dev/null; done
 }
 
 # Checks the task that wait_for_task saw finish. Most errors only show up there.
@@ -2186,6 +2202,21 @@ jq_describe_task_progress() {
         | "\($node) has written \(. / 1000000 | floor) MB"),
       ($amounts / "\n")[]]
     | join(", ")' "$@"
+}
+
+# == finish-checkpoint.sql
+
+# Finishes the checkpoint that a base backup is waiting for at full speed, as pg_basebackup --checkpoint=fast would.
+# Writes: the dirty buffers, which that checkpoint would write anyway
+sql_finish_checkpoint() {
+  cat <<'SQL'
+    DO $$ BEGIN
+      IF EXISTS (SELECT FROM pg_stat_progress_basebackup WHERE phase = 'waiting for checkpoint to finish') THEN
+        CHECKPOINT;
+      END IF;
+    END $$;
+    SELECT to_jsonb(true)
+SQL
 }
 
 # == is-waiting-for-commit.jq
@@ -2427,8 +2458,9 @@ has_ace() {
 insert_rows_with_ace() {
   local database="$1" nodes="$2" losses="$3"
   local directory="${SCRATCH}/ace" tables origins table source origin
-  tables=$(compare_rows "${database}" "${nodes}" "${losses}" | jq -r '.for_ace[]? | "\(.table) \(.source)"')
   origins=$(jq -r 'map(.origin) | unique[]' <<<"${losses}")
+  if [[ -z "${origins}" ]]; then return 0; fi
+  tables=$(compare_rows "${database}" "${nodes}" "${losses}" | jq -r '.for_ace[]? | "\(.table) \(.source)"')
   if [[ -z "${tables}" ]]; then return 0; fi
   if ! configure_ace "${database}" "${nodes}" "${directory}"; then
     warn "going on without ACE, because the addresses and certificates of database ${database} could not be read"
@@ -2460,18 +2492,19 @@ configure_ace() {
 
 copy_missing_rows() {
   local database="$1" directory="$2" table="$3" origin="$4" source="$5"
-  local diff_file error
+  local diff_file error status=0
   run rm -f -- "${directory}"/*_diffs-*.json
-  run_ace "${database}" "${directory}" table-diff --against-origin "${origin}" survivors "${table}" || true
+  run_ace "${database}" "${directory}" table-diff --against-origin "${origin}" survivors "${table}" || status=$?
   if diff_file=$(compgen -G "${directory}/*_diffs-*.json"); then
     info "ACE is copying the rows of ${origin} in ${table} from ${source}, in database ${database}"
     run_ace "${database}" "${directory}" table-repair --diff-file "${diff_file}" --recovery-mode --preserve-origin \
       --insert-only --source-of-truth "${source}" survivors "${table}" \
       || info "ACE has failed, so ${table} is repaired without it"
-  else
+  elif error=$(grep -m 1 -E 'ERRO|FATA' "${SCRATCH}/output") || ((status != 0)); then
     # Unlike those of a repair, the errors of a diff quote no rows.
-    error=$(grep -m 1 -E 'ERRO|FATA' "${SCRATCH}/output") || error='it reports no error'
-    info "ACE has found no missing rows of ${origin} in ${table}, in database ${database}: ${error}"
+    info "ACE could not compare ${table} in database ${database}, so it is repaired without ACE: ${error:-status ${status}}"
+  else
+    debug "ACE reports no missing rows of ${origin} in ${table}, in database ${database}"
   fi
 }
 
@@ -2532,6 +2565,19 @@ run_comparison() {
   else
     echo null
   fi
+}
+
+# A misspelled database would leave its rows as they are, without a word.
+require_valid_source_option() {
+  local choices="${OPTIONS['--source-of-truth']:-}"
+  local databases choice
+  if [[ -z "${choices}" ]]; then return 0; fi
+  databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  for choice in ${choices//,/ }; do
+    if ! is_listed "${choice%=*}" "${databases}"; then
+      die 64 "there is no database ${choice%=*}" "give --source-of-truth one of: ${databases//$'\n'/ }"
+    fi
+  done
 }
 
 # Prints the node that --source-of-truth names for a database, or nothing. Any other name would count as a node that

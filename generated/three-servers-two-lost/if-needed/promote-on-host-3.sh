@@ -28,10 +28,7 @@
 #       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #   promote_held_nodes:
-#       etcdctl put plan-recovery/holds/<node> ...  [rarely, if a rollback has stopped instances]  @hold_node:9
-#       etcdctl put /patroni/<node>/leader plan-recovery-hold  (Patroni's own key: no instance is primary)  [rarely, if a rollback has stopped instances]  @hold_node:11
-#       etcdctl del --prefix /patroni/<node>/members/  [rarely, if a rollback has stopped instances]  @hold_node:14
-#       etcdctl del /patroni/<node>/failover  [rarely, if a rollback has stopped instances]  @hold_node:16
+#       etcdctl txn  (holds a node: writes plan-recovery-hold to /patroni/<node>/leader, and deletes failover and members/ there)  [rarely, if a rollback has stopped instances]  @hold_node:10
 #       docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]  @scale_instance:5
 #       docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)  @read_wal:10
 #       etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]  @note_missing_rows:4
@@ -1122,7 +1119,7 @@ get_hold_name() { echo plan-recovery-hold; }
 # Prints the result of the last statement as JSON, or null if the instance does not answer. The log then says why.
 ask_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local answer error_file="${SCRATCH}/error.${instance}"
+  local answer error_file="${SCRATCH}/error.${BASHPID}"
   if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
     && jq -nc input <<<"${answer##*$'\n'}" 2>/dev/null; then
     return 0
@@ -1173,13 +1170,12 @@ probe_received() {
 # == swarm/database-instances.sh
 # Finds and queries the Postgres instances of a Swarm cluster.
 
-# Prints the container of one of the database's instances on this host, or nothing. It also notes it for the next query.
+# Prints the container of one of the database's instances on this host, or nothing.
 find_database_container() {
   local database="$1"
-  local containers container_file="${SCRATCH}/container.${database}"
+  local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
     --filter "label=pgedge.database.id=${database}") || return
-  echo "${containers%%$'\n'*}" >"${container_file}"
   echo "${containers%%$'\n'*}"
 }
 
@@ -1187,22 +1183,14 @@ find_database_container() {
 # network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local connection noted='' container status=0
+  local connection container
   local -a psql_command
   connection=$(get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
     + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"') || return
   psql_command=(env "PGDATABASE=${database_name}"
     psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
-  read -r noted 2>/dev/null <"${SCRATCH}/container.${database}" || true
-  if [[ -n "${noted}" ]]; then
-    with_timeout "${query_seconds:-30}" 'docker' exec "${noted}" "${psql_command[@]}" || status=$?
-    # Docker exits with these if the container has stopped. With any other status, the query may have taken effect.
-    if ((status != 1 && status != 126)); then return "${status}"; fi
-  fi
   container=$(find_database_container "${database}") || return
-  if [[ -n "${noted}" && "${container}" == "${noted}" ]]; then
-    return "${status}"
-  elif [[ -n "${container}" ]]; then
+  if [[ -n "${container}" ]]; then
     with_timeout "${query_seconds:-30}" 'docker' exec "${container}" "${psql_command[@]}"
   else
     # Rarely: the database has no instance on this host
@@ -1555,15 +1543,17 @@ hold_node() {
   record=$(jq -nc --arg hosts "${fenced_hosts}" '{fenced: ($hosts / ",")}')
   name=$(get_hold_name)
   show_hold "${scope}"
-  # Change: etcdctl put plan-recovery/holds/<node> ...
-  run etcdctl_timed put "plan-recovery/holds/${scope}" "${record}"
-  # Change: etcdctl put /patroni/<node>/leader plan-recovery-hold (Patroni's own key: no instance is primary)
-  run etcdctl_timed put "/patroni/${scope}/leader" "${name}"
-  # A running Patroni writes its member key again, so afterwards these keys show which instances are back.
-  # Change: etcdctl del --prefix /patroni/<node>/members/
-  run etcdctl_timed del --prefix "/patroni/${scope}/members/"
-  # Change: etcdctl del /patroni/<node>/failover
-  run etcdctl_timed del "/patroni/${scope}/failover"
+  # A running Patroni writes its member key again, so afterwards those keys show which instances are back.
+  # Change: etcdctl txn (holds a node: writes plan-recovery-hold to /patroni/<node>/leader, and deletes failover and members/ there)
+  run etcdctl_timed txn <<END
+
+put plan-recovery/holds/${scope} ${record}
+put /patroni/${scope}/leader ${name}
+del /patroni/${scope}/failover
+del --prefix /patroni/${scope}/members/
+
+
+END
   info "Holding ${scope}: it serves reads, but has no primary until its instances have been compared"
 }
 

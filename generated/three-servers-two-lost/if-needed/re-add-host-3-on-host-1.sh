@@ -59,6 +59,7 @@
 #       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if the recovery host is a new machine]  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [rarely, if the recovery host is a new machine]  [if a node is copied from an idle database]  @commit_empty_transaction:6
+#       psql CHECKPOINT  (on a primary, if the copy of a new replica is waiting for one)  [rarely, if the recovery host is a new machine]  [if a replica is copied]  @end_wait_for_checkpoint:8
 #       etcdctl del /patroni/<node>/leader  [rarely, if the recovery host is a new machine]  [if a dropped node had replicas]  [rarely, if a held node has been removed from its database]  @drop_hold:8
 #       etcdctl del plan-recovery/holds/<node>  [rarely, if the recovery host is a new machine]  [if a dropped node had replicas]  @forget_hold:3
 #     ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]  @rebuild_database:9
@@ -71,6 +72,7 @@
 #       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if an earlier attempt has failed]  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [rarely, if an earlier attempt has failed]  [if a node is copied from an idle database]  @commit_empty_transaction:6
+#       psql CHECKPOINT  (on a primary, if the copy of a new replica is waiting for one)  [rarely, if an earlier attempt has failed]  [if a replica is copied]  @end_wait_for_checkpoint:8
 #       POST http://192.168.104.1:3000/v1/databases/$database/nodes/<node>/backups...  [if the database has backups]  @start_first_backup:11
 #       etcdctl put plan-recovery/removed/$database  [if the database has backups]  @edit_removal_record:7
 #       docker service rm plan-recovery-query-<database>  [if the database has backups]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
@@ -78,6 +80,7 @@
 #       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [if the database has backups]  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [if the database has backups]  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if the database has backups]  [if a node is copied from an idle database]  @commit_empty_transaction:6
+#       psql CHECKPOINT  (on a primary, if the copy of a new replica is waiting for one)  [if the database has backups]  [if a replica is copied]  @end_wait_for_checkpoint:8
 #       etcdctl put plan-recovery/removed/$database  @edit_removal_record:7
 #       psql UPDATE spock.node_interface ...  (adds a node's current instances to its own address)  [if a node is copied]  @extend_own_address:10
 #       docker service rm plan-recovery-query-$database  [if a node is copied]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
@@ -92,6 +95,7 @@
 #       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied from an idle database]  @commit_empty_transaction:6
+#       psql CHECKPOINT  (on a primary, if the copy of a new replica is waiting for one)  [if a replica is copied]  @end_wait_for_checkpoint:8
 #       psql DELETE FROM ...  (on the rebuilt node only: the rows of that copy, which starts over)  [if a node is copied]  [rarely, if an earlier run has left a table being copied]  [rarely, if Spock has failed to copy a table]  @restart_table_copies:7
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied]  [rarely, if an earlier run has left a table being copied]  @commit_empty_transaction:6
 #       etcdctl put plan-recovery/baselines/$database  [if a node is copied]  @save_baseline:6
@@ -194,6 +198,7 @@ preflight() {
   require_restored_cluster
   require_host_joined 'host-3'
   load_databases
+  require_valid_source_option
   MOVES=$(list_moves)
   select_databases
   # A host that left its databases with --also is still registered, but has not joined again.
@@ -1508,7 +1513,7 @@ get_hold_name() { echo plan-recovery-hold; }
 # Prints the result of the last statement as JSON, or null if the instance does not answer. The log then says why.
 ask_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local answer error_file="${SCRATCH}/error.${instance}"
+  local answer error_file="${SCRATCH}/error.${BASHPID}"
   if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
     && jq -nc input <<<"${answer##*$'\n'}" 2>/dev/null; then
     return 0
@@ -1586,13 +1591,12 @@ describe_stopping_instances() {
 
 can_query_database() { true; }
 
-# Prints the container of one of the database's instances on this host, or nothing. It also notes it for the next query.
+# Prints the container of one of the database's instances on this host, or nothing.
 find_database_container() {
   local database="$1"
-  local containers container_file="${SCRATCH}/container.${database}"
+  local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
     --filter "label=pgedge.database.id=${database}") || return
-  echo "${containers%%$'\n'*}" >"${container_file}"
   echo "${containers%%$'\n'*}"
 }
 
@@ -1600,22 +1604,14 @@ find_database_container() {
 # network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local connection noted='' container status=0
+  local connection container
   local -a psql_command
   connection=$(get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
     + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"') || return
   psql_command=(env "PGDATABASE=${database_name}"
     psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
-  read -r noted 2>/dev/null <"${SCRATCH}/container.${database}" || true
-  if [[ -n "${noted}" ]]; then
-    with_timeout "${query_seconds:-30}" 'docker' exec "${noted}" "${psql_command[@]}" || status=$?
-    # Docker exits with these if the container has stopped. With any other status, the query may have taken effect.
-    if ((status != 1 && status != 126)); then return "${status}"; fi
-  fi
   container=$(find_database_container "${database}") || return
-  if [[ -n "${noted}" && "${container}" == "${noted}" ]]; then
-    return "${status}"
-  elif [[ -n "${container}" ]]; then
+  if [[ -n "${container}" ]]; then
     with_timeout "${query_seconds:-30}" 'docker' exec "${container}" "${psql_command[@]}"
   else
     # Rarely: the database has no instance on this host
@@ -1699,12 +1695,16 @@ wait_for_task() {
 follow_task() {
   local subject="$1" path="$2" database="$3"
   local started elapsed status sample progress='' progressed=0 next_report=5
+  local -a earlier_samples=()
   started=$(get_uptime)
   until status=$(probe_task "${path}" "${SCRATCH}/task.json") && [[ "${status}" == 'finished' ]]; do
     elapsed=$(($(get_uptime) - started))
     if ((elapsed >= next_report || elapsed - progressed >= DEADLINE_TASK)); then
-      if sample=$(get_task_progress "${path}" "${database}") && [[ "${sample}" != "${progress}" ]]; then
-        progress="${sample}" progressed="${elapsed}"
+      if sample=$(get_task_progress "${path}" "${database}"); then progress="${sample}"; fi
+      # An amount is left out whenever its query fails, so a mere change is no progress.
+      if ! is_one_of "${progress}" '' "${earlier_samples[@]}"; then
+        earlier_samples+=("${progress}")
+        progressed="${elapsed}"
       fi
       LAST_STATE="${status}${progress:+, ${progress}}"
       if ((elapsed - progressed >= 60)); then
@@ -1716,6 +1716,8 @@ follow_task() {
       info "Waiting for ${subject} (${elapsed} s): ${LAST_STATE}"
       # When: a node is copied from an idle database
       end_wait_for_commit "${database}"
+      # When: a replica is copied
+      end_wait_for_checkpoint "${database}"
       next_report=$((elapsed + 20))
     fi
     if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 300)); then sleep 1; else sleep 3; fi
@@ -1740,17 +1742,21 @@ get_task_progress() {
     "${SCRATCH}/task-log.json" - <<<"${keys}" 2>/dev/null
 }
 
+# Reads the Patroni keys of a database, and prints NODE PRIMARY for each node that is getting a new replica.
+list_replica_sources() {
+  jq -r '([to_entries[] | select(.value.state? == "creating replica").key | split("/")[0]] | unique[]) as $node
+    | "\($node) \(.["\($node)/leader"] | values)"'
+}
+
 # Reads the Patroni keys of a database, and prints a line for each node whose primary is sending a base backup.
 describe_replica_copies() {
   local database="$1"
   local sql node primary megabytes
   sql=$(sql_streamed_megabytes)
-  jq -r '([to_entries[] | select(.value.state? == "creating replica").key | split("/")[0]] | unique[]) as $node
-    | "\($node) \(.["\($node)/leader"] | values)"' \
-    | while read -r node primary; do
-      megabytes=$(ask_instance "${database}" "${primary}" postgres "${sql}")
-      if [[ "${megabytes}" != 'null' ]]; then echo "${node} has sent ${megabytes} MB to new replicas"; fi
-    done
+  list_replica_sources | while read -r node primary; do
+    megabytes=$(ask_instance "${database}" "${primary}" postgres "${sql}")
+    if [[ "${megabytes}" != 'null' ]]; then echo "${node} has sent ${megabytes} MB to new replicas"; fi
+  done
 }
 
 # Prints how much the task in a file has backed up or restored, or nothing for any other task.
@@ -1793,6 +1799,17 @@ end_wait_for_commit() {
   name=$(jq -r .spec.database_name "${directory}/database.json")
   instances=$(jq -r '.instances[]?.id' "${directory}/database.json")
   for instance in ${instances}; do commit_empty_transaction "${database}" "${instance}" "${name}"; done
+}
+
+# The copy of a replica begins with a Postgres checkpoint that is spread over as much as 13 minutes, and would look stalled.
+end_wait_for_checkpoint() {
+  local database="$1"
+  local primaries primary sql
+  if [[ -z "${database}" ]]; then return 0; fi
+  primaries=$(get_keys_below "/patroni/${database}:" 3>/dev/null | list_replica_sources | cut -d ' ' -f 2) || return 0
+  sql=$(sql_finish_checkpoint)
+  # Change: psql CHECKPOINT (on a primary, if the copy of a new replica is waiting for one)
+  for primary in ${primaries}; do ask_instance "${database}" "${primary}" postgres "${sql}" >/dev/null; done
 }
 
 # Checks the task that wait_for_task saw finish. Most errors only show up there.
@@ -2126,6 +2143,21 @@ jq_find_gaps() {
     drop_foreign_baseline | . as $all
     | [extension_gaps, set_gaps, table_gaps, missing_tables, subscription_gaps, sequence_gaps, view_gaps]
     | map(.node as $node | .is_of_rebuilt //= ($all | is_rebuilt($node)))' "$@"
+}
+
+# == finish-checkpoint.sql
+
+# Finishes the checkpoint that a base backup is waiting for at full speed, as pg_basebackup --checkpoint=fast would.
+# Writes: the dirty buffers, which that checkpoint would write anyway
+sql_finish_checkpoint() {
+  cat <<'SQL'
+    DO $$ BEGIN
+      IF EXISTS (SELECT FROM pg_stat_progress_basebackup WHERE phase = 'waiting for checkpoint to finish') THEN
+        CHECKPOINT;
+      END IF;
+    END $$;
+    SELECT to_jsonb(true)
+SQL
 }
 
 # == has-commits.sql
@@ -2469,8 +2501,9 @@ has_ace() {
 insert_rows_with_ace() {
   local database="$1" nodes="$2" losses="$3"
   local directory="${SCRATCH}/ace" tables origins table source origin
-  tables=$(compare_rows "${database}" "${nodes}" "${losses}" | jq -r '.for_ace[]? | "\(.table) \(.source)"')
   origins=$(jq -r 'map(.origin) | unique[]' <<<"${losses}")
+  if [[ -z "${origins}" ]]; then return 0; fi
+  tables=$(compare_rows "${database}" "${nodes}" "${losses}" | jq -r '.for_ace[]? | "\(.table) \(.source)"')
   if [[ -z "${tables}" ]]; then return 0; fi
   if ! configure_ace "${database}" "${nodes}" "${directory}"; then
     warn "going on without ACE, because the addresses and certificates of database ${database} could not be read"
@@ -2502,18 +2535,19 @@ configure_ace() {
 
 copy_missing_rows() {
   local database="$1" directory="$2" table="$3" origin="$4" source="$5"
-  local diff_file error
+  local diff_file error status=0
   run rm -f -- "${directory}"/*_diffs-*.json
-  run_ace "${database}" "${directory}" table-diff --against-origin "${origin}" survivors "${table}" || true
+  run_ace "${database}" "${directory}" table-diff --against-origin "${origin}" survivors "${table}" || status=$?
   if diff_file=$(compgen -G "${directory}/*_diffs-*.json"); then
     info "ACE is copying the rows of ${origin} in ${table} from ${source}, in database ${database}"
     run_ace "${database}" "${directory}" table-repair --diff-file "${diff_file}" --recovery-mode --preserve-origin \
       --insert-only --source-of-truth "${source}" survivors "${table}" \
       || info "ACE has failed, so ${table} is repaired without it"
-  else
+  elif error=$(grep -m 1 -E 'ERRO|FATA' "${SCRATCH}/output") || ((status != 0)); then
     # Unlike those of a repair, the errors of a diff quote no rows.
-    error=$(grep -m 1 -E 'ERRO|FATA' "${SCRATCH}/output") || error='it reports no error'
-    info "ACE has found no missing rows of ${origin} in ${table}, in database ${database}: ${error}"
+    info "ACE could not compare ${table} in database ${database}, so it is repaired without ACE: ${error:-status ${status}}"
+  else
+    debug "ACE reports no missing rows of ${origin} in ${table}, in database ${database}"
   fi
 }
 
@@ -2574,6 +2608,19 @@ run_comparison() {
   else
     echo null
   fi
+}
+
+# A misspelled database would leave its rows as they are, without a word.
+require_valid_source_option() {
+  local choices="${OPTIONS['--source-of-truth']:-}"
+  local databases choice
+  if [[ -z "${choices}" ]]; then return 0; fi
+  databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  for choice in ${choices//,/ }; do
+    if ! is_listed "${choice%=*}" "${databases}"; then
+      die 64 "there is no database ${choice%=*}" "give --source-of-truth one of: ${databases//$'\n'/ }"
+    fi
+  done
 }
 
 # Prints the node that --source-of-truth names for a database, or nothing. Any other name would count as a node that
