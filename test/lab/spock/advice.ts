@@ -2,6 +2,7 @@
 
 import { getAddressOptions, handOverToken, hostOf, tokenFile } from '../cluster.ts';
 import { findTable } from '../database-table.ts';
+import { heal } from '../machines.ts';
 import { returnHosts } from '../stage.ts';
 import { clientEnvironment, type Database, runInInstance } from './databases.ts';
 import type { Command, Incident } from './incident.ts';
@@ -63,6 +64,7 @@ async function takeStep(incident: Incident, { host, command }: Step): Promise<Co
   const { stage, cluster } = incident;
   const target = hostOf(cluster, host);
   if (target.machine.power.pid === null) await returnHosts(stage, cluster, [host]);
+  await heal(target.machine);
   if (command.includes('--writes-paused')) await incident.pauseWrites();
   return incident.attempt(host, [command, ...getAddressOptions(target), '--yes'].join(' '));
 }

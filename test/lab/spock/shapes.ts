@@ -4,7 +4,7 @@ import { copyFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Cluster, hostOf } from '../cluster.ts';
-import { copyIn, rootOf, until } from '../machines.ts';
+import { copyIn, partition, rootOf, until } from '../machines.ts';
 import { lose, replaceHost } from '../stage.ts';
 import { pullPostgres } from './cluster.ts';
 import {
@@ -198,7 +198,10 @@ async function destroySite(incident: Incident, recoveryHost: string): Promise<Lo
   return { options, destroyed, restored: n3.name };
 }
 
-/** Puts empty machines in the place of these hosts. */
+/**
+ * Puts empty machines in the place of these hosts. They stay off the network until the operator gets there, because a
+ * refused connection costs no time, and a destroyed host's silence does.
+ */
 async function destroy(
   { stage, cluster, bundle }: Incident,
   hosts: readonly string[],
@@ -208,6 +211,7 @@ async function destroy(
   for (const host of hosts) {
     await replaceHost(stage, cluster, host, bundle);
     await pullPostgres(cluster, host);
+    await partition(hostOf(cluster, host).machine);
   }
   await loggedIn;
 }
