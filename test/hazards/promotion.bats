@@ -77,7 +77,7 @@ finish_recovery() {
   compile_variant three-on-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
   with_replica three-on-systemd host-1 host-2
   restore_stale_backup
-  assert_order 'etcdctl .*put /patroni/app:n1/leader' 'etcd .*0\.0\.0\.0'
+  assert_order 'etcdctl .*txn' 'etcd .*0\.0\.0\.0'
   assert_held
   recovered host-2 'Log in to host-3'
   assert_primary host-2 '0 1 2 3 4'
