@@ -56,7 +56,7 @@ sleep() {
   echo "$(($(get_uptime) + (\${1%.*} == 5 ? 5 : 60)))" >"\${draft}" && mv -- "\${draft}" "\${DATA_DIR}/clock"
 }
 require_own_host() { :; }
-require_restored_cluster() { RUN_DIR=plan-recovery/run ETCDCTL_ENDPOINTS="\${RECOVERY_ETCD}"; }
+require_restored_cluster() { RUN_DIR=plan-recovery/run ETCDCTL_ENDPOINTS="\${RECOVERY_ETCD:-}"; }
 `;
 
 export async function startHost(orchestrator: 'swarm' | 'systemd' = 'swarm') {

@@ -202,14 +202,16 @@ stop_database_containers() (
 )
 
 # Leaves the container to Docker unless its Postgres is known to have stopped. The wait is short, because the other
-# databases are down meanwhile. A replica can hang while it looks up its lost primary, and has no checkpoint to write.
+# databases are down meanwhile. A replica can hang while it looks up its lost primary, and a primary while it archives
+# its WAL. An immediate stop costs the first nothing, and the second nothing once its shutdown checkpoint is written.
 stop_database_container() {
   local id="$1"
   local status=0 not_running=3
-  local stop='if test -e /opt/pgedge/data/pgdata/standby.signal;'
-  stop+=' then pg_ctl stop --mode fast --timeout 1 || pg_ctl stop --mode immediate --timeout 1;'
-  stop+=' else pg_ctl stop --mode fast --timeout 2; fi'
-  # Change: docker exec ... <container> sh -c ... pg_ctl stop --mode fast ... (each Postgres on ${HOST}; immediate for a replica that hangs)
+  local is_replica='test -e /opt/pgedge/data/pgdata/standby.signal'
+  local is_shut_down='LC_ALL=C pg_controldata | grep -q "state: *shut down"'
+  local stop='for second in 1 2; do pg_ctl stop --mode fast --timeout 1 && break;'
+  stop+=" if ${is_replica} || ${is_shut_down}; then pg_ctl stop --mode immediate --timeout 1; break; fi; done"
+  # Change: docker exec ... <container> sh -c ... pg_ctl stop --mode fast ... (each Postgres on ${HOST}; immediate if a replica hangs, or a primary after its checkpoint)
   run with_timeout 5 'docker' exec --env PGDATA=/opt/pgedge/data/pgdata "${id}" \
     sh -c "${stop}; pg_ctl status" || status=$?
   # Change: docker kill <container> (once its Postgres has stopped)

@@ -13,6 +13,7 @@ import { describeResources } from '../postgres.ts';
 
 export const hasSpock = process.env.POSTGRES_BIN !== undefined;
 export const programs = process.env.POSTGRES_BIN ?? (await installPostgres());
+export const asPostgresUser = process.getuid?.() === 0 ? ['runuser', '--user', 'nobody', '--'] : [];
 const standIn = readFileSync(new URL('stand-in.sql', import.meta.url), 'utf8');
 
 const spockSettings = `shared_preload_libraries = spock
@@ -43,8 +44,7 @@ export async function startNodes(...nodes: readonly Instance[]) {
   });
 
   function run(program: string, args: readonly string[], input = ''): string {
-    const asUser = process.getuid?.() === 0 ? ['runuser', '--user', 'nobody', '--'] : [];
-    const argv = [...asUser, join(programs, program), ...args];
+    const argv = [...asPostgresUser, join(programs, program), ...args];
     return execFileSync('env', argv, {
       cwd: directory,
       input,
