@@ -87,7 +87,10 @@ function toPattern(command: string): RegExp {
     if (word === '...') return '.*';
     const isRepeatable = /<.+>|\{.*,.*\}/u.test(word);
     const notAnOption = /^[<$]/u.test(word) ? '(?!-)' : '';
-    return `(?:[\\0 ]+${notAnOption}${convertWord(word)})${isRepeatable ? '+' : ''}`;
+    const value = notAnOption + convertWord(word);
+    // A placeholder matches spaces itself, so repeating it after one would take exponential time.
+    const separator = word.includes('<') ? '\\0+' : '[\\0 ]+';
+    return `[\\0 ]+${value}${isRepeatable ? `(?:${separator}${value})*` : ''}`;
   });
   return new RegExp(`^${parts.join('')}$`, 'su');
 }
