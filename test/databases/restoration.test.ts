@@ -85,6 +85,12 @@ test('restores the node that has backups, and copies the others from it', async 
   expectExit(await reAdd(), 0, 'Already done');
 });
 
+test('--source-of-truth may name a database that is waiting for its restore', async () => {
+  const { reAdd } = await loseSite();
+  expectExit(await reAdd('--source-of-truth', 'db1=n2'), 0, 'db1 is restored once');
+  expectExit(await reAdd('--source-of-truth', 'db2=n2'), 64, 'there is no database db2');
+});
+
 test('a failed restore is deleted and repeated, and a slow one is waited for', async () => {
   const { cluster, reAdd } = await loseSite();
   const restore = () => reAdd('--apply', '--source-node', 'n1');

@@ -5,6 +5,11 @@ get_databases() { api_query /v1/databases -c 'objects | select(has("databases") 
 
 list_databases() { get_databases | jq -r '.[].id'; }
 
+# Prints the databases that --restore-database has named. The API does not list them until they are created again.
+list_requested_restorations() {
+  etcdctl_timed get --prefix --keys-only plan-recovery/restore/ | sed -n 's|^plan-recovery/restore/||p'
+}
+
 get_database() {
   local database="$1"
   api_query "/v1/databases/${database}" -c 'select(.spec)'

@@ -61,7 +61,8 @@ require_valid_source_option() {
   local choices="${OPTIONS['--source-of-truth']:-}"
   local databases choice
   if [[ -z "${choices}" ]]; then return 0; fi
-  databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  databases=$({ list_databases && list_requested_restorations; } | sort -u) \
+    || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
   for choice in ${choices//,/ }; do
     if ! is_listed "${choice%=*}" "${databases}"; then
       die 64 "there is no database ${choice%=*}" "give --source-of-truth one of: ${databases//$'\n'/ }"

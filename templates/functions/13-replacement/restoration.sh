@@ -16,10 +16,6 @@ request_restoration() {
   run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${order}"
 }
 
-list_requested_restorations() {
-  etcdctl_timed get --prefix --keys-only plan-recovery/restore/ | sed -n 's|^plan-recovery/restore/||p'
-}
-
 # Sets RESTORATIONS to the databases that can be restored now, and writes these files for each:
 #   order.json      see request_restoration
 #   attempts.json   one revision of the old spec per line, to be tried in this order
