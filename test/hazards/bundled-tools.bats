@@ -38,6 +38,22 @@ setup() {
   applied "${restore}"
 }
 
+@test "recover.sh hashes the tools once for all the scripts that it runs" {
+  recover host-1 --status --verbose
+  assert_ended 3
+  run grep -c 'Verifying the bundled tools' <<<"${output}"
+  assert_output 1
+}
+
+@test "a tool that changes after recover.sh has verified it is refused" {
+  local overwrite="printf x 1<>${TOOLS}/ace" # keeps its inode and size
+  sed -i "s|^  open_summary\$|&; ${overwrite}|" "${GENERATED}/${three}/recover.sh"
+  sed -i '/ recover.sh$/d' "${GENERATED}/${three}/SHA256SUMS"
+  recover host-1 --status
+  assert_ended 69
+  assert_output --partial 'are not the reviewed tools'
+}
+
 @test "without tools/, the host's tools are used" {
   rm -r -- "${TOOLS%/*}"
   allowed "${prepare}" "${fenced[@]}"
