@@ -1,6 +1,7 @@
 # Finds what still uses the address that a host had before it moved.
 
 # Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
+# It allows for one lost packet, unless the caller lowers connect_seconds.
 require_silent_former_addresses() {
   local host former url listening fix
   local -A host_at=()
@@ -11,7 +12,7 @@ require_silent_former_addresses() {
     host_at["${url}"]="${host}"
   done
   if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening 1.3 "${!host_at[@]}") # allows for one lost packet
+  listening=$(get_listening "${connect_seconds:-1.3}" "${!host_at[@]}")
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
     fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
