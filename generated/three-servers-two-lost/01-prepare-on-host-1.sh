@@ -52,8 +52,8 @@
 #   scale_down_hosts:
 #       docker service scale {control-plane_host-2,control-plane_host-3}=0  @scale_down_hosts:6
 #   stop_database_containers:  [if the Swarm has no leader]
-#       docker exec ... <container> sh -c ... pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate if a replica hangs, or a primary after its checkpoint)  @stop_database_container:11
-#       docker kill <container>  (once its Postgres has stopped)  @stop_database_container:14
+#       docker exec ... <container> sh -c ... pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate if a replica hangs, or a primary after its checkpoint)  @stop_database_container:12
+#       docker kill <container>  (once its Postgres has stopped)  @stop_database_container:15
 #   apply_new_address:  [rarely, if this host has moved]
 #       docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-1  @set_service_address:10
 #   install_credentials:  [rarely, if this host has lost its credentials]
@@ -68,7 +68,8 @@
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" PLAN_GUIDED="${PLAN_GUIDED:-}" \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
+    PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -211,7 +212,7 @@ finish_preparation() {
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
-# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH
+# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
 
 # == data-directory.sh
 
@@ -565,7 +566,7 @@ get_age() {
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
-  local architecture expected found folder
+  local architecture expected folder
   if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
   architecture=$(uname -m)
   architecture="${architecture/#x86_64/amd64}"
@@ -577,17 +578,28 @@ use_bundled_tools() {
       continue
     fi
     BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
-    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
-      || [[ "${found}" != "${expected}" ]]; then
-      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
-        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
-    fi
+    require_reviewed_tools "${folder}/tools" "${architecture}" "${expected}"
     require_executable_tools "${BUNDLED_TOOLS_DIR}"
     PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
     debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
     return
   done
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+# Hashing takes about a second, and databases are down during phases 2 to 4. So the scripts that recover.sh runs inherit
+# its result, which holds for as long as every file keeps its inode and change time.
+require_reviewed_tools() {
+  local folder="$1" architecture="$2" expected="$3"
+  local files found
+  files=$(stat -L -c '%n %d %i %s %z' -- "${BUNDLED_TOOLS_DIR}"/* 2>&1) || true
+  if [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then return; fi
+  debug 'Verifying the bundled tools'
+  if ! found=$(cd -- "${folder}" && sha256sum -- "${architecture}"/* 2>&1) || [[ "${found}" != "${expected}" ]]; then
+    die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+      "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+  fi
+  export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
 
 require_executable_tools() {
@@ -728,6 +740,7 @@ fill_in_variables() {
 # Finds what still uses the address that a host had before it moved.
 
 # Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
+# It allows for one lost packet, unless the caller lowers connect_seconds.
 require_silent_former_addresses() {
   local host former url listening fix
   local -A host_at=()
@@ -738,7 +751,7 @@ require_silent_former_addresses() {
     host_at["${url}"]="${host}"
   done
   if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening 1.3 "${!host_at[@]}") # allows for one lost packet
+  listening=$(get_listening "${connect_seconds:-1.3}" "${!host_at[@]}")
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
     fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
@@ -2936,7 +2949,8 @@ stop_database_containers() (
 
 # Leaves the container to Docker unless its Postgres is known to have stopped. The wait is short, because the other
 # databases are down meanwhile. A replica can hang while it looks up its lost primary, and a primary while it archives
-# its WAL. An immediate stop costs the first nothing, and the second nothing once its shutdown checkpoint is written.
+# its WAL. After an immediate stop, a replica replays WAL from its last restartpoint. A primary that has written its
+# shutdown checkpoint has none to replay.
 stop_database_container() {
   local id="$1"
   local status=0 not_running=3

@@ -64,7 +64,8 @@
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" PLAN_GUIDED="${PLAN_GUIDED:-}" \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
+    PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -169,7 +170,7 @@ apply() {
   if is_corrected_inventory_pending; then
     step '8.4 Write the inventory with the new addresses' write_corrected_inventory
   fi
-  step '8.4 Report the fault tolerance' report_cluster
+  step '8.4 Check the fault tolerance' report_cluster
   # When: a replica has been promoted while another node was away
   step '8.3 Compare each promoted node with the others, and let them subscribe again' finish_promotions
   step '8.3 Verify every database, and repair the rows that a node has missed' verify_databases
@@ -232,7 +233,7 @@ report_cluster() {
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
-# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH
+# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
 
 # == data-directory.sh
 
@@ -546,7 +547,7 @@ is_before() {
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
-  local architecture expected found folder
+  local architecture expected folder
   if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
   architecture=$(uname -m)
   architecture="${architecture/#x86_64/amd64}"
@@ -558,17 +559,28 @@ use_bundled_tools() {
       continue
     fi
     BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
-    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
-      || [[ "${found}" != "${expected}" ]]; then
-      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
-        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
-    fi
+    require_reviewed_tools "${folder}/tools" "${architecture}" "${expected}"
     require_executable_tools "${BUNDLED_TOOLS_DIR}"
     PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
     debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
     return
   done
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+# Hashing takes about a second, and databases are down during phases 2 to 4. So the scripts that recover.sh runs inherit
+# its result, which holds for as long as every file keeps its inode and change time.
+require_reviewed_tools() {
+  local folder="$1" architecture="$2" expected="$3"
+  local files found
+  files=$(stat -L -c '%n %d %i %s %z' -- "${BUNDLED_TOOLS_DIR}"/* 2>&1) || true
+  if [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then return; fi
+  debug 'Verifying the bundled tools'
+  if ! found=$(cd -- "${folder}" && sha256sum -- "${architecture}"/* 2>&1) || [[ "${found}" != "${expected}" ]]; then
+    die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+      "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+  fi
+  export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
 
 require_executable_tools() {
@@ -712,6 +724,7 @@ write_corrected_inventory() {
 # Finds what still uses the address that a host had before it moved.
 
 # Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
+# It allows for one lost packet, unless the caller lowers connect_seconds.
 require_silent_former_addresses() {
   local host former url listening fix
   local -A host_at=()
@@ -722,7 +735,7 @@ require_silent_former_addresses() {
     host_at["${url}"]="${host}"
   done
   if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening 1.3 "${!host_at[@]}") # allows for one lost packet
+  listening=$(get_listening "${connect_seconds:-1.3}" "${!host_at[@]}")
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
     fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
@@ -1751,7 +1764,7 @@ report_stack_file() {
 # Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
 # may be out of date, so evidence about the data itself comes from Postgres.
 #
-# State in plan-recovery/, on disk or in etcd: baselines, inventory.json, removed
+# State in plan-recovery/, on disk or in etcd: baselines, inventory.json, removed, restore
 
 # == api.sh
 # Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
@@ -1760,6 +1773,11 @@ report_stack_file() {
 get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
 
 list_databases() { get_databases | jq -r '.[].id'; }
+
+# Prints the databases that --restore-database has named. The API does not list them until they are created again.
+list_requested_restorations() {
+  etcdctl_timed get --prefix --keys-only plan-recovery/restore/ | sed -n 's|^plan-recovery/restore/||p'
+}
 
 get_database() {
   local database="$1"
@@ -2605,7 +2623,8 @@ require_valid_source_option() {
   local choices="${OPTIONS['--source-of-truth']:-}"
   local databases choice
   if [[ -z "${choices}" ]]; then return 0; fi
-  databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  databases=$({ list_databases && list_requested_restorations; } | sort -u) \
+    || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
   for choice in ${choices//,/ }; do
     if ! is_listed "${choice%=*}" "${databases}"; then
       die 64 "there is no database ${choice%=*}" "give --source-of-truth one of: ${databases//$'\n'/ }"

@@ -30,6 +30,12 @@ test.each([
   expect(isMatch(command, call)).toBe(want);
 });
 
+test('a long argument that does not match is rejected without backtracking', () => {
+  const header = '#\n# Changes, by step\n#   step:\n#     1   docker exec <container> true\n\n';
+  const match = createMatcher(readChangeList(header) ?? []);
+  expect(match(['docker', 'exec', 'word '.repeat(200), 'false'])).toEqual([]);
+});
+
 test.each([
   ['cp -a -- etcd plan-recovery/p-1/copy', false],
   ['mkdir -p -- etcd', false],

@@ -100,7 +100,8 @@
 awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
-  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" PLAN_GUIDED="${PLAN_GUIDED:-}" \
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
+    PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -238,7 +239,7 @@ drop_membership() {
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
-# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH
+# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
 
 # == data-directory.sh
 
@@ -553,7 +554,7 @@ die_waiting() {
 
 # Puts the bundle's tools first in PATH if they are exactly the reviewed ones, and sets BUNDLED_TOOLS_DIR.
 use_bundled_tools() {
-  local architecture expected found folder
+  local architecture expected folder
   if ((${#BUNDLED_TOOLS[@]} == 0)); then return; fi
   architecture=$(uname -m)
   architecture="${architecture/#x86_64/amd64}"
@@ -565,17 +566,28 @@ use_bundled_tools() {
       continue
     fi
     BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
-    if ! found=$(cd -- "${folder}/tools" && sha256sum -- "${architecture}"/* 2>&1) \
-      || [[ "${found}" != "${expected}" ]]; then
-      die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
-        "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
-    fi
+    require_reviewed_tools "${folder}/tools" "${architecture}" "${expected}"
     require_executable_tools "${BUNDLED_TOOLS_DIR}"
     PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
     debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
     return
   done
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
+}
+
+# Hashing takes about a second, and databases are down during phases 2 to 4. So the scripts that recover.sh runs inherit
+# its result, which holds for as long as every file keeps its inode and change time.
+require_reviewed_tools() {
+  local folder="$1" architecture="$2" expected="$3"
+  local files found
+  files=$(stat -L -c '%n %d %i %s %z' -- "${BUNDLED_TOOLS_DIR}"/* 2>&1) || true
+  if [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then return; fi
+  debug 'Verifying the bundled tools'
+  if ! found=$(cd -- "${folder}" && sha256sum -- "${architecture}"/* 2>&1) || [[ "${found}" != "${expected}" ]]; then
+    die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
+      "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
+  fi
+  export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
 
 require_executable_tools() {
@@ -1531,7 +1543,7 @@ record_pins() {
 #
 # Sets: DATABASES, LAST_STATE
 # State in $RUN_DIR: failed-before
-# State in plan-recovery/, on disk or in etcd: removed
+# State in plan-recovery/, on disk or in etcd: removed, restore
 
 # == api.sh
 # Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
@@ -1540,6 +1552,11 @@ record_pins() {
 get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
 
 list_databases() { get_databases | jq -r '.[].id'; }
+
+# Prints the databases that --restore-database has named. The API does not list them until they are created again.
+list_requested_restorations() {
+  etcdctl_timed get --prefix --keys-only plan-recovery/restore/ | sed -n 's|^plan-recovery/restore/||p'
+}
 
 get_database() {
   local database="$1"
@@ -2572,7 +2589,8 @@ require_valid_source_option() {
   local choices="${OPTIONS['--source-of-truth']:-}"
   local databases choice
   if [[ -z "${choices}" ]]; then return 0; fi
-  databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  databases=$({ list_databases && list_requested_restorations; } | sort -u) \
+    || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
   for choice in ${choices//,/ }; do
     if ! is_listed "${choice%=*}" "${databases}"; then
       die 64 "there is no database ${choice%=*}" "give --source-of-truth one of: ${databases//$'\n'/ }"

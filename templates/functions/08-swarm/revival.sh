@@ -203,7 +203,8 @@ stop_database_containers() (
 
 # Leaves the container to Docker unless its Postgres is known to have stopped. The wait is short, because the other
 # databases are down meanwhile. A replica can hang while it looks up its lost primary, and a primary while it archives
-# its WAL. An immediate stop costs the first nothing, and the second nothing once its shutdown checkpoint is written.
+# its WAL. After an immediate stop, a replica replays WAL from its last restartpoint. A primary that has written its
+# shutdown checkpoint has none to replay.
 stop_database_container() {
   local id="$1"
   local status=0 not_running=3

@@ -55,7 +55,7 @@ hold_node() {
   name=$(get_hold_name)
   show_hold "${scope}"
   # A running Patroni writes its member key again, so afterwards those keys show which instances are back.
-  # Change: etcdctl txn (holds a node: writes plan-recovery-hold to /patroni/<node>/leader, and deletes failover and members/ there)
+  # Change: etcdctl txn (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)
   run etcdctl_timed txn <<END
 
 put plan-recovery/holds/${scope} ${record}
