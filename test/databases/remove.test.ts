@@ -166,6 +166,16 @@ test('a database without a surviving node is deleted only when it is named', asy
   expect(cluster.etcd.get('plan-recovery/removed/db1')).toContain('secret-3');
 });
 
+test('a database that gains a node after the preflight checks is not deleted', async () => {
+  const { cluster, remove } = await loseLastNode();
+  cluster.onRequest = (request) => {
+    if (request !== 'GET /v1/version') return;
+    cluster.etcd.set('/database_specs/db1', JSON.stringify(storedSpec));
+  };
+  expectExit(await remove('--delete-database', 'db1'), 75, 'the spec of database db1 has changed');
+  expect(cluster.changes).toEqual([]);
+});
+
 test('--delete-database spares a database that has a surviving node', async () => {
   const { cluster, remove } = await loseHost2();
   expectExit(await remove('--delete-database', 'db1'), 0);

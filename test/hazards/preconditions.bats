@@ -29,6 +29,12 @@ check_symlink() {
   refused 78 'symlink or mount point at: certificates/link' "$1"
 }
 
+check_mounted_instance() {
+  mkdir -p "$(data_path "${HOST}" instances/db-1)" "${WORLD}/volume"
+  echo "${WORLD}/volume /${data}/instances/db-1" >"${WORLD}/mounts"
+  refused 78 'holds a dropped database instance, and is a mount point' "$1"
+}
+
 check_port() {
   set_state "host/${HOST}/ended-container" c0ffee0
   set_state "host/${HOST}/really-port" 3001
@@ -82,7 +88,7 @@ ${restore} credentials etcdutl other_leader
 ${rewrite} address etcd reboot other_leader
 ${start} etcdctl reboot other_leader
 ${reattach} address credentials etcdctl port recovery_id
-${join} address etcdctl symlink port clock
+${join} address etcdctl symlink port clock mounted_instance
 ${verify} address
 ${five}/01-prepare-on-eu-1.sh api_certificate
 ${five}/02-restore-on-eu-1.sh silent_survivor
@@ -92,6 +98,7 @@ ${five}/05-reattach-on-eu-2.sh api_certificate
 guide-rejoin/09-start-clients-on-host-1.sh address recovery_id
 guide-rejoin/if-needed/02-clear-on-host-4.sh address symlink clock
 guide-rejoin/if-needed/03-join-client-host-4-on-host-1.sh address recovery_id
+systemd/07-restart-on-host-4.sh address credentials etcdctl clock recovery_id
 CASES
 
 @test "the scripts for new machines check for the API certificates first" {

@@ -48,6 +48,12 @@ units() { find "${WORLD}/disk/host-1/etc/systemd/system" -type f -printf '%f %m\
   assert_refuses 78 '/root/snapshot-on-host-1.sh is missing'
 }
 
+@test "without a writable place for the scripts, no timer is installed" {
+  mkdir -p "${WORLD}/empty/lib"
+  printf "${WORLD}/empty %s bind,ro\n" /usr/local /opt /var/lib >"${WORLD}/mounts"
+  refused 78 '/usr/local/lib, /opt and /var/lib are all read-only' "${install}"
+}
+
 @test "with a read-only /usr, the scripts go to /opt" {
   mkdir -p "${WORLD}/disk/host-1/opt" "${WORLD}/empty/lib"
   echo "${WORLD}/empty /usr/local bind,ro" >"${WORLD}/mounts"

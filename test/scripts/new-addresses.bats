@@ -126,6 +126,8 @@ assert_repointed() {
   refused_with 64 'between IPv4 and IPv6' "${script}" --address fd00::1
   refused_with 64 'host-9 is not a host' "${script}" --moved host-9=192.168.204.9
   refused_with 64 'invalid value for --moved' "${script}" --moved 192.168.204.9
+  recover host-1 --address 192.168.204.1
+  assert_refuses 64 '--address needs --host'
 }
 
 @test "the former address of the recovery host is probed, and must be fenced" {

@@ -184,6 +184,7 @@ end_world() {
 # fault PATTERN ACTION [ARGUMENT] [TIMES] injects a fault into matching calls. See world/README.md.
 fault() {
   local -a there=("${WORLD}"/faults/*)
+  if [[ ! -e "${there[0]}" ]]; then there=(); fi
   printf '%s\n%s\n%s\n%s\n' "$1" "$2" "${3:-}" "${4:-0}" >"${WORLD}/faults/${#there[@]}-${RANDOM}"
 }
 
