@@ -52,7 +52,7 @@ async function run(line: string) {
 
 // In this order, because later lines read what earlier ones wrote. What any release accepted has to be accepted.
 // Add new lines at the end, and record them for at least one release.
-test.each([...commandLines.entries()])('%i: plan %s', { timeout: 60_000 }, async (index, line) => {
+test.each([...commandLines.entries()])('%i: plan %s', async (index, line) => {
   const statuses = recorded.flatMap((each) =>
     each.index === index && each.line === line ? (each.exit ?? []) : [],
   );

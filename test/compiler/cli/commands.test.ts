@@ -4,12 +4,10 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Log } from 'sarif';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { codes } from '../../../compiler/diagnostics/codes.ts';
 import { type Built, built } from '../built.ts';
 import { inventoryText } from '../inventories.ts';
-
-vi.setConfig({ testTimeout: 120_000 });
 
 let place = '';
 let plan: Built['plan'];
@@ -35,7 +33,7 @@ beforeAll(() => {
   for (const [name, text] of Object.entries({ undeclared, kept, alone, shared, wrong })) {
     writeFileSync(join(place, `${name}.json`), text);
   }
-}, 60_000);
+});
 afterAll(() => rmSync(place, { recursive: true }));
 
 describe('plan compile', () => {

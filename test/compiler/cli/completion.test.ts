@@ -12,8 +12,6 @@ import { bash, fish, zsh } from '../../../compiler/cli/completion-scripts.ts';
 import { renderManPage } from '../../../compiler/cli/manual.ts';
 import { createProgram } from '../../../compiler/cli/program.ts';
 
-vi.setConfig({ testTimeout: 120_000 });
-
 const surface = buildCommandModel(createProgram());
 const names = surface.commands.map(({ name }) => name);
 let place = '';

@@ -34,7 +34,7 @@ beforeAll(() => {
   writeFileSync(join(place, 'open.json'), inventoryText({ servers: ['-', '-', '-'] }));
   spawnSync('mkfifo', [join(place, 'fifo')]);
   plan(['compile', 'inventory.json', '--out', 'bundle', '--no-lint']);
-}, 60_000);
+});
 afterAll(() => rmSync(place, { recursive: true }));
 
 /** A command line of bash, in which "$@" is plan. */

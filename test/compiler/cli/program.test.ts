@@ -13,12 +13,10 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createProgram } from '../../../compiler/cli/program.ts';
 import { type Built, built } from '../built.ts';
 import { inventoryText, type World } from '../inventories.ts';
-
-vi.setConfig({ testTimeout: 120_000 });
 
 // The built program, as people run it.
 const home = fileURLToPath(new URL('../../../', import.meta.url));
@@ -28,7 +26,7 @@ let plan: Built['plan'];
 
 beforeAll(() => {
   ({ place, cli, plan } = built());
-}, 60_000);
+});
 afterAll(() => rmSync(place, { recursive: true }));
 
 function inventory(name: string, world: World): string {

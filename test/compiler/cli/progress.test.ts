@@ -15,7 +15,7 @@ let plan: Built['plan'];
 beforeAll(() => {
   ({ place, cli, plan } = built());
   writeFileSync(join(place, 'i.json'), inventoryText({ servers: ['alive', 'lost', 'lost'] }));
-}, 60_000);
+});
 afterAll(() => rmSync(place, { recursive: true }));
 afterEach(() => void vi.useRealTimers());
 

@@ -3,14 +3,12 @@
 
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, test } from 'vitest';
 import { sha256 } from '../../../compiler/io/sha256.ts';
 
 import { type Built, built } from '../built.ts';
 import { inventoryText } from '../inventories.ts';
 import { directoryOf, elsewhere, program, release } from '../tools/programs.ts';
-
-vi.setConfig({ testTimeout: 120_000 });
 
 let place = '';
 let plan: Built['plan'];
@@ -23,7 +21,7 @@ beforeAll(() => {
     inventoryText({ servers: ['alive', 'returning', 'returning'] }),
   );
   writeFileSync(join(place, 'before.json'), inventoryText({ servers: ['-', '-', '-'] }));
-}, 60_000);
+});
 afterAll(() => {
   rmSync(place, { recursive: true });
   rmSync(releases, { recursive: true });

@@ -86,7 +86,7 @@ test('a copied node gets back what the last backup recorded, and continues after
     expect(sql(node, 'SELECT count(*) FROM offers')).toBe('3');
   expectExit(await complete('n2'), 0);
   expect(sql('n2', "SELECT nextval('orders_id_seq')")).toBe('2000011');
-}, 240_000);
+});
 
 test('without a backup, what cannot be known is named with a statement, after which verification passes', async () => {
   const { sql, rebuild, verify, complete, backUp, followAdvice } = await startDatabase('n1', 'n2');
@@ -106,7 +106,7 @@ test('without a backup, what cannot be known is named with a statement, after wh
   followAdvice(output);
   expectExit(await verify(), 0, /db1 +REPAIR .* n2 has no large objects/u);
   expect(sql('n2', 'INSERT INTO orders DEFAULT VALUES RETURNING id')).toBe('202000051');
-}, 240_000);
+});
 
 test('nodes that differ on purpose are ok, and one that has changed since the backup is named', async () => {
   const { sql, verify, backUp, followAdvice } = await startDatabase('n1', 'n2');
@@ -118,7 +118,7 @@ test('nodes that differ on purpose are ok, and one that has changed since the ba
   expectExit(result, 75, 'n1 does not replicate public.orders (default)');
   followAdvice(result.output);
   expectExit(await verify(), 0, /db1 +REPAIR/u);
-}, 240_000);
+});
 
 test.runIf(hasSpock)(
   'the position of a node that has been replaced is no alarm',
@@ -162,7 +162,7 @@ test('a materialized view is filled even if that takes longer than a query may',
   expectExit(result, 0, 'Refreshing the materialized views of n2');
   expect(result.output).not.toContain('no answer in time');
   expect(sql('n2', 'SELECT id FROM slow')).toBe('1');
-}, 240_000);
+});
 
 test('a table whose copy has died is copied again, and no node loses a row', async () => {
   const { sql, rebuild, complete, backUp, applyFrom, call, replicate } = await startDatabase(
@@ -192,4 +192,4 @@ test('a table whose copy has died is copied again, and no node loses a row', asy
   expect(sql('n1', 'SELECT id FROM offers')).toBe('1');
   expect(sql('n2', 'SELECT id FROM ONLY offers ORDER BY id')).toBe('1\n3');
   expect(sql('n2', 'SELECT id FROM old_offers')).toBe('4');
-}, 240_000);
+});

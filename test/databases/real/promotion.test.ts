@@ -85,7 +85,7 @@ test('a replica that has everything but its slots is promoted without an alarm',
   else sql('n2', insert(1, 10));
   expectExit(await verify(), 0, /db1 +ok/u);
   expect([...cluster.etcd.keys()].join()).not.toContain('plan-recovery/promotions');
-}, 240_000);
+});
 
 test('rows that only the old primary had received from a provider are copied again', async () => {
   const { replicate, promote, finish, verify, waitUntil, sql } =
@@ -104,7 +104,7 @@ test('rows that only the old primary had received from a provider are copied aga
   expect(sql('n1b', 'SELECT count(*) FROM t')).toBe('0');
   expectExit(await verify(), 0, 'on n1 (10 inserts)', /db1 +ok/u);
   expect(sql('n1b', 'SELECT count(*) FROM t')).toBe('10');
-}, 240_000);
+});
 
 test.runIf(hasSpock)(
   'rows that a slot skips until it has a consistent snapshot are copied again',
@@ -161,7 +161,7 @@ test('a promoted replica skips the keys that its old primary may have used', asy
   expect(sql('n1b', "SELECT nextval('wide'), nextval('narrow'), nextval('unused')")).toBe(
     '10002|-11|1',
   );
-}, 240_000);
+});
 
 test('the slot for a node that has been removed is dropped, so that it keeps no WAL', async () => {
   const { sql, stop, promote, finish, cluster } = await startWithLaggingReplica('without slots');
@@ -172,7 +172,7 @@ test('the slot for a node that has been removed is dropped, so that it keeps no 
   cluster.database.spec.nodes.pop();
   expectExit(await finish(), 0);
   expect(sql('n1b', 'SELECT slot_name FROM pg_replication_slots')).toBe('');
-}, 240_000);
+});
 
 test('an idle replica is ok after its primary has restarted, and one with commits of its own is not', async () => {
   const {
@@ -207,7 +207,7 @@ test('an idle replica is ok after its primary has restarted, and one with commit
   writeFileSync(join(postgresDirectory, 'n1b/standby.signal'), '');
   start('n1b');
   expectExit(await verify(), 75, 'has commits that its primary');
-}, 240_000);
+});
 
 test.runIf(hasSpock)(
   'a subscriber that has crashed gets nothing twice from an old copy of its slot',
@@ -256,4 +256,4 @@ test('a node whose primary was added after it can connect to itself again', asyn
     `host=postgres-${idOf('n1b')},${postgresDirectory} port=5432,5431 `,
   );
   expect(connect()).toBe('1');
-}, 240_000);
+});

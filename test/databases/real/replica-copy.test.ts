@@ -24,4 +24,4 @@ test('the copy of a replica does not wait for a spread checkpoint', async () => 
   await waitUntil('n1', phase, 'waiting for checkpoint to finish');
   expectExit(await endWait(), 0);
   expect(await copy.exitCode).toBe(0);
-}, 240_000);
+});

@@ -46,11 +46,11 @@ test('an empty transaction is one that logical decoding sends', async () => {
   const changes = `SELECT string_agg(chr(get_byte(data, 0)), '') FROM pg_logical_slot_peek_binary_changes(
     'slot', NULL, NULL, 'proto_version', '1', 'publication_names', 'none', 'messages', 'true')`;
   expect(sql('n1', changes)).toBe('BMC'); // begin, message, commit
-}, 240_000);
+});
 
 test('an instance reports its size, its free disk space and its rate of WAL', async () => {
   const { call, cluster } = await startNodes('n1');
   Object.assign(cluster.database.instances[0] ?? {}, { postgres: { role: 'primary' } });
   const result = await call('re-add-host-1', 'load_databases; get_disk_usage db1');
   expectExit(result, 0, /"size":\d{8}/u, /"free":\d{7}/u, /"wal_rate":\d/u);
-}, 240_000);
+});

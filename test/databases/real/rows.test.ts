@@ -59,7 +59,7 @@ test('a survivor gets the inserts, updates and deletes that it has missed, and k
   ).toBe('4');
   expect(sql('n2', "SELECT pg_replication_origin_oid('plan_recovery')")).toBe('');
   expect([...cluster.etcd.keys()].join()).not.toContain('losses');
-}, 240_000);
+});
 
 test('columns of any type and collation are compared by their exact text, and repaired', async () => {
   const { sql, receive, lose, verify } = await startSurvivors(
@@ -84,7 +84,7 @@ test('columns of any type and collation are compared by their exact text, and re
   lose('n2', 1, 5);
   expectExit(await verify(), 0, 'on n2 (5 updates)', /db1 +ok/u);
   expect(sql('n2', 'TABLE mixed ORDER BY key')).toBe(sql('n1', 'TABLE mixed ORDER BY key'));
-}, 240_000);
+});
 
 test('a row that is deleted while it is being copied does not come back', async () => {
   const { sql, receive, lose, verify, connectTo } = await startSurvivors();
@@ -101,7 +101,7 @@ test('a row that is deleted while it is being copied does not come back', async 
     ALTER TABLE events_1 ENABLE ALWAYS TRIGGER overtake`,
   );
   expectExit(await verify(), 0, 'on n2 (1 insert, 1 delete)', /db1 +ok/u);
-}, 240_000);
+});
 
 test('a difference that no loss explains is reported and left alone, until somebody repairs it', async () => {
   const { sql, receive, lose, verify } = await startSurvivors();
@@ -120,7 +120,7 @@ test('a difference that no loss explains is reported and left alone, until someb
   receive(['n2'], 1, line(1, "'old drift'"));
   receive(['n1'], 9, line(2, "'later than the loss'"));
   expectExit(await verify(), 0, /db1 +ok/u);
-}, 240_000);
+});
 
 test('--source-of-truth settles what no loss explains, after the missed rows have arrived', async () => {
   const { sql, receive, lose, verify, call } = await startSurvivors();
@@ -144,7 +144,7 @@ test('--source-of-truth settles what no loss explains, after the missed rows hav
   receive(['n2'], 20, line(5, "'later'"));
   expectExit(await verifyWith('db2=n1'), 0, /REPAIR .* --source-of-truth db1=NODE/u);
   expectExit(await verify(), 0, /db1 +REPAIR/u);
-}, 240_000);
+});
 
 test('a source of truth that is not among the nodes changes nothing', async () => {
   const { sql, receive, call } = await startSurvivors();
@@ -154,7 +154,7 @@ test('a source of truth that is not among the nodes changes nothing', async () =
     expectExit(result, 64, '--source-of-truth db1=n1 or db1=n2');
   }
   expect(sql('n2', 'SELECT count(*) FROM "Order Lines"')).toBe('1');
-}, 240_000);
+});
 
 test('ACE is offered only the tables whose missing rows it cannot get wrong', async () => {
   const { sql, receive, call } = await startSurvivors(
@@ -177,7 +177,7 @@ test('ACE is offered only the tables whose missing rows it cannot get wrong', as
     `compare_rows db1 '["n1","n2"]' '${losses}' | jq -c .for_ace`,
   );
   expectExit(result, 0, '[{"table":"public.plain","source":"n1"}]');
-}, 240_000);
+});
 
 test('missed rows are found in a large table that only one node has purged', async () => {
   const { sql, receive, lose, verify } = await startSurvivors();
@@ -187,7 +187,7 @@ test('missed rows are found in a large table that only one node has purged', asy
   sql('n2', "UPDATE pg_class SET reltuples = 1e9 WHERE relname = 'log'");
   lose('n2', 2, 5);
   expectExit(await verify(), 0, 'on n2 (100 inserts)', /db1 +ok/u);
-}, 240_000);
+});
 
 test('a row that cannot be repaired is named with the reason, and its loss is kept', async () => {
   const { sql, receive, lose, verify, cluster } = await startSurvivors();
@@ -200,7 +200,7 @@ test('a row that cannot be repaired is named with the reason, and its loss is ke
   expect(result.output).not.toContain('private');
   expect(sql('n2', 'SELECT count(*) FROM events')).toBe('1');
   expect(cluster.etcd.has('plan-recovery/losses/db1/n2')).toBe(true);
-}, 240_000);
+});
 
 test('rows that were applied twice are deleted, but not those that only look alike', async () => {
   const { sql, receive, verify } = await startSurvivors();
@@ -210,7 +210,7 @@ test('rows that were applied twice are deleted, but not those that only look ali
   }
   expectExit(await verify(), 0, 'on n2 (4 deletes)', /db1 +ok/u);
   expect(sql('n2', "SELECT string_agg(line, '' ORDER BY line) FROM log")).toBe('aaab');
-}, 240_000);
+});
 
 test('a new copy loses the rows that it has more often than the others, and gets an update that it has ignored', async () => {
   const { sql, replicate, rebuild, applyFrom, call } = await startNodes('n1', 'n2', 'n3');
@@ -229,7 +229,7 @@ test('a new copy loses the rows that it has more often than the others, and gets
   const repair = await call('re-add-host-1', 'complete_node db1 n2; repair_copies db1 n2');
   expectExit(repair, 0, 'on n2 (1 update, 1 delete)');
   expect(sql('n2', showRows)).toBe(sql('n1', showRows));
-}, 240_000);
+});
 
 test.runIf(hasSpock)(
   'under load, a subscriber also gets the transactions that it has discarded for lack of a row',
@@ -262,4 +262,4 @@ test('the comparison writes no copy of a table to disk', async () => {
     sql(node, 'SELECT pg_reload_conf()');
   }
   expectExit(await verify(), 0, /db1 +ok/u);
-}, 240_000);
+});
