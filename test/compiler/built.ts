@@ -43,6 +43,7 @@ export function built(): Built {
   const plan = (args: readonly string[], options: RunOptions = {}) =>
     spawnSync(process.execPath, [...nodeOptions, cli, ...args], {
       encoding: 'utf8',
+      maxBuffer: Infinity,
       cwd: options.cwd ?? place,
       env: { PATH: process.env.PATH ?? '', ...options.env },
       ...(options.input === undefined ? {} : { input: options.input }),
