@@ -166,7 +166,7 @@ preflight() {
   fi
   BACKUP_RECOVERY_ID=$(etcdctl_timed get --print-value-only plan-recovery/from-backup)
   require_renamable_data
-  require_service_as_planned
+  require_service_as_planned "${DATA_DIR}"
   require_synchronized_clock
   assess_swarm_membership manager
 }

@@ -117,7 +117,7 @@ run_probes() {
   start_probe controlPlane collect_service_state container
   start_check swarm 'Docker and the Swarm are working' check_swarm
   start_probe services collect_replicas
-  start_check service "nothing in ${SERVICE} contradicts the inventory" require_service_as_planned
+  start_check service "nothing in ${SERVICE} contradicts the inventory" require_service_as_planned "${DATA_DIR}"
   start_probe tools collect_tools 'docker' curl flock getent ip jq openssl tar
   if ((EUID == 0)); then start_data_probes; fi # other users cannot tell missing files from unreadable ones
   wait_for_probes "${LOCAL_LIMIT}"

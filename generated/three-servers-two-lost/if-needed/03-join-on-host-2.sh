@@ -122,7 +122,7 @@ preflight() {
   report_own_old_cluster
   require_renamable_data
   require_movable_instances
-  require_service_as_planned
+  require_service_as_planned "${DATA_DIR}"
   require_synchronized_clock
   assess_swarm_membership manager
 }

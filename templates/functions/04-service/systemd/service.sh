@@ -17,7 +17,7 @@ get_start_command() {
 
 # The credentials are in the data directory or in an opened backup, which also has a configuration.
 require_service_as_planned() {
-  local credentials_dir="${1:-${DATA_DIR}}"
+  local credentials_dir="$1"
   local load_state
   load_state=$(get_unit_property LoadState)
   case "${load_state}" in
