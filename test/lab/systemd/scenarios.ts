@@ -183,7 +183,8 @@ async function restoreFromBackup(incident: Incident): Promise<void> {
   await runScript(incident, first, 'before/install-timer-on-host-1.sh --apply');
   await runScript(incident, first, 'before/rehearse-on-host-1.sh --apply');
   await runScript(incident, first, 'triage.sh');
-  await runScript(incident, first, 'before/watch.sh');
+  const report = await runScript(incident, first, 'before/watch.sh', 1);
+  assert.match(report, /^WARNING: no off-host copy found[^;]*; 3 of 3 voters healthy/u);
   const folder = join(rootOf(first.machine), first.dataDirectory, 'plan-recovery/snapshots');
   const archive = (await readdir(folder)).find((name) => name.endsWith('.tar'));
   assert(archive !== undefined, `no archive in ${folder}`);
