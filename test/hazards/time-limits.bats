@@ -53,3 +53,12 @@ stops_on_signal() {
 
 @test "Ctrl-C stops a script during a Docker command" { stops_on_signal INT 130 'docker swarm init*' 'mv *snapshot.db'; }
 @test "SIGTERM stops a script and its temporary etcd" { stops_on_signal TERM 143 'etcdctl *get *' 'cp -a * etcd *'; }
+
+@test "a waiting line puts the result of a query into words, and shows any other state as it is" {
+  build_world "${three}"
+  # shellcheck disable=SC2016  # for the script
+  run_function "${prepare}" 'for state in false null "a] \$(b) *"; do poll_until 7 it true echo "${state}" || true; done'
+  assert_line --regexp 'Waiting for it .*: not yet$'
+  assert_line --regexp 'Waiting for it .*: no answer$'
+  assert_line --regexp 'Waiting for it .*: a\] \$\(b\) \*$'
+}

@@ -482,13 +482,14 @@ with_timeout() {
 poll_until() {
   local limit="$1" subject="$2" expected="$3"
   local started elapsed next_report=5
+  local -A in_words=([false]='not yet' [no]='not yet' [null]='no answer')
   started=$(get_uptime)
   until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
     LAST_STATE="${LAST_STATE:-unknown}"
     elapsed=$(($(get_uptime) - started))
     if ((elapsed >= limit)); then return 1; fi
     if ((elapsed >= next_report)); then
-      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${LAST_STATE}"
+      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${in_words["${LAST_STATE}"]:-${LAST_STATE}}"
       next_report=$((elapsed + 20))
     fi
     if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
