@@ -4,6 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { findUndeclaredChanges } from '../changes/drift.ts';
 import { readRecording, setHostState, storeCertificates } from './cluster.ts';
 import { expectExit, startHost } from './host.ts';
 import { shownSpec, storedSpec } from './specs.ts';
@@ -317,7 +318,10 @@ test('ACE inserts the missed rows first, and its success proves nothing', async 
 
   cluster.rows.repaired = differing;
   expectExit(await remove(), 75, 'ACE is copying the rows of n2 in public.t', 'differ in 160 rows');
-  expect(read('ace-calls').trim().split('\n')).toEqual([
+  const calls = read('ace-calls').trim().split('\n');
+  const argvs = calls.map((call) => ['ace', ...call.split(' ')]);
+  expect(findUndeclaredChanges(read('script.sh'), argvs)).toEqual([]);
+  expect(calls).toEqual([
     'table-diff --against-origin n2 survivors public.t',
     expect.stringMatching(
       /^table-repair .* --insert-only --source-of-truth n3 survivors public.t$/u,

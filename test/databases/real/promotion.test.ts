@@ -72,7 +72,6 @@ test.each(hasSpock ? (['with slots', 'without slots'] as const) : (['without slo
     expect(sql('n1b', 'SELECT slot_name FROM pg_replication_slots')).toBe(slot);
     expectExit(await verify(), 0, 'on n1 (5000 inserts)', /db1 +ok +2\/2 +- +2\/2/u);
   },
-  240_000,
 );
 
 test('a replica that has everything but its slots is promoted without an alarm', async () => {
@@ -129,7 +128,6 @@ test.runIf(hasSpock)(
     expect(sql('n2', 'SELECT count(*) FROM t')).toBe('0');
     expectExit(await verify(), 0, 'on n2 (10 inserts)', /db1 +ok/u);
   },
-  240_000,
 );
 
 test.skipIf(hasSpock)(
@@ -151,7 +149,6 @@ test.skipIf(hasSpock)(
     expectExit(await mayRepair('["n1", "n2"]'), 0);
     expectExit(await verify(), 0, 'on n2 (10 inserts)', /db1 +ok/u);
   },
-  240_000,
 );
 
 test('a promoted replica skips the keys that its old primary may have used', async () => {
@@ -227,7 +224,6 @@ test.runIf(hasSpock)(
     await waitUntil('n2', 'SELECT max(line) FROM log', '2');
     expect(sql('n2', 'SELECT count(*) FROM log')).toBe('2');
   },
-  240_000,
 );
 
 test('a node whose primary was added after it can connect to itself again', async () => {
