@@ -48,6 +48,15 @@ function emitScript(orchestrator: string, name: string): string {
   return createScriptEmitter(plan, templates)(script).text;
 }
 
+const emittedScripts = new Map<string, string>();
+
+function getScript(orchestrator: string, name: string): string {
+  const key = `${orchestrator} ${name}`;
+  const script = emittedScripts.get(key) ?? emitScript(orchestrator, name);
+  emittedScripts.set(key, script);
+  return script;
+}
+
 /** Replaces the clock, and the checks of the machine, which test/hazards covers. */
 const overrides = `
 get_uptime() { echo "$(<"\${DATA_DIR}/clock")"; }
@@ -91,6 +100,7 @@ export async function startHost(orchestrator: 'swarm' | 'systemd' = 'swarm') {
     writeFileSync(join(directory, path), content);
   }
   write('clock', '0');
+  write('port', String(port));
   write('plan-recovery/run/started');
   write('instances/db1-n1-689qacsi/data/PG_VERSION');
   mkdirSync(join(directory, 'bin'));
@@ -102,7 +112,7 @@ export async function startHost(orchestrator: 'swarm' | 'systemd' = 'swarm') {
   cluster.etcd.set('/resource_state/db1', resources.replaceAll(recordedDataDirectory, directory));
 
   async function execute(name: string, functions: string, args: readonly string[]) {
-    const script = emitScript(orchestrator, name)
+    const script = getScript(orchestrator, name)
       .replaceAll('192.0.2.', '127.0.0.')
       .replaceAll(/\b(3000|2379|2380)\b/gu, String(port))
       .replaceAll(recordedDataDirectory, directory)

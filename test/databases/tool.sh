@@ -1,6 +1,18 @@
 #!/usr/bin/env bash
 # Stands in for etcdctl, docker and psql: sends its arguments to the test and prints the answer.
+# It speaks HTTP itself, because starting curl for every call takes longer than the call.
+LC_ALL=C # lengths in bytes
+input=''
+if [[ " $* " == *' put '* ]]; then input=$(cat && echo .); fi
+input="${input%.}"
+printf -v arguments '%s ' "${0##*/}" "$@"
+
+exec 3<>"/dev/tcp/127.0.0.1/$(<"${0%/*}/../port")" || exit 1
 {
+  printf 'POST /tool HTTP/1.0\r\nContent-Length: %d\r\n\r\n' "$((${#arguments} + ${#input}))"
   printf '%s\0' "${0##*/}" "$@"
-  if [[ " $* " == *' put '* ]]; then cat; fi
-} | curl -q -sf --noproxy '*' --unix-socket "${0%/*}/../socket" --data-binary @- http://localhost/tool || exit 1
+  printf '%s' "${input}"
+} >&3
+read -r _ status _ <&3 && [[ "${status}" == 200 ]] || exit 1
+while read -r header <&3 && [[ "${header}" != $'\r' ]]; do :; done
+exec cat <&3

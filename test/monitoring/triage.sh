@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Runs triage.sh and watch.sh against three real etcd members, in private namespaces. Needs root. Prints TAP.
+# With --quick-jq, they use jq 1.7 even if the much slower 1.6 is installed.
 # shellcheck disable=SC2312,SC2154  # a masked failure shows up in the assertion; cluster.bash sets the variables
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.." || exit
@@ -9,6 +10,12 @@ if [[ "${1:-}" != '--inside' ]]; then
   export TOOLS WORK_DIR
   trap 'rm -rf -- "${WORK_DIR}"' EXIT
   test/tools/tsx test/monitoring/emit.ts "${WORK_DIR}" || exit
+  if [[ "${1:-}" == '--quick-jq' ]]; then
+    mkdir "${WORK_DIR}/bin"
+    bash test/scripts/quick-jq.sh
+    bash test/scripts/quick-jq.sh "${WORK_DIR}/lib" "${WORK_DIR}/jq"
+    if [[ -e "${WORK_DIR}/jq" ]]; then ln -s "${WORK_DIR}/jq" "${WORK_DIR}/bin/"; fi
+  fi
   unshare --mount --net --pid --fork --kill-child --mount-proc bash "${BASH_SOURCE[0]}" --inside
   exit
 fi
@@ -124,9 +131,10 @@ TIMEFORMAT='%U %S'
 { time for _ in {1..5}; do bash "${WORK_DIR}/default/before/watch.sh" >/dev/null; done; } 2>&1 \
   | awk '{ printf "# watch.sh takes %.0f ms of processor time\n", ($1 + $2) * 200 }'
 
-ln -s /bin/false "${WORK_DIR}/bin/jq"
+installed_jq=$(realpath "$(type -P jq)")
+ln -sf /bin/false "${WORK_DIR}/bin/jq"
 variant=bundled-jq expect_status 0 "the bundled jq replaces the host's"
-rm "${WORK_DIR}/bin/jq"
+ln -sf "${installed_jq}" "${WORK_DIR}/bin/jq"
 echo | tee -a "${WORK_DIR}"/bundled-jq/tools/*/jq >/dev/null
 variant=bundled-jq expect_status 69 'but not if it was modified'
 
