@@ -91,6 +91,15 @@ test('--source-of-truth may name a database that is waiting for its restore', as
   expectExit(await reAdd('--source-of-truth', 'db2=n2'), 64, 'there is no database db2');
 });
 
+test.each([
+  ['--database', 'db1'],
+  ['--source-of-truth', 'db1=n2'],
+])('%s does not call a database unknown while etcd cannot be read', async (option, value) => {
+  const { cluster, reAdd } = await loseSite();
+  cluster.failingCommand = 'plan-recovery/restore/';
+  expectExit(await reAdd(option, value), 75, 'could not list the databases to restore');
+});
+
 test('a failed restore is deleted and repeated, and a slow one is waited for', async () => {
   const { cluster, reAdd } = await loseSite();
   const restore = () => reAdd('--apply', '--source-node', 'n1');

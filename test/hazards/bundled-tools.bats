@@ -45,6 +45,15 @@ setup() {
   assert_output 1
 }
 
+@test "the tools are hashed again if their change times cannot be read" {
+  sed -i "s/stat -L -c '%n %d/false &/" "${GENERATED}/${three}/"*.sh
+  sed -i '/\.sh$/d' "${GENERATED}/${three}/SHA256SUMS"
+  recover host-1 --status --verbose
+  assert_ended 3
+  run grep -c 'Verifying the bundled tools' <<<"${output}"
+  assert [ "${output}" -gt 1 ]
+}
+
 @test "a tool that changes after recover.sh has verified it is refused" {
   local overwrite="printf x 1<>${TOOLS}/ace" # keeps its inode and size
   sed -i "s|^  open_summary\$|&; ${overwrite}|" "${GENERATED}/${three}/recover.sh"

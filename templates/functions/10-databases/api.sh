@@ -10,6 +10,18 @@ list_requested_restorations() {
   etcdctl_timed get --prefix --keys-only plan-recovery/restore/ | sed -n 's|^plan-recovery/restore/||p'
 }
 
+# Requires a database that an option names to exist, or to await its restore.
+require_known_database() {
+  local database="$1" option="$2"
+  local known requested
+  known=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  if is_listed "${database}" "${known}"; then return 0; fi
+  requested=$(list_requested_restorations) || die 75 'could not list the databases to restore' 'run this script again'
+  if is_listed "${database}" "${requested}"; then return 0; fi
+  known=$(printf '%s\n' "${known}" "${requested}" | sed '/^$/d' | sort -u)
+  die 64 "there is no database ${database}" "give ${option} one of: ${known//$'\n'/ }"
+}
+
 get_database() {
   local database="$1"
   api_query "/v1/databases/${database}" -c 'select(.spec)'

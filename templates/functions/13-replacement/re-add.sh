@@ -168,11 +168,10 @@ select_databases() {
   local -a selected=()
   if [[ -z "${named}" ]]; then return 0; fi
   for database in ${named//,/ }; do
-    if ! is_one_of "${database}" "${DATABASES[@]}"; then
-      if is_listed "${database}" "$(list_requested_restorations)"; then continue; fi
-      die 64 "there is no database ${database}" "choose from: ${DATABASES[*]}"
+    require_known_database "${database}" --database
+    if is_one_of "${database}" "${DATABASES[@]}" && ! is_one_of "${database}" "${selected[@]}"; then
+      selected+=("${database}")
     fi
-    if ! is_one_of "${database}" "${selected[@]}"; then selected+=("${database}"); fi
   done
   DATABASES=("${selected[@]}")
 }
