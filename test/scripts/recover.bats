@@ -78,6 +78,15 @@ load case
   recovered host-1 'The recovery is finished'
 }
 
+@test "a host that returns does not send the operator to one that is gone" {
+  build_world "${three}"
+  recovered host-1 'Log in to host-2 (192.168.104.2) and run: bash recover.sh --also host-3' "${fenced[@]}" --gone host-3
+  recovered host-2 'Log in to host-1 (192.168.104.1) and run: bash recover.sh --gone host-3' --also host-3
+  recovered host-1 'Log in to host-3 (its new machine)' --gone host-3
+  refute_output --partial '--also'
+  recovered host-2 'Log in to host-3 (its new machine)' --also host-3
+}
+
 @test "recover.sh leads through both replacements, and gives them their nodes in one update" {
   world_after "${start}"
   recovered host-1 'Log in to host-2' --gone host-2,host-3

@@ -118,7 +118,10 @@ const handOvers: readonly (readonly [RegExp, Reaction])[] = [
   [/^The recovery is finished/u, () => 'finished'],
   [
     /Log in to (\S+) .* --gone (\S+)/u,
-    (situation, host, gone) => [{ ...removeHosts(situation, [gone]), host }, situation.command],
+    (situation, host, gone) => [
+      { ...removeHosts(situation, gone.split(',')), host },
+      situation.command,
+    ],
   ],
   [
     /Log in to (\S+) .*and run: bash recover\.sh(.*)$/u,
