@@ -574,8 +574,10 @@ use_bundled_tools() {
 require_reviewed_tools() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
-  files=$(stat -L -c '%n %d %i %s %z' -- "${BUNDLED_TOOLS_DIR}"/* 2>&1) || true
-  if [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then return; fi
+  if files=$(stat -L -c '%n %d %i %s %z' -- "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+    && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
+    return
+  fi
   debug 'Verifying the bundled tools'
   if ! found=$(cd -- "${folder}" && sha256sum -- "${architecture}"/* 2>&1) || [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
@@ -1780,6 +1782,18 @@ list_requested_restorations() {
   etcdctl_timed get --prefix --keys-only plan-recovery/restore/ | sed -n 's|^plan-recovery/restore/||p'
 }
 
+# Requires a database that an option names to exist, or to await its restore.
+require_known_database() {
+  local database="$1" option="$2"
+  local known requested
+  known=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  if is_listed "${database}" "${known}"; then return 0; fi
+  requested=$(list_requested_restorations) || die 75 'could not list the databases to restore' 'run this script again'
+  if is_listed "${database}" "${requested}"; then return 0; fi
+  known=$(printf '%s\n' "${known}" "${requested}" | sed '/^$/d' | sort -u)
+  die 64 "there is no database ${database}" "give ${option} one of: ${known//$'\n'/ }"
+}
+
 get_database() {
   local database="$1"
   api_query "/v1/databases/${database}" -c 'select(.spec)'
@@ -2176,6 +2190,11 @@ create_swarm_object() {
     *) warn "could not recreate ${kind} ${name}, verification will try again: $(<"${response_file}")" ;;
   esac
 }
+
+# == swarm/subscriptions.sh
+
+# Spock's connection strings hold names on the database's own network, which follow a host that moves.
+repoint_subscriptions() { :; }
 
 # == find-gaps.jq
 
@@ -2622,15 +2641,8 @@ run_comparison() {
 # A misspelled database would leave its rows as they are, without a word.
 require_valid_source_option() {
   local choices="${OPTIONS['--source-of-truth']:-}"
-  local databases choice
-  if [[ -z "${choices}" ]]; then return 0; fi
-  databases=$({ list_databases && list_requested_restorations; } | sort -u) \
-    || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
-  for choice in ${choices//,/ }; do
-    if ! is_listed "${choice%=*}" "${databases}"; then
-      die 64 "there is no database ${choice%=*}" "give --source-of-truth one of: ${databases//$'\n'/ }"
-    fi
-  done
+  local choice
+  for choice in ${choices//,/ }; do require_known_database "${choice%=*}" --source-of-truth; done
 }
 
 # Prints the node that --source-of-truth names for a database, or nothing. Any other name would count as a node that
@@ -3302,6 +3314,8 @@ finish_promotions() {
   for scope in ${scopes}; do open_promoted_node "${scope}"; done
   pairs=$(for scope in ${scopes}; do list_peers "${scope}"; done)
   if [[ -z "${pairs}" ]]; then return 0; fi
+  # Rarely: a host has moved
+  for scope in ${scopes}; do repoint_subscriptions "${scope%%:*}"; done
   while read -r scope peer own theirs name; do
     resume_subscriber "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
   done <<<"${pairs}"

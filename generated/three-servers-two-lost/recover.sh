@@ -494,9 +494,14 @@ is_restore_phase() {
 
 is_cluster_up() { [[ -n "${REGISTERED_HOSTS}" ]]; }
 
+# Only the recovery host takes --gone. The others learn of it through --also, until that host has been removed.
 is_gone() {
   local host="$1"
-  is_listed "${host}" "${OPTIONS[--gone]:-}"
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
+    is_listed "${host}" "${OPTIONS[--gone]:-}"
+  else
+    [[ "${host}" != "${HOST}" ]] && is_listed "${host}" "${OPTIONS[--also]:-}" && is_registered "${host}"
+  fi
 }
 
 is_removed() {
@@ -698,14 +703,15 @@ hand_over_held_nodes() {
 
 hand_over() {
   local row="$1" status="${2:-0}"
-  local script role host subject machine command='bash recover.sh' gone="${OPTIONS[--gone]:+${OPTIONS[--gone]},}"
+  local script role host subject machine gone command='bash recover.sh'
   read -r script role host subject _ <<<"${row}"
+  gone=$(list_pending_removals)
   machine="${ADDRESSES_OF["${host}"]%% *}"
   if is_one_of "${role}" join client-clear; then command="${JOIN_COMMAND}"; fi
   if [[ "${role}" == 'remove' && "${subject}" == "${HOST}" ]] && is_new_machine; then
     info "${DATA_DIR_OF["${HOST}"]} holds no credentials. If its disk is only unmounted, mount it and run recover.sh again."
     info "If this is a new machine, remove the old ${HOST} as follows. That prints the command to run here."
-    command+=" --gone ${HOST}"
+    gone+="${gone:+,}${HOST}"
   elif [[ "${role}" == 'client-join' ]]; then
     command+=" --join ${subject}"
   elif is_one_of "${role}" join client-clear && is_removed "${host}"; then
@@ -715,13 +721,24 @@ hand_over() {
       info "To join the Swarm, ${host} needs a token, and will ask for it. To print it, run here: docker swarm join-token manager"
     fi
   elif [[ "${host}" != "${RECOVERY_HOST}" ]]; then
-    info "Only if the disk of ${host} is lost for good, run on ${RECOVERY_HOST}: bash recover.sh --gone ${gone}${host}"
+    info "Only if the disk of ${host} is lost for good, run on ${RECOVERY_HOST}: bash recover.sh --gone ${gone}${gone:+,}${host}"
   fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then command+="${gone:+ --gone ${gone}}"; else command+="${gone:+ --also ${gone}}"; fi
   command+=$(get_moved_option "${host}")
   if [[ "${host}" != "${RECOVERY_HOST}" ]] && is_ip_address "${ADDRESSES_OF["${host}"]%% *}"; then
     info "If ${host} has a new address, add: --host ${host} --address ADDRESS"
   fi
   finish "${status}" elsewhere "Next: ${script}. Log in to ${host} (${machine}) and run: ${command}" "${script}" "${host}"
+}
+
+# Prints the hosts that are gone, but still have an entry: those that return come first. The cluster does not record them,
+# so each command names them for the next.
+list_pending_removals() {
+  local host hosts=''
+  for host in "${HOSTS[@]}"; do
+    if is_gone "${host}" && ! is_removed "${host}"; then hosts+="${hosts:+,}${host}"; fi
+  done
+  echo "${hosts}"
 }
 
 # Prints the moves that the next host cannot learn from the cluster: that of the recovery host, and those of client
@@ -1049,8 +1066,10 @@ use_bundled_tools() {
 require_reviewed_tools() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
-  files=$(stat -L -c '%n %d %i %s %z' -- "${BUNDLED_TOOLS_DIR}"/* 2>&1) || true
-  if [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then return; fi
+  if files=$(stat -L -c '%n %d %i %s %z' -- "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+    && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
+    return
+  fi
   debug 'Verifying the bundled tools'
   if ! found=$(cd -- "${folder}" && sha256sum -- "${architecture}"/* 2>&1) || [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \

@@ -489,8 +489,10 @@ use_bundled_tools() {
 require_reviewed_tools() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
-  files=$(stat -L -c '%n %d %i %s %z' -- "${BUNDLED_TOOLS_DIR}"/* 2>&1) || true
-  if [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then return; fi
+  if files=$(stat -L -c '%n %d %i %s %z' -- "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+    && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
+    return
+  fi
   debug 'Verifying the bundled tools'
   if ! found=$(cd -- "${folder}" && sha256sum -- "${architecture}"/* 2>&1) || [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
@@ -1288,6 +1290,11 @@ read_wal() {
   docker_once run --rm --network none --mount "${mount}" --entrypoint pg_waldump "${image}" \
     --path /opt/pgedge/data/pgdata/pg_wal "${options[@]}"
 }
+
+# == swarm/subscriptions.sh
+
+# Spock's connection strings hold names on the database's own network, which follow a host that moves.
+repoint_subscriptions() { :; }
 
 # == has-commits.sql
 
@@ -2116,6 +2123,8 @@ finish_promotions() {
   for scope in ${scopes}; do open_promoted_node "${scope}"; done
   pairs=$(for scope in ${scopes}; do list_peers "${scope}"; done)
   if [[ -z "${pairs}" ]]; then return 0; fi
+  # Rarely: a host has moved
+  for scope in ${scopes}; do repoint_subscriptions "${scope%%:*}"; done
   while read -r scope peer own theirs name; do
     resume_subscriber "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
   done <<<"${pairs}"

@@ -51,7 +51,7 @@
 #       psql CREATE TEMP TABLE disk  (for the output of df, even in a dry run)  [rarely, if the recovery host is a new machine]  @get_disk_usage:7
 #       docker service rm plan-recovery-query-$database  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
-#     ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]  @remove_database_hosts:14
+#     ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]  @remove_database_hosts:16
 #     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]  @release_database:10
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]  @mark_database_failed:6
 #       etcdctl put <key root>/resource_state/$database  (bypasses the API, to record what that task has changed)  [rarely, if the recovery host is a new machine]  [rarely, if the last update was cancelled]  @save_cancelled_work:17
@@ -618,8 +618,10 @@ use_bundled_tools() {
 require_reviewed_tools() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
-  files=$(stat -L -c '%n %d %i %s %z' -- "${BUNDLED_TOOLS_DIR}"/* 2>&1) || true
-  if [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then return; fi
+  if files=$(stat -L -c '%n %d %i %s %z' -- "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+    && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
+    return
+  fi
   debug 'Verifying the bundled tools'
   if ! found=$(cd -- "${folder}" && sha256sum -- "${architecture}"/* 2>&1) || [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
@@ -1253,6 +1255,18 @@ list_requested_restorations() {
   etcdctl_timed get --prefix --keys-only plan-recovery/restore/ | sed -n 's|^plan-recovery/restore/||p'
 }
 
+# Requires a database that an option names to exist, or to await its restore.
+require_known_database() {
+  local database="$1" option="$2"
+  local known requested
+  known=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  if is_listed "${database}" "${known}"; then return 0; fi
+  requested=$(list_requested_restorations) || die 75 'could not list the databases to restore' 'run this script again'
+  if is_listed "${database}" "${requested}"; then return 0; fi
+  known=$(printf '%s\n' "${known}" "${requested}" | sed '/^$/d' | sort -u)
+  die 64 "there is no database ${database}" "give ${option} one of: ${known//$'\n'/ }"
+}
+
 get_database() {
   local database="$1"
   api_query "/v1/databases/${database}" -c 'select(.spec)'
@@ -1668,6 +1682,11 @@ probe_service_task() {
   state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
   echo "${state%% *}"
 }
+
+# == swarm/subscriptions.sh
+
+# Spock's connection strings hold names on the database's own network, which follow a host that moves.
+repoint_subscriptions() { :; }
 
 # == tasks.sh
 # Starts tasks of the Control Plane, and waits for them.
@@ -2631,15 +2650,8 @@ run_comparison() {
 # A misspelled database would leave its rows as they are, without a word.
 require_valid_source_option() {
   local choices="${OPTIONS['--source-of-truth']:-}"
-  local databases choice
-  if [[ -z "${choices}" ]]; then return 0; fi
-  databases=$({ list_databases && list_requested_restorations; } | sort -u) \
-    || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
-  for choice in ${choices//,/ }; do
-    if ! is_listed "${choice%=*}" "${databases}"; then
-      die 64 "there is no database ${choice%=*}" "give --source-of-truth one of: ${databases//$'\n'/ }"
-    fi
-  done
+  local choice
+  for choice in ${choices//,/ }; do require_known_database "${choice%=*}" --source-of-truth; done
 }
 
 # Prints the node that --source-of-truth names for a database, or nothing. Any other name would count as a node that
@@ -3861,11 +3873,10 @@ select_databases() {
   local -a selected=()
   if [[ -z "${named}" ]]; then return 0; fi
   for database in ${named//,/ }; do
-    if ! is_one_of "${database}" "${DATABASES[@]}"; then
-      if is_listed "${database}" "$(list_requested_restorations)"; then continue; fi
-      die 64 "there is no database ${database}" "choose from: ${DATABASES[*]}"
+    require_known_database "${database}" --database
+    if is_one_of "${database}" "${DATABASES[@]}" && ! is_one_of "${database}" "${selected[@]}"; then
+      selected+=("${database}")
     fi
-    if ! is_one_of "${database}" "${selected[@]}"; then selected+=("${database}"); fi
   done
   DATABASES=("${selected[@]}")
 }
@@ -4130,6 +4141,8 @@ remove_database_hosts() {
   fi
   others=$(select_lost_hosts "${hosts}")
   require_hosts_down "${others}"
+  # Rarely: a host has moved
+  repoint_subscriptions "${database}"
   converge_survivors "${database}"
   plan_removal_record "${database}"
   # Irreversible: POST ${RECOVERY_API}/v1/databases/${database}?remove_host=... (drops the nodes on the lost hosts)

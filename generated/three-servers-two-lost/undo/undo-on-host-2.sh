@@ -537,8 +537,10 @@ use_bundled_tools() {
 require_reviewed_tools() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
-  files=$(stat -L -c '%n %d %i %s %z' -- "${BUNDLED_TOOLS_DIR}"/* 2>&1) || true
-  if [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then return; fi
+  if files=$(stat -L -c '%n %d %i %s %z' -- "${BUNDLED_TOOLS_DIR}"/* 2>&1) \
+    && [[ "${PLAN_VERIFIED_TOOLS:-}" == "${expected} ${files}" ]]; then
+    return
+  fi
   debug 'Verifying the bundled tools'
   if ! found=$(cd -- "${folder}" && sha256sum -- "${architecture}"/* 2>&1) || [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \

@@ -8,6 +8,8 @@ finish_promotions() {
   for scope in ${scopes}; do open_promoted_node "${scope}"; done
   pairs=$(for scope in ${scopes}; do list_peers "${scope}"; done)
   if [[ -z "${pairs}" ]]; then return 0; fi
+  # Rarely: a host has moved
+  for scope in ${scopes}; do repoint_subscriptions "${scope%%:*}"; done
   while read -r scope peer own theirs name; do
     resume_subscriber "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
   done <<<"${pairs}"

@@ -251,6 +251,8 @@ remove_database_hosts() {
   fi
   others=$(select_lost_hosts "${hosts}")
   require_hosts_down "${others}"
+  # Rarely: a host has moved
+  repoint_subscriptions "${database}"
   converge_survivors "${database}"
   plan_removal_record "${database}"
   # Irreversible: POST ${RECOVERY_API}/v1/databases/${database}?remove_host=... (drops the nodes on the lost hosts)

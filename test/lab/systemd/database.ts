@@ -8,10 +8,17 @@ import type { Incident } from './operator.ts';
 
 const password = 'lab';
 
+type NodeSpec = {
+  readonly name: string;
+  readonly host_ids: readonly string[];
+  readonly port?: number;
+  readonly patroni_port?: number;
+};
+
 /** Creates the database `shop`. The first host of a node starts as its primary. */
 export async function createDatabase(
   { cluster, servers: [first] }: Incident,
-  nodes: readonly { readonly name: string; readonly host_ids: readonly string[] }[],
+  nodes: readonly NodeSpec[],
 ): Promise<void> {
   assert(
     postgresPrefix !== undefined && process.env.PLAN_LAB_CONTROL_PLANE !== undefined,
@@ -37,8 +44,8 @@ export async function createDatabase(
 }
 
 /** The result of a statement on the instance of a host, or null if it failed. */
-export async function runSql({ machine }: Host, sql: string): Promise<string | null> {
-  const connection = `host=${machine.address} dbname=shop user=admin connect_timeout=3`;
+export async function runSql({ machine }: Host, sql: string, port = 5432): Promise<string | null> {
+  const connection = `host=${machine.address} port=${port} dbname=shop user=admin connect_timeout=3`;
   const psql = [`${postgresPrefix}/bin/psql`, '-Atc', sql, connection];
   const { status, stdout } = await attempt(machine, psql, { env: { PGPASSWORD: password } });
   return status === 0 ? stdout.trim() : null;

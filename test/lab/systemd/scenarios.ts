@@ -4,21 +4,13 @@ import assert from 'node:assert/strict';
 import { copyFile, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import {
-  ask,
-  etcdctl,
-  getAddressOptions,
-  type Host,
-  hostOf,
-  membersOf,
-  moveHost,
-  waitHealthy,
-} from '../cluster.ts';
+import { ask, etcdctl, type Host, hostOf, membersOf, waitHealthy } from '../cluster.ts';
 import { findTable } from '../database-table.ts';
 import { attempt, copyIn, powerCut, rootOf, run, until } from '../machines.ts';
 import { type ClusterOptions, enableControlPlane, replaceHost } from './cluster.ts';
 import { createDatabase, runSql } from './database.ts';
 import { bootMachine, configFile, installPostgres, unit } from './machines.ts';
+import { moveSiteAndLoseHost, moveSiteWithDatabase } from './moved-site.ts';
 import { setUpAsNewUser } from './new-user.ts';
 import {
   assertRecovered,
@@ -51,6 +43,7 @@ export const scenarios: readonly Scenario[] = [
   { name: 'undo', distribution: 'debian', run: rollBack },
   { name: 'database', distribution: 'rhel', run: recoverWithDatabase },
   { name: 'site-moved', distribution: 'debian', run: moveSiteWithDatabase },
+  { name: 'moved-one-lost', distribution: 'debian', run: moveSiteAndLoseHost },
   { name: 'stale-backup', distribution: 'debian', run: restoreBackupFromBeforeFailover },
 ];
 
@@ -282,58 +275,6 @@ async function recoverWithDatabase(incident: Incident): Promise<void> {
     await until(`the rows on ${host.id}`, 60, async () => (await countRows(host)) === rows || null);
   }
   incident.note(`the replica and the second Spock node have all ${rows} rows`);
-}
-
-/** Every disk survives, but no address does. The operator types only what recover.sh prints. */
-async function moveSiteWithDatabase(incident: Incident): Promise<void> {
-  const { cluster, servers, note } = incident;
-  const insert = (host: Host) => runSql(host, 'insert into orders values (gen_random_uuid())');
-  const countRows = (host: Host) => runSql(host, 'select count(*) from orders');
-  await createDatabase(incident, [
-    { name: 'n1', host_ids: ['host-1', 'host-2'] },
-    { name: 'n2', host_ids: ['host-3'] },
-  ]);
-  await runSql(servers[0], 'create table orders (id uuid primary key)');
-  assert.notEqual(await insert(servers[0]), null);
-  for (const host of servers) {
-    await until(`the row on ${host.id}`, 60, async () => (await countRows(host)) === '1' || null);
-  }
-  const slots = "select count(*) from pg_replication_slots where slot_type = 'logical'";
-  await until(
-    'the slot on the replica',
-    180,
-    async () => (await runSql(servers[1], slots)) === '1' || null,
-  );
-  await Promise.all(servers.map((host) => powerCut(host.machine)));
-  for (const host of servers) await moveHost(host);
-  await bootAll(servers);
-
-  const start = Date.now();
-  let [id, command] = ['host-1', 'recover.sh --fenced host-1,host-2,host-3'];
-  for (let logins = 1; ; logins += 1) {
-    const host = hostOf(cluster, id);
-    const output = await runScript(
-      incident,
-      host,
-      `${command} --yes ${getAddressOptions(host).join(' ')}`,
-    );
-    if (output.includes('The recovery is finished')) {
-      note(
-        [`finished after ${secondsSince(start)} s and ${logins} logins`, ...findTable(output)].join(
-          '\n',
-        ),
-      );
-      break;
-    }
-    assert(logins < 6, 'the advice leads in a circle');
-    [, id = '', command = ''] = /Log in to (\S+) .* and run: bash (.*)\n$/u.exec(output) ?? [];
-  }
-  const inserted = (await Promise.all(servers.map(insert))).filter((result) => result !== null);
-  assert.equal(inserted.length, 2, 'each node has one primary');
-  for (const host of servers) {
-    await until(`all rows on ${host.id}`, 60, async () => (await countRows(host)) === '3' || null);
-  }
-  await assertRecovered(incident);
 }
 
 /** The old primary returns first, without the rows that its successor committed. */

@@ -24,7 +24,7 @@ respond() {
     return 2
   fi
   case "${sql}" in
-    'SELECT max(at)'*) echo '2026-11-03 02:00:00+00' ;;
+    *'SELECT max(at)'*) echo '2026-11-03 02:00:00+00' ;;
     *pg_temp.compare*) echo '{"repaired":[],"pending":[],"differing":{},"errors":[],"skipped":[]}' ;;
     *'df -Pk'*) echo '{"size":50331648,"free":1073741824,"wal_rate":1000}' ;;
     *is_replaying*) print_state ;;
@@ -39,7 +39,7 @@ respond() {
     *spock.sync_event*) printf '%s\n' "${LSN}" ;;
     *spock.progress*) print_progress ;;
     *pg_switch_wal*) printf '"000000010000000000000003"\n' ;;
-    *pg_ls_archive_statusdir* | *node_local_interface*) echo true ;;
+    *pg_ls_archive_statusdir* | *node_local_interface* | *pg_service.conf*) echo true ;;
     *) unsupported "${sql}" ;;
   esac
 }

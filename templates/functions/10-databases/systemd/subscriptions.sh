@@ -1,0 +1,18 @@
+# Spock finds the other nodes through pg_service.conf, which the Control Plane corrects only in an update. Nodes that have
+# moved must replicate before that: to check a promotion, and to exchange rows before a removal.
+
+# Postgres rewrites the file, because a host's own script cannot know the addresses of hosts that return after it.
+# A node that does not answer is left to the next call, or to the update.
+repoint_subscriptions() {
+  local database="$1"
+  local database_file="${SCRATCH}/repointed.json" name primaries primary moves sql
+  if ! has_moves || ! get_database "${database}" >"${database_file}"; then return 0; fi
+  name=$(jq -r .spec.database_name "${database_file}")
+  primaries=$(get_profiles "${database}" "${database_file}" | jq -r '.[].instance')
+  moves=$(list_moves | jq -Rnc '[inputs / " " | {(.[1]): .[2]}] | add')
+  sql=$(sql_repoint_subscriptions moves="${moves}")
+  for primary in ${primaries}; do
+    # Change: psql COPY ... TO pg_service.conf (with the new addresses; the original is kept)
+    ask_instance "${database}" "${primary}" "${name}" "${sql}" >/dev/null
+  done
+}

@@ -1,0 +1,97 @@
+// Scenarios in which disks survive, but no address does.
+
+import assert from 'node:assert/strict';
+import { getAddressOptions, type Host, hostOf, moveHost } from '../cluster.ts';
+import { findTable } from '../database-table.ts';
+import { powerCut, until } from '../machines.ts';
+import { createDatabase, runSql } from './database.ts';
+import { bootMachine } from './machines.ts';
+import { assertRecovered, type Incident, runScript } from './operator.ts';
+
+const recover = 'recover.sh --fenced host-1,host-2,host-3';
+const countSlots = "select count(*) from pg_replication_slots where slot_type = 'logical'";
+
+const insert = (host: Host, port?: number) =>
+  runSql(host, 'insert into orders values (gen_random_uuid())', port);
+
+export async function moveSiteWithDatabase(incident: Incident): Promise<void> {
+  const { servers } = incident;
+  await createDatabase(incident, [
+    { name: 'n1', host_ids: ['host-1', 'host-2'] },
+    { name: 'n2', host_ids: ['host-3'] },
+  ]);
+  await createFirstOrder(servers[0], servers);
+  await waitForCount(servers[1], countSlots, 1);
+  await Promise.all(servers.map((host) => powerCut(host.machine)));
+  await bootAtNewAddresses(servers);
+
+  await followAdvice(incident, recover);
+  await Promise.all(servers.map((host) => insert(host)));
+  await waitForOrders(servers, 3); // one more from each node's primary
+  await assertRecovered(incident);
+}
+
+/** The survivors have to replicate before the removal, because only one has the lost node's last row. */
+export async function moveSiteAndLoseHost(incident: Incident): Promise<void> {
+  const [promoted, lagging, lost] = incident.servers;
+  const survivors = [promoted, lagging];
+  const port = 5433;
+  await createDatabase(incident, [
+    { name: 'n1', host_ids: [lost.id, promoted.id] },
+    { name: 'n2', host_ids: [lagging.id] },
+    { name: 'n3', host_ids: [lost.id], port, patroni_port: 8889 },
+  ]);
+  await createFirstOrder(lost, survivors);
+  await waitForCount(promoted, countSlots, 2);
+  await powerCut(lagging.machine);
+  assert.notEqual(await insert(lost, port), null);
+  await waitForOrders([promoted], 2);
+  await Promise.all([promoted, lost].map((host) => powerCut(host.machine)));
+  await bootAtNewAddresses(survivors);
+
+  await followAdvice(incident, `${recover} --retire ${lost.id}`);
+  await Promise.all(survivors.map((host) => insert(host)));
+  await waitForOrders(survivors, 4);
+}
+
+async function createFirstOrder(primary: Host, readers: readonly Host[]): Promise<void> {
+  await runSql(primary, 'create table orders (id uuid primary key)');
+  assert.notEqual(await insert(primary), null);
+  await waitForOrders(readers, 1);
+}
+
+async function waitForOrders(hosts: readonly Host[], count: number): Promise<void> {
+  for (const host of hosts) await waitForCount(host, 'select count(*) from orders', count);
+}
+
+async function waitForCount(host: Host, query: string, count: number): Promise<void> {
+  const isReached = async () => (await runSql(host, query)) === String(count) || null;
+  await until(`${query} to return ${count} on ${host.id}`, 180, isReached);
+}
+
+async function bootAtNewAddresses(hosts: readonly Host[]): Promise<void> {
+  for (const host of hosts) await moveHost(host);
+  await Promise.all(hosts.map((host) => bootMachine(host.machine)));
+}
+
+/** After the first command, the operator types only what recover.sh prints. */
+async function followAdvice(incident: Incident, firstCommand: string): Promise<void> {
+  const start = Date.now();
+  let [id, command] = ['host-1', firstCommand];
+  for (let logins = 1; logins <= 6; logins += 1) {
+    const host = hostOf(incident.cluster, id);
+    const options = ['--yes', ...getAddressOptions(host)].join(' ');
+    const output = await runScript(incident, host, `${command} ${options}`);
+    assert.doesNotMatch(output, /to catch up with n\d \([4-9]\d of 90 s/u);
+    if (output.includes('The recovery is finished')) {
+      const seconds = Math.round((Date.now() - start) / 1000);
+      incident.note(
+        [`finished after ${seconds} s and ${logins} logins`, ...findTable(output)].join('\n'),
+      );
+      return;
+    }
+    [, id = '', command = ''] = /Log in to (\S+) .* and run: bash (.*)\n$/u.exec(output) ?? [];
+    command = command.replace('--gone', '--retire'); // no machine replaces a host here
+  }
+  assert.fail('the advice leads in a circle');
+}
