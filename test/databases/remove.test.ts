@@ -371,7 +371,11 @@ test('survivors that have applied the same last commit are equal, whatever their
   const { cluster, run } = await loseHost2();
   cluster.progress.n3 = { n2: 1324 };
   cluster.lastApplied = { n1: '1798259815.666905', n3: '1798259815.666906' };
-  expectExit(await run('remove-host-2'), 3, 'n1 is 424 bytes of WAL behind');
+  expectExit(
+    await run('remove-host-2'),
+    3,
+    'n1 is 424 bytes of WAL behind (last commit 2026-12-26T04:36:55Z)',
+  );
   cluster.lastApplied.n3 = '1798259815.666905';
   expect((await run('remove-host-2')).output).not.toContain('behind');
 });
@@ -380,6 +384,14 @@ test('a survivor that cannot be queried does not count as equal', async () => {
   const { cluster, remove } = await loseHost2();
   cluster.progress = {};
   expectExit(await remove(), 78, 'could not determine how much n1, n3 received from n2');
+});
+
+test('a survivor that is still starting is waited for', async () => {
+  const { cluster, call } = await loseHost2();
+  let attempts = 0;
+  cluster.forwardQuery = () => (++attempts > 4 ? '{"n2":{"lsn":900}}' : undefined);
+  const query = 'get_database db1 >db1.json; get_survivor_progress db1 db1.json n1';
+  expectExit(await call('remove-host-2', `sleep() { :; }; ${query}`), 0, '"lsn":900');
 });
 
 test('without a local instance, a temporary service runs the query', async () => {

@@ -3860,21 +3860,30 @@ request_restoration() {
 # Prints {node, progress} for each given node. The progress is null if the node could not be queried.
 get_survivor_progress() {
   local database="$1" database_file="$2" nodes=("${@:3}")
-  local sql name node primary progress
-  sql=$(sql_progress)
+  local name node primary progress
   name=$(jq -r .spec.database_name "${database_file}")
   for node in "${nodes[@]}"; do
     primary=$(jq -r --arg node "${node}" \
       'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}")
     if [[ -z "${primary}" ]]; then
       progress='null'
-    elif ! progress=$(retry_once query_instance "${database}" "${primary}" "${name}" "${sql}" \
-      2>"${SCRATCH}/query-error"); then
+    elif poll_until "${DEADLINE_FRESH}" "${primary} to answer" yes probe_progress "${database}" "${primary}" "${name}"; then
+      progress=$(<"${SCRATCH}/query-result")
+    else
       warn "could not query ${primary}: $(<"${SCRATCH}/query-error")"
       progress='null'
     fi
     jq -nc --arg node "${node}" --arg text "${progress}" '{$node, progress: (try ($text | fromjson) catch null)}'
   done
+}
+
+# The API can list a primary before Swarm resolves its name again, which takes a successful health check.
+probe_progress() {
+  local database="$1" instance="$2" name="$3"
+  local sql
+  sql=$(sql_progress)
+  query_instance "${database}" "${instance}" "${name}" "${sql}" >"${SCRATCH}/query-result" 2>"${SCRATCH}/query-error" \
+    && echo yes || echo no
 }
 
 # Prints ready if every node in the request has a primary on one of the request's hosts.
@@ -4136,6 +4145,7 @@ release_database() {
 jq_compare_progress() {
   jq '
     def names: map(.node) | join(", ");
+    def last_commit: (.last_applied | values | tonumber | floor | todate) // .committed_at;
     # Commit times are exact. Positions are not: sync events and transactions without replicated rows move them too.
     def find_complete:
       if all(.last_applied) then
@@ -4155,8 +4165,8 @@ jq_compare_progress() {
         elif $complete != . then
           (. - $complete) as $behind
           | {incomplete: $behind, losses: ($behind | map(describe_loss($lost; $complete))), finding: (
-            "\($complete[0].node) is the most complete copy of \($lost) (last commit \($complete[0].committed_at)); "
-            + ($behind | map("\(.node) is \(distance) (last commit \(.committed_at))")
+            "\($complete[0].node) is the most complete copy of \($lost) (last commit \($complete[0] | last_commit)); "
+            + ($behind | map("\(.node) is \(distance) (last commit \(last_commit))")
               | join("; ")))}
         else empty end;
 

@@ -4,6 +4,7 @@
 #   losses        what each of the others has missed, or null if that is unknown
 #   findings      a sentence for each lost node on which the survivors differ or could not be compared
 def names: map(.node) | join(", ");
+def last_commit: (.last_applied | values | tonumber | floor | todate) // .committed_at;
 # Commit times are exact. Positions are not: sync events and transactions without replicated rows move them too.
 def find_complete:
   if all(.last_applied) then
@@ -23,8 +24,8 @@ def compare($lost):
     elif $complete != . then
       (. - $complete) as $behind
       | {incomplete: $behind, losses: ($behind | map(describe_loss($lost; $complete))), finding: (
-        "\($complete[0].node) is the most complete copy of \($lost) (last commit \($complete[0].committed_at)); "
-        + ($behind | map("\(.node) is \(distance) (last commit \(.committed_at))")
+        "\($complete[0].node) is the most complete copy of \($lost) (last commit \($complete[0] | last_commit)); "
+        + ($behind | map("\(.node) is \(distance) (last commit \(last_commit))")
           | join("; ")))}
     else empty end;
 

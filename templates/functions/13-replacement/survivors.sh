@@ -4,21 +4,30 @@
 # Prints {node, progress} for each given node. The progress is null if the node could not be queried.
 get_survivor_progress() {
   local database="$1" database_file="$2" nodes=("${@:3}")
-  local sql name node primary progress
-  sql=$(sql_progress)
+  local name node primary progress
   name=$(jq -r .spec.database_name "${database_file}")
   for node in "${nodes[@]}"; do
     primary=$(jq -r --arg node "${node}" \
       'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}")
     if [[ -z "${primary}" ]]; then
       progress='null'
-    elif ! progress=$(retry_once query_instance "${database}" "${primary}" "${name}" "${sql}" \
-      2>"${SCRATCH}/query-error"); then
+    elif poll_until "${DEADLINE_FRESH}" "${primary} to answer" yes probe_progress "${database}" "${primary}" "${name}"; then
+      progress=$(<"${SCRATCH}/query-result")
+    else
       warn "could not query ${primary}: $(<"${SCRATCH}/query-error")"
       progress='null'
     fi
     jq -nc --arg node "${node}" --arg text "${progress}" '{$node, progress: (try ($text | fromjson) catch null)}'
   done
+}
+
+# The API can list a primary before Swarm resolves its name again, which takes a successful health check.
+probe_progress() {
+  local database="$1" instance="$2" name="$3"
+  local sql
+  sql=$(sql_progress)
+  query_instance "${database}" "${instance}" "${name}" "${sql}" >"${SCRATCH}/query-result" 2>"${SCRATCH}/query-error" \
+    && echo yes || echo no
 }
 
 # Prints ready if every node in the request has a primary on one of the request's hosts.
