@@ -494,13 +494,13 @@ is_restore_phase() {
 
 is_cluster_up() { [[ -n "${REGISTERED_HOSTS}" ]]; }
 
-# Only the recovery host takes --gone. The others learn of it through --also, until that host has been removed.
+# Only the recovery host takes --gone. The others learn of it through --also, which does not apply to a replacement.
 is_gone() {
   local host="$1"
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
     is_listed "${host}" "${OPTIONS[--gone]:-}"
   else
-    [[ "${host}" != "${HOST}" ]] && is_listed "${host}" "${OPTIONS[--also]:-}" && is_registered "${host}"
+    [[ "${host}" != "${HOST}" ]] && is_listed "${host}" "${OPTIONS[--also]:-}" && is_listed "${host}" "${DOWN_HOSTS}"
   fi
 }
 
@@ -723,7 +723,11 @@ hand_over() {
   elif [[ "${host}" != "${RECOVERY_HOST}" ]]; then
     info "Only if the disk of ${host} is lost for good, run on ${RECOVERY_HOST}: bash recover.sh --gone ${gone}${gone:+,}${host}"
   fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then command+="${gone:+ --gone ${gone}}"; else command+="${gone:+ --also ${gone}}"; fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then
+    command+="${gone:+ --gone ${gone}}"
+  else
+    command+="${gone:+ --also ${gone}}"
+  fi
   command+=$(get_moved_option "${host}")
   if [[ "${host}" != "${RECOVERY_HOST}" ]] && is_ip_address "${ADDRESSES_OF["${host}"]%% *}"; then
     info "If ${host} has a new address, add: --host ${host} --address ADDRESS"

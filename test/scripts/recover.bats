@@ -85,6 +85,10 @@ load case
   recovered host-1 'Log in to host-3 (its new machine)' --gone host-3
   refute_output --partial '--also'
   recovered host-2 'Log in to host-3 (its new machine)' --also host-3
+  replace_machine host-3
+  recovered host-3 'Log in to host-1' --swarm-token-file /root/manager-token
+  recovered host-2 'Log in to' --also host-3
+  refute_output --partial 'remove-host-3'
 }
 
 @test "recover.sh leads through both replacements, and gives them their nodes in one update" {
