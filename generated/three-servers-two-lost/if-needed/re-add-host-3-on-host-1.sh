@@ -4272,7 +4272,7 @@ get_survivor_progress() {
   done
 }
 
-# The API can list a primary before Swarm resolves its name again, which takes a successful health check.
+# The API can list a restarted primary before its name resolves again.
 probe_progress() {
   local database="$1" instance="$2" name="$3"
   local sql
