@@ -21,13 +21,13 @@ export async function moveSiteWithDatabase(incident: Incident): Promise<void> {
     { name: 'n2', host_ids: ['host-3'] },
   ]);
   await createFirstOrder(servers[0], servers);
-  await waitForCount(servers[1], countSlots, 1);
+  await waitForCount(servers[1], countSlots, 1, 180);
   await Promise.all(servers.map((host) => powerCut(host.machine)));
   await bootAtNewAddresses(servers);
 
   await followAdvice(incident, recover);
-  await Promise.all(servers.map((host) => insert(host)));
-  await waitForOrders(servers, 3); // one more from each node's primary
+  await insertOnBothPrimaries(servers);
+  await waitForOrders(servers, 3);
   await assertRecovered(incident);
 }
 
@@ -42,7 +42,7 @@ export async function moveSiteAndLoseHost(incident: Incident): Promise<void> {
     { name: 'n3', host_ids: [lost.id], port, patroni_port: 8889 },
   ]);
   await createFirstOrder(lost, survivors);
-  await waitForCount(promoted, countSlots, 2);
+  await waitForCount(promoted, countSlots, 2, 180);
   await powerCut(lagging.machine);
   assert.notEqual(await insert(lost, port), null);
   await waitForOrders([promoted], 2);
@@ -50,7 +50,7 @@ export async function moveSiteAndLoseHost(incident: Incident): Promise<void> {
   await bootAtNewAddresses(survivors);
 
   await followAdvice(incident, `${recover} --retire ${lost.id}`);
-  await Promise.all(survivors.map((host) => insert(host)));
+  await insertOnBothPrimaries(survivors);
   await waitForOrders(survivors, 4);
 }
 
@@ -60,13 +60,18 @@ async function createFirstOrder(primary: Host, readers: readonly Host[]): Promis
   await waitForOrders(readers, 1);
 }
 
+async function insertOnBothPrimaries(hosts: readonly Host[]): Promise<void> {
+  const results = await Promise.all(hosts.map((host) => insert(host)));
+  assert.equal(results.filter((result) => result !== null).length, 2, 'each node has one primary');
+}
+
 async function waitForOrders(hosts: readonly Host[], count: number): Promise<void> {
   for (const host of hosts) await waitForCount(host, 'select count(*) from orders', count);
 }
 
-async function waitForCount(host: Host, query: string, count: number): Promise<void> {
+async function waitForCount(host: Host, query: string, count: number, seconds = 60): Promise<void> {
   const isReached = async () => (await runSql(host, query)) === String(count) || null;
-  await until(`${query} to return ${count} on ${host.id}`, 180, isReached);
+  await until(`${query} to return ${count} on ${host.id}`, seconds, isReached);
 }
 
 async function bootAtNewAddresses(hosts: readonly Host[]): Promise<void> {
