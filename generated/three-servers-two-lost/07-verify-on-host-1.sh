@@ -1633,6 +1633,7 @@ restart_hosts() {
     wait_for_service "${SERVICE_OF["${host}"]}" "${DEADLINE_API}" "${host} to restart" \
       running probe_new_task "${SERVICE_OF["${host}"]}" "${old_task_of["${host}"]}"
     wait_for_healthy_hosts "${host}"
+    run touch -- "${RUN_DIR}/restarting.${host}" # verification counts from this time
     run mv -T -- "${RUN_DIR}/restarting.${host}" "${RUN_DIR}/restarted.${host}"
   done
 }
@@ -2189,6 +2190,15 @@ create_swarm_object() {
     409) ;; # Another returning host has just created it.
     *) warn "could not recreate ${kind} ${name}, verification will try again: $(<"${response_file}")" ;;
   esac
+}
+
+# == swarm/instance-control.sh
+# Stops and starts the Postgres instances of a Swarm cluster, and reads the WAL of a stopped one.
+
+describe_restarting_instance() {
+  local instance="$1"
+  echo "run \"docker service ls -qf label=pgedge.instance.id=${instance}" \
+    "| xargs docker service update --force --no-resolve-image\""
 }
 
 # == swarm/subscriptions.sh
@@ -3698,8 +3708,44 @@ jq_list_missing_redundancy() {
 # Asks every instance for evidence that its database is whole, and prints the final table.
 #
 # Sets: DATABASE_ROWS
-# State in $RUN_DIR: failed-before, from-backup
+# State in $RUN_DIR: failed-before, from-backup, started
 # State in plan-recovery/, on disk or in etcd: holds, log, promotions, repairs
+
+# == leases.sh
+# Postgres looks healthy for a while after its Patroni has lost etcd, and in failsafe mode for good. The sign is that
+# Patroni's member key expires with its lease.
+
+# Prints the instances of a database whose Patroni has a member key.
+list_registered_instances() {
+  local database="$1"
+  read_etcd get --prefix --keys-only "/patroni/${database}:" | sed -n 's|.*/members/||p'
+}
+
+# A Patroni can lose etcd when that restarts, and a new etcd leader extends every lease. So a member key proves nothing
+# until one TTL after the last restart.
+wait_for_stale_leases() {
+  local ttl age remaining margin=2
+  ttl=$(get_keys_below /patroni/ | jq '[to_entries[] | select(.key | endswith("/config")).value.ttl // 30] | max // 0')
+  if ((ttl == 0)); then return 0; fi
+  age=$(get_seconds_since_restart)
+  remaining=$((ttl + margin - age))
+  if ((remaining > 0)); then
+    info "Waiting ${remaining} s to see that every Patroni has reconnected to etcd"
+    sleep "${remaining}"
+  fi
+}
+
+# Prints how long ago this recovery last started a server, or 0 if the clock has been set back since.
+get_seconds_since_restart() {
+  local marker modified now latest=0
+  for marker in "${RUN_DIR}/started" "${RUN_DIR}"/restarted.*; do
+    if [[ ! -e "${marker}" ]]; then continue; fi
+    modified=$(date -r "${marker}" +%s)
+    if ((modified > latest)); then latest="${modified}"; fi
+  done
+  now=$(date +%s)
+  echo "$((now > latest ? now - latest : 0))"
+}
 
 # == proof.sh
 # Asks the instances of a database for proof that it is whole. An answer is null if the instance gave none.
@@ -3847,6 +3893,7 @@ add_closed_nodes() {
 # Prints the rows of the final table.
 build_database_report() {
   local rows row database voters remote_notes follow_ups repairs unknown advice
+  wait_for_stale_leases
   rows=$(prove_databases)
   if [[ -n "${rows}" ]]; then
     voters=$(get_voters)
@@ -3988,7 +4035,7 @@ verify_databases() {
 # Prints the current row of a database. Fails if the API or etcd could not be read.
 get_database_row() {
   local database="$1"
-  local file="${SCRATCH}/sampled-${database}.json" evidence gaps
+  local file="${SCRATCH}/sampled-${database}.json" evidence gaps registered restart
   local stopped='' lost='' quarantined='' held='' failed_before=''
   if [[ -e "${RUN_DIR}/failed-before" ]]; then failed_before=$(<"${RUN_DIR}/failed-before"); fi
   get_database "${database}" >"${SCRATCH}/sampled-${database}.json" || return
@@ -4010,8 +4057,10 @@ get_database_row() {
     quarantined=$(get_quarantined_instances | jq -r --arg id "${database}" 'select(.database == $id).id') || return
   fi
   gaps=$(get_gaps "${database}" <<<"${evidence}") || return
+  registered=$(list_registered_instances "${database}") || return
+  restart=$(describe_restarting_instance INSTANCE)
   jq_assess_database -nc --rawfile failed <(printf '%s' "${failed_before}") \
-    --arg stopped "${stopped}" --arg lost "${lost}" \
+    --arg stopped "${stopped}" --arg lost "${lost}" --arg registered "${registered}" --arg restart "${restart}" \
     --arg quarantined "${quarantined}" --arg held "${held}" --arg host "${HOST}" "${file}" - <<<"${evidence} ${gaps}"
 }
 
@@ -4105,7 +4154,7 @@ jq_add_unfinished_promotions() {
 # == assess-database.jq
 
 # Reads a database, its evidence and its gaps, and prints its row of the final table. $failed, $stopped, $lost,
-# $quarantined and $held list ids, one per line.
+# $registered, $quarantined and $held list ids, one per line. $restart says how to restart INSTANCE.
 jq_assess_database() {
   jq '
     # Judges one node'\''s instances. Each finding has a text and one of these kinds:
@@ -4129,6 +4178,10 @@ jq_assess_database() {
       elif .status | IN("available", "backing_up") then
         unknown("could not query \(.id) from \($host): plan-recovery/log says why")
       else problem("\(.id) is \(.status)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)") end;
+
+    def judge_patroni:
+      select(listed($registered) | not) | .id as $id
+      | problem("the Patroni of \($id) on \(.host_id) is not connected to etcd: \($restart | sub("INSTANCE"; $id))");
 
     def judge_replica($primary):
       if .is_contained == false then
@@ -4218,7 +4271,7 @@ jq_assess_database() {
           | problem("service \(.service_id) is \(.state): check its log on \(.host_id)")
         else problem("the database is \(.state): see GET /v1/databases/\(.id)/tasks") end;
 
-    [judge_status, ($instances[] | select(.state | not) | judge_silence($primaries != [])),
+    [judge_status, ($instances[] | if .state then judge_patroni else judge_silence($primaries != []) end),
       (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries[] | judge_copies),
       ($gaps[] | judge_gap)] as $findings
     | (.spec.nodes | length) as $nodes

@@ -75,6 +75,8 @@ export function createCluster() {
     progress: {} as Record<string, Record<string, number>>,
     /** What instances answer to verification, if not what a healthy one does. */
     postgres: {} as Record<string, Answers | null>,
+    /** The instances whose Patroni has lost its member key. */
+    disconnected: [] as string[],
     /** What a comparison of the rows finds, before and after a repair, if they are not equal. Null makes it fail. */
     rows: { compared: {}, repaired: {} } as Record<'compared' | 'repaired', object | null>,
     /** Answers every query instead, from a real Postgres. */
@@ -165,6 +167,7 @@ function runTool(cluster: Cluster, argv: readonly string[]): string | undefined 
   const command = args.join(' ');
   cluster.commands.push(`${tool} ${command}`);
   if (cluster.failingCommand !== null && command.includes(cluster.failingCommand)) return undefined;
+  if (command.includes('--prefix --keys-only /patroni/')) return listMemberKeys(cluster);
   if (tool === 'etcdctl') return runEtcdctl(cluster, command, args.at(-1) ?? '', argv.at(-1) ?? '');
   if (cluster.forwardQuery && args.includes('psql')) return cluster.forwardQuery(args);
   const answer = answerQuery(cluster, command);
@@ -183,6 +186,13 @@ function runTool(cluster: Cluster, argv: readonly string[]): string | undefined 
   const rows = positions.map(([provider, lsn]) => [provider, { lsn, ...times }]);
   cluster.docker['service logs'] = JSON.stringify(Object.fromEntries(rows));
   return cluster.docker['service logs'];
+}
+
+function listMemberKeys({ database, disconnected }: Cluster): string {
+  return database.instances
+    .filter(({ id }) => !disconnected.includes(id))
+    .map(({ id, node_name }) => `/patroni/${database.id}:${node_name}/members/${id}`)
+    .join('\n\n');
 }
 
 function runEtcdctl(cluster: Cluster, command: string, key: string, input: string): string {

@@ -44,6 +44,7 @@ export function answerQuery(
       const result = command.includes('pg_temp.repair_node') ? rows.repaired : rows.compared;
       return result === null ? null : { ...equalRows, ...result };
     },
+    'pg_service.conf': () => true,
     'df -Pk': () => ({ size: position, free: 2 ** 30, wal_rate: 1000, ...answers.disk }),
     is_replaying: () => ({
       is_primary: instance?.postgres?.role === 'primary',

@@ -1,5 +1,6 @@
 // @module-tag slow
 
+import { utimesSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { type Database, readRecording, storeCertificates } from './cluster.ts';
 import { expectExit, startHost } from './host.ts';
@@ -40,6 +41,42 @@ test('Postgres is right against the API, in both directions', async () => {
     75,
     /db2 +BROKEN +2\/2 +2\/2 +1\/2 +replication from n2 to n1 is down or behind/u,
   );
+});
+
+test.each([
+  ['swarm', 'label=pgedge.instance.id=db1-n1-689qacsi | xargs docker service update --force'],
+  ['systemd', 'systemctl restart patroni-db1-n1-689qacsi'],
+] as const)(
+  'on %s, a Patroni that has lost etcd in a restart is found when its lease expires',
+  async (orchestrator, command) => {
+    const { cluster, call, read } = await startHost(orchestrator);
+    storeCertificates(cluster);
+    cluster.etcd.set('/patroni/db1:n1/config', '{"ttl": 300}');
+    cluster.onRequest = () => {
+      if (read('clock') !== '0') cluster.disconnected = ['db1-n1-689qacsi'];
+    };
+    expectExit(
+      await call('verify', 'verify_databases'),
+      75,
+      /db1 +BROKEN +3\/3/u,
+      'on host-1 is not connected to etcd',
+      command,
+    );
+  },
+);
+
+test.each([
+  ['long ago', 1000, /^(?!.*Waiting)/su],
+  ['recently', 150, /Waiting 1\d\d s/u],
+  ['before the clock was set back', -9000, /Waiting 302 s/u],
+])('leases get one TTL to expire after a restart %s', async (_, age, expected) => {
+  const { cluster, call, write, directory } = await startHost();
+  cluster.etcd.set('/patroni/db1:n1/config', '{}');
+  cluster.etcd.set('/patroni/db1:n2/config', '{"ttl": 300}');
+  write('plan-recovery/run/restarted.host-2');
+  utimesSync(`${directory}/plan-recovery/run/started`, 0, 0);
+  utimesSync(`${directory}/plan-recovery/run/restarted.host-2`, 0, Date.now() / 1000 - age);
+  expectExit(await call('verify', 'wait_for_stale_leases'), 0, expected);
 });
 
 test('a busy node passes once it is past the first sync event', async () => {

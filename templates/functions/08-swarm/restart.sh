@@ -67,6 +67,7 @@ restart_hosts() {
     wait_for_service "${SERVICE_OF["${host}"]}" "${DEADLINE_API}" "${host} to restart" \
       running probe_new_task "${SERVICE_OF["${host}"]}" "${old_task_of["${host}"]}"
     wait_for_healthy_hosts "${host}"
+    run touch -- "${RUN_DIR}/restarting.${host}" # verification counts from this time
     run mv -T -- "${RUN_DIR}/restarting.${host}" "${RUN_DIR}/restarted.${host}"
   done
 }

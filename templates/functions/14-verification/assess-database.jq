@@ -1,5 +1,5 @@
 # Reads a database, its evidence and its gaps, and prints its row of the final table. $failed, $stopped, $lost,
-# $quarantined and $held list ids, one per line.
+# $registered, $quarantined and $held list ids, one per line. $restart says how to restart INSTANCE.
 include "instance-rules";
 include "replication-rules";
 
@@ -35,7 +35,7 @@ input | . as $database | input as $evidence | input as $gaps
       | problem("service \(.service_id) is \(.state): check its log on \(.host_id)")
     else problem("the database is \(.state): see GET /v1/databases/\(.id)/tasks") end;
 
-[judge_status, ($instances[] | select(.state | not) | judge_silence($primaries != [])),
+[judge_status, ($instances[] | if .state then judge_patroni else judge_silence($primaries != []) end),
   (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries[] | judge_copies),
   ($gaps[] | judge_gap)] as $findings
 | (.spec.nodes | length) as $nodes

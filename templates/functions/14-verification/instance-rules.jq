@@ -20,6 +20,10 @@ def judge_silence($has_primary):
     unknown("could not query \(.id) from \($host): plan-recovery/log says why")
   else problem("\(.id) is \(.status)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)") end;
 
+def judge_patroni:
+  select(listed($registered) | not) | .id as $id
+  | problem("the Patroni of \($id) on \(.host_id) is not connected to etcd: \($restart | sub("INSTANCE"; $id))");
+
 def judge_replica($primary):
   if .is_contained == false then
     problem("\(.id) has commits that its primary \($primary.id) lacks: see Databases in the manual")

@@ -28,6 +28,7 @@ add_closed_nodes() {
 # Prints the rows of the final table.
 build_database_report() {
   local rows row database voters remote_notes follow_ups repairs unknown advice
+  wait_for_stale_leases
   rows=$(prove_databases)
   if [[ -n "${rows}" ]]; then
     voters=$(get_voters)

@@ -3,7 +3,7 @@
 # Prints the current row of a database. Fails if the API or etcd could not be read.
 get_database_row() {
   local database="$1"
-  local file="${SCRATCH}/sampled-${database}.json" evidence gaps
+  local file="${SCRATCH}/sampled-${database}.json" evidence gaps registered restart
   local stopped='' lost='' quarantined='' held='' failed_before=''
   if [[ -e "${RUN_DIR}/failed-before" ]]; then failed_before=$(<"${RUN_DIR}/failed-before"); fi
   get_database "${database}" >"${SCRATCH}/sampled-${database}.json" || return
@@ -25,8 +25,10 @@ get_database_row() {
     quarantined=$(get_quarantined_instances | jq -r --arg id "${database}" 'select(.database == $id).id') || return
   fi
   gaps=$(get_gaps "${database}" <<<"${evidence}") || return
+  registered=$(list_registered_instances "${database}") || return
+  restart=$(describe_restarting_instance INSTANCE)
   jq_assess_database -nc --rawfile failed <(printf '%s' "${failed_before}") \
-    --arg stopped "${stopped}" --arg lost "${lost}" \
+    --arg stopped "${stopped}" --arg lost "${lost}" --arg registered "${registered}" --arg restart "${restart}" \
     --arg quarantined "${quarantined}" --arg held "${held}" --arg host "${HOST}" "${file}" - <<<"${evidence} ${gaps}"
 }
 

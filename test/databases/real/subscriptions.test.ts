@@ -19,6 +19,12 @@ test('on systemd, the pg_service.conf of every primary follows the hosts that ha
   write('plan-recovery/addresses', 'host-2 127.0.0.2 198.51.100.2\n');
   const updates = await listUpdates();
   expect(updates).toHaveLength(3);
+  cluster.failingCommand = 'pg_service.conf';
+  expectExit(
+    await call('remove-host-3', 'repoint_subscriptions db1'),
+    0,
+    'could not write the new addresses',
+  );
 
   const { sql, start, stop, postgresDirectory } = await startNodes('n1');
   const file = join(postgresDirectory, 'configs/pg_service.conf');

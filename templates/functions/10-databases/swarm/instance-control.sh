@@ -37,6 +37,12 @@ restart_instance() {
   run docker_once service update --force --detach --no-resolve-image "${service}"
 }
 
+describe_restarting_instance() {
+  local instance="$1"
+  echo "run \"docker service ls -qf label=pgedge.instance.id=${instance}" \
+    "| xargs docker service update --force --no-resolve-image\""
+}
+
 # Runs the pg_waldump of the instance's own image, with its data mounted read-only.
 read_wal() {
   local instance="$1" directory="$2" options=("${@:3}")

@@ -36,6 +36,11 @@ restart_instance() {
   run systemctl restart "patroni-${instance}"
 }
 
+describe_restarting_instance() {
+  local instance="$1"
+  echo "run \"systemctl restart patroni-${instance}\" there"
+}
+
 read_wal() {
   local directory="$2" options=("${@:3}")
   local version

@@ -5,14 +5,17 @@
 # A node that does not answer is left to the next call, or to the update.
 repoint_subscriptions() {
   local database="$1"
-  local database_file="${SCRATCH}/repointed.json" name primaries primary moves sql
+  local database_file="${SCRATCH}/repointed.json" name primaries primary moves sql is_corrected
   if ! has_moves || ! get_database "${database}" >"${database_file}"; then return 0; fi
   name=$(jq -r .spec.database_name "${database_file}")
   primaries=$(get_profiles "${database}" "${database_file}" | jq -r '.[].instance')
   moves=$(list_moves | jq -Rnc '[inputs / " " | {(.[1]): .[2]}] | add')
   sql=$(sql_repoint_subscriptions moves="${moves}")
   for primary in ${primaries}; do
-    # Change: psql COPY ... TO pg_service.conf (with the new addresses; the original is kept)
-    ask_instance "${database}" "${primary}" "${name}" "${sql}" >/dev/null
+    # Change: psql COPY ... TO pg_service.conf (with the new addresses; the previous version is kept)
+    is_corrected=$(ask_instance "${database}" "${primary}" "${name}" "${sql}")
+    if [[ "${is_corrected}" != 'true' ]]; then
+      warn "could not write the new addresses to the pg_service.conf of ${primary}: plan-recovery/log says why"
+    fi
   done
 }

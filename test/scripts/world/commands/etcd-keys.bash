@@ -25,6 +25,15 @@ list_keys() {
   if [[ -e "${STATE_DIR}/recovered/${CLUSTER}" ]]; then KEYS+=(plan-recovery); fi
 }
 
+# Adds to KEYS. Only a node with a replica has a model of Patroni. The others are always connected.
+list_single_members() {
+  local file scope
+  for file in "${STATE_DIR}"/instance/*; do
+    read -r _ scope <"${file}"
+    if ! is replicated "${scope}"; then KEYS+=("/patroni/${scope}/members/${file##*/}"); fi
+  done
+}
+
 # The Control Plane compresses large values.
 print_value() {
   local key="$1" id="${1##*/}" data host scope
@@ -53,6 +62,7 @@ print_value() {
 get_key() {
   local wanted="$1" key encoded value entries='' count=0
   list_keys
+  if [[ "${wanted}" == /patroni/*: ]]; then list_single_members; fi
   for key in "${KEYS[@]}"; do
     [[ "${key}" == "${wanted}" || (-n "${FLAG[prefix]:-}" && "${key}" == "${wanted}"*) ]] || continue
     count=$((count + 1))
