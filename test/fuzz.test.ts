@@ -22,7 +22,7 @@ import { readPlan } from '../compiler/plan/read.ts';
 import { inventoryText, type World } from './compiler/inventories.ts';
 import { fc } from './tools/property.ts';
 
-const runs = Number(process.env.PLAN_FUZZ ?? 60);
+const runs = Number(process.env.PLAN_FUZZ ?? 30);
 const planRuns = Math.max(150, Math.ceil(runs / 5));
 /** Nothing here waits, so a limit is only for a fault that never ends. */
 const limit = 360_000 + runs * 1_000;

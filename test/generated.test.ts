@@ -16,7 +16,9 @@ import { formatDiagnostics } from '../compiler/diagnostics/format.ts';
 import { isRecoveryScript, stripValues } from '../compiler/emit/parts.ts';
 import { examples, stale, writeBundles } from './goldens.ts';
 
-vi.setConfig({ testTimeout: 1_500_000 });
+/** Complete scripts take ShellCheck much longer than a compile allows, above all on a busy machine. */
+const limit = 2_400_000;
+vi.setConfig({ testTimeout: limit });
 
 interface Script {
   readonly path: string;
@@ -124,6 +126,7 @@ test('ShellCheck finds nothing in any function, short of its slow data flow anal
   const { linter, findings } = await lintScripts(bundles, [...coveringScripts(), ...others], {
     given: pinnedShellcheck('0.11.0'),
     complete: true,
+    limit,
   });
   expect(linter).toMatchObject({ found: true });
   expect(formatDiagnostics(findings, { colour: false })).toBe('');
@@ -133,7 +136,7 @@ test('ShellCheck finds nothing', { tags: ['exhaustive'] }, async () => {
   const { linter, findings } = await lintScripts(
     bundles,
     everyScript.map(({ path }) => path),
-    { given: null, complete: true },
+    { given: null, complete: true, limit },
   );
   expect(linter.found).toBe(true);
   expect(formatDiagnostics(findings, { colour: false })).toBe('');
@@ -165,7 +168,11 @@ describe('other releases of ShellCheck find nothing either', { tags: ['exhaustiv
     expect(existsSync(given), 'test/prerequisites.sh downloads it').toBe(true);
     const review = everyScript.filter(({ text }) => !isRecoveryScript(text)).slice(0, 1);
     const paths = [...coveringScripts(), ...review.map(({ path }) => path)];
-    const { linter, findings } = await lintScripts(bundles, paths, { given, complete: true });
+    const { linter, findings } = await lintScripts(bundles, paths, {
+      given,
+      complete: true,
+      limit,
+    });
     expect(linter).toMatchObject({ found: true, version });
     expect(formatDiagnostics(findings, { colour: false })).toBe('');
   });

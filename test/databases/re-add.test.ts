@@ -99,7 +99,9 @@ test('a new node stays closed until it is verified, and its services wait for th
   expect(cluster.changes).toEqual([update, opening]);
 });
 
-test('a slow copy is waited for, and a failed opening is repeated without another copy', async () => {
+test('a slow copy is waited for, and a failed opening is repeated without another copy', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, reAdd, call } = await replaceHost2();
   cluster.task = { status: 'running' };
   expectExit(await reAdd(), 75, 'keep waiting');
@@ -257,7 +259,9 @@ test('--all adds two hosts in one update, and says what their services have lost
   expect(cluster.changes).toEqual([update]);
 });
 
-test('after a timeout, the next run waits for the same update', async () => {
+test('after a timeout, the next run waits for the same update', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, reAdd } = await replaceHost2();
   cluster.task = { status: 'running' };
   expectExit(await reAdd('--writes-paused'), 75, 'run this script again to keep waiting');

@@ -54,6 +54,7 @@ setup_file() {
   refused 75 'timed out after 777 s' site/01-prepare-on-host-1.sh
 }
 
+# bats test_tags=exhaustive
 @test "a public client address, which the machine cannot bind, does not stop phase 3" {
   compile_variant public "${three}" '.hosts[0].addresses += ["203.0.113.1"]'
   build_world public

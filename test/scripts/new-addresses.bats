@@ -19,6 +19,7 @@ assert_repointed() {
   assert_file_contains "$(data_path "$1" instances/db-1/configs/patroni.yaml.old)" '"192.168.104.1:2379"'
 }
 
+# bats test_tags=exhaustive
 @test "a whole Swarm site moves with its disks, and the inventory is corrected" {
   world_with_moved_site
   recovered host-1 'run: bash recover.sh --moved host-1=192.168.204.1' "${first_command[@]}"

@@ -109,6 +109,7 @@ load case
   assert_equal "$(jq '.instances | length' "${WORLD}/state/database/app.json")" 3
 }
 
+# bats test_tags=exhaustive
 @test "--gone replaces a host of a cluster that has kept its quorum, and a later loss can still be recovered" {
   WORLD_INTACT=yes build_world before-the-incident/host-1
   bundle='before-the-incident'
@@ -166,6 +167,7 @@ load case
   assert_equal "$(get_state host/host-4/cp)" serving
 }
 
+# bats test_tags=exhaustive
 @test "the top-level recover.sh starts on the survivor, and follows that recovery on the other hosts" {
   build_world before-the-incident/host-2
   bundle='before-the-incident'

@@ -22,6 +22,7 @@ roll_back_after() {
 
 @test "rollback after phase 1" { roll_back_after "${prepare}"; }
 @test "rollback after phase 2" { roll_back_after "${restore}"; }
+# bats test_tags=exhaustive
 @test "rollback after phase 3" { roll_back_after "${rewrite}"; }
 @test "rollback after phase 4" { roll_back_after "${start}" --drop-writes-since-restore; }
 

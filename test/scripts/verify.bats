@@ -100,6 +100,7 @@ load case
   refused 75 'these databases are not healthy: app' "${verify}"
 }
 
+# bats test_tags=exhaustive
 @test "a subscription that breaks after phase 8 is still listed for repair once it runs again" {
   world_after "${verify}"
   set_state host/host-2/no-slots yes
@@ -111,6 +112,7 @@ load case
   assert_line --regexp 'app +REPAIR .* n1 may be missing rows of n2'
 }
 
+# bats test_tags=exhaustive
 @test "an instance that cannot be queried is not verified, until the operator skips its database" {
   world_after "${verify}"
   set_state host/host-2/mute-postgres yes
@@ -143,6 +145,7 @@ load case
   applied "${script}"
 }
 
+# bats test_tags=exhaustive
 @test "restart all-at-once: a removed host is neither started nor waited for" {
   world_after guide-rejoin/07-join-on-host-2.sh
   apply_script 09-start-clients-on-host-1.sh

@@ -55,7 +55,7 @@ describe('plan compile', () => {
     expect(here.stdout).toMatch(/^acme: \d+ per-host scripts, \d+ files, unchanged$/mu);
   });
 
-  test('says where a replaced bundle was moved', () => {
+  test('says where a replaced bundle was moved', { tags: ['exhaustive'] }, () => {
     const compile = ['compile', 'undeclared.json', '--out', 'sub/hurry', '--no-lint'];
     expect(plan(compile).stdout).not.toContain('replaced');
     const ran = plan([...compile, '--lost', 's-1,s-2,s-3']);
@@ -71,7 +71,9 @@ describe('plan compile', () => {
     });
   });
 
-  test('plan explain takes the bundle, and plan emit names the plans in it', () => {
+  test('plan explain takes the bundle, and plan emit names the plans in it', {
+    tags: ['exhaustive'],
+  }, () => {
     plan(['compile', 'alone.json', '--out', 'whole', '--no-lint']);
     expect(plan(['explain', 'whole'])).toMatchObject({
       status: 0,

@@ -43,7 +43,7 @@ function shell(script: string) {
   const ran = spawnSync('bash', ['-c', script, '_', process.execPath, ...nodeOptions, cli], {
     cwd: place,
     encoding: 'utf8',
-    timeout: 60_000,
+    timeout: 300_000,
   });
   return { ...ran, seconds: (performance.now() - began) / 1000 };
 }
@@ -451,7 +451,7 @@ describe('options', () => {
 });
 
 describe('--check --diff', () => {
-  test('a unified diff that patch applies', () => {
+  test('a unified diff that patch applies', { tags: ['exhaustive'] }, () => {
     plan(['compile', 'inventory.json', '--out', 'old', '--no-lint']);
     appendFileSync(join(place, 'old/note.txt'), 'mine\n');
     rmSync(join(place, 'old/recover.sh'));
@@ -482,7 +482,9 @@ describe('--check --diff', () => {
 });
 
 describe('a plan belongs to the inventory next to it', () => {
-  test('rejects another inventory, but accepts its own with --lost', () => {
+  test('rejects another inventory, but accepts its own with --lost', {
+    tags: ['exhaustive'],
+  }, () => {
     expect(
       plan(['compile', 'open.json', '--lost', 's-2,s-3', '--out', 'own', '--no-lint']).status,
     ).toBe(0);

@@ -267,7 +267,7 @@ describe('ShellCheck', () => {
   });
 });
 
-test('values that are longer than a line do not stop the compile', () => {
+test('values that are longer than a line do not stop the compile', { tags: ['exhaustive'] }, () => {
   const fake = join(place, 'silent');
   writeFileSync(
     fake,
@@ -285,7 +285,7 @@ test('values that are longer than a line do not stop the compile', () => {
 });
 
 describe('explain and schema', () => {
-  test('a plan: every step of the guide with its scripts', () => {
+  test('a plan: every step of the guide with its scripts', { tags: ['exhaustive'] }, () => {
     const file = inventory('explained', lost);
     plan(['compile', file, '--out', join(place, 'explained'), '--no-lint']);
     const ran = plan(['explain', join(place, 'explained/plan.json')]);

@@ -171,7 +171,9 @@ describe.each([
     );
   });
 
-  test('a script of that host that acts on another one is new too', async () => {
+  test('a script of that host that acts on another one is new too', {
+    tags: ['exhaustive'],
+  }, async () => {
     const path = scriptsOf(filesOf(after)).find((each) => each.includes('-remove-c-2-')) ?? '';
     edit(grown, path, (text) => text.replace(/(?<=^ {2}step .*)'c-2'$/mu, "'c-1'"));
     sumAgain(grown);

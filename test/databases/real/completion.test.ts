@@ -108,7 +108,9 @@ test('without a backup, what cannot be known is named with a statement, after wh
   expect(sql('n2', 'INSERT INTO orders DEFAULT VALUES RETURNING id')).toBe('202000051');
 });
 
-test('nodes that differ on purpose are ok, and one that has changed since the backup is named', async () => {
+test('nodes that differ on purpose are ok, and one that has changed since the backup is named', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, verify, backUp, followAdvice } = await startDatabase('n1', 'n2');
   sql('n2', "SELECT spock.repset_remove_table('default', 'single_writer')");
   expectExit(await backUp(), 0);
@@ -154,7 +156,9 @@ test.skipIf(hasSpock)(
   240_000,
 );
 
-test('a materialized view is filled even if that takes longer than a query may', async () => {
+test('a materialized view is filled even if that takes longer than a query may', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, replicate, rebuild, call } = await startDatabase('n1', 'n2');
   await replicate('n1', 'CREATE MATERIALIZED VIEW slow AS SELECT 1 AS id FROM pg_sleep(6)');
   await rebuild('n2');

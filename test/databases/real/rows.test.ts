@@ -146,7 +146,9 @@ test('--source-of-truth settles what no loss explains, after the missed rows hav
   expectExit(await verify(), 0, /db1 +REPAIR/u);
 });
 
-test('a source of truth that is not among the nodes changes nothing', async () => {
+test('a source of truth that is not among the nodes changes nothing', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, receive, call } = await startSurvivors();
   receive(['n2'], 1, line(1, "'only on n2'"));
   for (const choice of ['db1=n3', 'db1=n1,db1=n2']) {
@@ -179,7 +181,9 @@ test('ACE is offered only the tables whose missing rows it cannot get wrong', as
   expectExit(result, 0, '[{"table":"public.plain","source":"n1"}]');
 });
 
-test('missed rows are found in a large table that only one node has purged', async () => {
+test('missed rows are found in a large table that only one node has purged', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, receive, lose, verify } = await startSurvivors();
   receive(['n2'], 1, 'INSERT INTO log SELECT generate_series(1, 25000)');
   receive(['n1'], 3, "INSERT INTO log SELECT 'missed ' || generate_series(1, 100)");
@@ -251,7 +255,7 @@ test.runIf(hasSpock)(
   240_000,
 );
 
-test('the comparison writes no copy of a table to disk', async () => {
+test('the comparison writes no copy of a table to disk', { tags: ['exhaustive'] }, async () => {
   const { sql, receive, verify } = await startSurvivors();
   const rows = "SELECT n || repeat('x', 1000) FROM generate_series(1, 10000) AS n";
   receive(['n1', 'n2'], 1, `INSERT INTO log ${rows}`);
