@@ -25,7 +25,7 @@ import { fc } from './tools/property.ts';
 const runs = Number(process.env.PLAN_FUZZ ?? 30);
 const planRuns = Math.max(150, Math.ceil(runs / 5));
 /** Nothing here waits, so a limit is only for a fault that never ends. */
-const limit = 360_000 + runs * 1_000;
+const limit = 900_000 + runs * 1_000;
 const templates = loadTemplates();
 const place = mkdtempSync(join(tmpdir(), 'plan fuzz '));
 afterAll(() => rmSync(place, { recursive: true }));

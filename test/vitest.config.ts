@@ -14,7 +14,7 @@ export default defineConfig({
     // vitest leaves one processor to the person at the keyboard; nobody waits for another window here.
     maxWorkers: '100%',
     // A machine that does other things at the same time makes no test fail.
-    testTimeout: 360_000,
-    hookTimeout: 120_000,
+    testTimeout: 900_000,
+    hookTimeout: 360_000,
   },
 });

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { AxeResults } from 'axe-core';
 import type { Browser, Page } from 'playwright-core';
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { emitBundle } from '../../compiler/bundle/bundle.ts';
 import { loadTemplates } from '../../compiler/emit/templates.ts';
 import { parseInventory } from '../../compiler/inventory/parse.ts';
@@ -17,8 +17,6 @@ import { bundleOf } from '../goldens.ts';
 import { unwrap } from '../tools/unwrap.ts';
 import { startChromium } from './chromium.ts';
 import { hostile } from './inventories.ts';
-
-vi.setConfig({ testTimeout: 120_000 });
 
 const folder = mkdtempSync(join(tmpdir(), 'review pages '));
 const three = await bundleOf('three-servers-two-lost');

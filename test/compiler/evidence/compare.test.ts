@@ -2,7 +2,7 @@
 // Every comparison runs in the jq that plan ships and in this machine's jq, which must agree.
 
 import { spawnSync } from 'node:child_process';
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { type Comparison, compareEvidence } from '../../../compiler/evidence/compare.ts';
 import {
@@ -11,8 +11,6 @@ import {
   evidenceSchema,
 } from '../../../compiler/evidence/schema.ts';
 import { evidenceOf, snapshotOf } from './evidence.ts';
-
-vi.setConfig({ testTimeout: 120_000 });
 
 const program = loadTemplates().compare;
 const now = Date.parse('2026-11-03T10:10:00Z') / 1000;

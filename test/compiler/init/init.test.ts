@@ -7,14 +7,12 @@ import { createServer, type RequestListener, type Server } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
 import { type AddressInfo, createServer as createTcpServer } from 'node:net';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { readApiFacts } from '../../../compiler/init/api.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
 import { inventorySchema } from '../../../compiler/inventory/schema.ts';
 import { unwrap } from '../../tools/unwrap.ts';
 import { type Built, built } from '../built.ts';
-
-vi.setConfig({ testTimeout: 120_000 });
 
 let place = '';
 let cli = '';
@@ -24,7 +22,7 @@ const servers: { close: () => unknown }[] = [];
 beforeAll(() => {
   ({ place, cli, plan } = built());
   certificates(place);
-}, 120_000);
+});
 afterAll(() => rmSync(place, { recursive: true }));
 afterEach(() => {
   for (const server of servers.splice(0)) server.close();

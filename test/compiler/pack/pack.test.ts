@@ -40,8 +40,6 @@ import { writeBundle } from '../../tools/write-bundle.ts';
 import { inventoryOf, inventoryText, type World } from '../inventories.ts';
 import { directoryOf, elsewhere, release } from '../tools/programs.ts';
 
-vi.setConfig({ testTimeout: 60_000 });
-
 const place = mkdtempSync(join(tmpdir(), 'plan-pack-test-'));
 afterAll(() => rmSync(place, { recursive: true, force: true }));
 const nothing = { digest: null, signer: null };

@@ -4,13 +4,11 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, expect, test, vi } from 'vitest';
+import { afterAll, expect, test } from 'vitest';
 import { type ChooseRequest, chooseFromEvidence } from '../../../compiler/pipeline/choose.ts';
 import { compileFile } from '../../../compiler/pipeline/compile.ts';
 import { evidenceOf, type Special, snapshotOf } from '../evidence/evidence.ts';
 import { inventoryText, type World } from '../inventories.ts';
-
-vi.setConfig({ testTimeout: 120_000 });
 
 const room = mkdtempSync(join(tmpdir(), 'choose-'));
 afterAll(() => rmSync(room, { recursive: true }));

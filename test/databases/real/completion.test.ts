@@ -122,19 +122,15 @@ test('nodes that differ on purpose are ok, and one that has changed since the ba
   expectExit(await verify(), 0, /db1 +REPAIR/u);
 });
 
-test.runIf(hasSpock)(
-  'the position of a node that has been replaced is no alarm',
-  async () => {
-    const { sql, replicate, rebuild, verify, waitUntil } = await startNodes('n1', 'n2');
-    await replicate('n1', 'CREATE TABLE t (id int PRIMARY KEY)');
-    for (const row of [1, 2, 3, 4, 5])
-      sql('n2', `SELECT pg_switch_wal(); INSERT INTO t VALUES (${row})`);
-    await waitUntil('n1', "SELECT max(remote_lsn) > '0/6000000' FROM spock.progress", 't');
-    await rebuild('n2');
-    expectExit(await verify(), 0, /db1 +ok/u);
-  },
-  240_000,
-);
+test.runIf(hasSpock)('the position of a node that has been replaced is no alarm', async () => {
+  const { sql, replicate, rebuild, verify, waitUntil } = await startNodes('n1', 'n2');
+  await replicate('n1', 'CREATE TABLE t (id int PRIMARY KEY)');
+  for (const row of [1, 2, 3, 4, 5])
+    sql('n2', `SELECT pg_switch_wal(); INSERT INTO t VALUES (${row})`);
+  await waitUntil('n1', "SELECT max(remote_lsn) > '0/6000000' FROM spock.progress", 't');
+  await rebuild('n2');
+  expectExit(await verify(), 0, /db1 +ok/u);
+});
 
 test.skipIf(hasSpock)(
   'a run that finds a table still being copied commits on the source, and says where to look',
@@ -153,7 +149,6 @@ test.skipIf(hasSpock)(
     expectExit(result, 75, 'copying public.offers', 'the Postgres log of n2');
     expect(getNextXid()).toBeGreaterThan(before);
   },
-  240_000,
 );
 
 test('a materialized view is filled even if that takes longer than a query may', {

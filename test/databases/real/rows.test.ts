@@ -252,7 +252,6 @@ test.runIf(hasSpock)(
     expect(Number(sql('n2', 'SELECT count(*) FROM spock.exception_log'))).toBeGreaterThan(0);
     expect(sql('n2', showRows)).toBe(sql('n1', showRows));
   },
-  240_000,
 );
 
 test('the comparison writes no copy of a table to disk', { tags: ['exhaustive'] }, async () => {
