@@ -188,8 +188,8 @@ function runTool(cluster: Cluster, argv: readonly string[]): string | undefined 
   return cluster.docker['service logs'];
 }
 
-function listMemberKeys({ database, disconnected }: Cluster): string {
-  return database.instances
+function listMemberKeys({ database, samples, disconnected }: Cluster): string {
+  return (samples[0] ?? database).instances
     .filter(({ id }) => !disconnected.includes(id))
     .map(({ id, node_name }) => `/patroni/${database.id}:${node_name}/members/${id}`)
     .join('\n\n');
