@@ -137,12 +137,13 @@ export async function loginsOf(instance: Instance): Promise<number> {
   return logins;
 }
 
-/** The end of Patroni's log, for a failure report. */
+/** The last events in Patroni's log, for a failure report. */
 export async function readLastLogs(instance: Instance): Promise<string> {
   const text = await readPatroniLog(instance).catch(() => '');
-  return [`--- database on ${instance.host.id}`, ...text.trimEnd().split('\n').slice(-12)].join(
-    '\n',
-  );
+  const events = text
+    .split('\n')
+    .filter((line) => /^\d/u.test(line) && !line.includes('no action'));
+  return [`--- database on ${instance.host.id}`, ...events.slice(-12)].join('\n');
 }
 
 /** A query at whichever instance takes writes, as an application would connect. */

@@ -202,7 +202,7 @@ async function causeIncident(stage: Stage, loss: Loss): Promise<Incident> {
   });
 }
 
-/** A failure of the recovery ends the watch and is reported last, after Patroni's last output. */
+/** A failure of the recovery ends the watch, and is reported with what Patroni has logged. */
 async function watched<T>(incident: Incident, work: () => Promise<T>): Promise<T> {
   try {
     return await work();
@@ -211,7 +211,7 @@ async function watched<T>(incident: Incident, work: () => Promise<T>): Promise<T
     const logs = await Promise.all(incident.pair.instances.map((one) => readLastLogs(one)));
     const message = error instanceof Error ? error.message : String(error);
     const last = incident.watch.samples.slice(-5).map((sample) => JSON.stringify(sample));
-    throw new Error([...logs, '--- last seen of the database', ...last, message].join('\n'));
+    throw new Error([message, ...logs, '--- last seen of the database', ...last].join('\n'));
   }
 }
 
@@ -332,8 +332,8 @@ function verifySteady(samples: readonly Sample[], writable: number, outage?: Out
   const after = samples.filter((sample) => sample.at >= writable);
   const failed = after.filter((sample) => sample.written === null && !excused(sample));
   if (failed.length > 0) {
-    const seconds = failed.map(({ at }) => `+${((at - writable) / 1000).toFixed(0)}`);
-    throw new Error(`not writable again, in seconds after the first write: ${seconds.join(' ')}`);
+    const seen = failed.map(({ at, states }) => `+${Math.round((at - writable) / 1000)} ${states}`);
+    throw new Error(`not writable again, in seconds after the first write: ${seen.join('; ')}`);
   }
   const without = after.filter((sample) => sample.written === null).length;
   if (outage !== undefined && without > 0) {
