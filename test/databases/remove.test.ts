@@ -394,6 +394,19 @@ test('a survivor that is still starting is waited for', async () => {
   expectExit(await call('remove-host-2', `sleep() { :; }; ${query}`), 0, '"lsn":900');
 });
 
+test.each([
+  ['share one wait', '', '1 0 0 0'],
+  ['are not waited for if divergence is accepted', 'db1', '0 0 1 0'],
+])('silent survivors %s', async (_, accepted, waits) => {
+  const { call } = await loseHost2();
+  const query = `OPTIONS['--accept-divergence']='${accepted}'
+    poll_until() { echo "$(($1 > 0))" >>waits; echo silent >"\${SCRATCH}/query-error"; return 1; }
+    get_database db1 >status.json
+    for id in db1 db2; do get_survivor_progress "$id" status.json n1 n3 | cat; done
+    xargs echo waits: <waits`;
+  expectExit(await call('remove-host-2', query), 0, `waits: ${waits}`);
+});
+
 test('without a local instance, a temporary service runs the query', async () => {
   const { cluster, run } = await loseHost2();
   cluster.progress.n3 = { n2: 1000 };

@@ -11,7 +11,7 @@ get_survivor_progress() {
       'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}")
     if [[ -z "${primary}" ]]; then
       progress='null'
-    elif poll_until "${DEADLINE_FRESH}" "${primary} to answer" yes probe_progress "${database}" "${primary}" "${name}"; then
+    elif poll_progress "${database}" "${primary}" "${name}"; then
       progress=$(<"${SCRATCH}/query-result")
     else
       warn "could not query ${primary}: $(<"${SCRATCH}/query-error")"
@@ -21,7 +21,19 @@ get_survivor_progress() {
   done
 }
 
-# The API can list a restarted primary before its name resolves again.
+# The API can list a restarted primary before its name resolves again. Waiting only serves to keep that from stopping
+# the script, so there is no wait if the script goes on regardless, or is already bound to stop.
+poll_progress() {
+  local database="$1" instance="$2"
+  local subject="${instance} to answer" timed_out="${SCRATCH}/survivor-timed-out"
+  if is_divergence_accepted "${database}" || [[ -e "${timed_out}" ]]; then
+    poll_until 0 "${subject}" yes probe_progress "$@"
+  elif ! poll_until "${DEADLINE_FRESH}" "${subject}" yes probe_progress "$@"; then
+    : >"${timed_out}"
+    return 1
+  fi
+}
+
 probe_progress() {
   local database="$1" instance="$2" name="$3"
   local sql
