@@ -319,16 +319,22 @@ async function verifyHung({ pair, watch, logins }: Incident): Promise<string> {
 type Outage = { readonly from: number; readonly until: number };
 
 /**
+ * Patroni gives up as much as 2.8 s before its retry_timeout of 10 s, because it reserves time for a pause and a
+ * request. In the rest, phase 3 has to end after its etcd has stopped, and Patroni has to log in again.
+ */
+const secondsOfSafeOutage = 5;
+
+/**
  * From the first write on, no second without one. Only where a busy computer needs longer from phase 3
  * to phase 4 than Patroni tries again may its leader step down, and then until its next poll after it.
  */
 function verifySteady(samples: readonly Sample[], writable: number, outage?: Outage): string {
-  const { retry_timeout, loop_wait } = dynamic;
+  const { loop_wait } = dynamic;
   const excused = ({ at }: Sample): boolean =>
     outage !== undefined &&
     at > outage.from &&
     at < outage.until + (loop_wait + secondsToPromote) * 1000 &&
-    outage.until - outage.from > retry_timeout * 1000;
+    outage.until - outage.from > secondsOfSafeOutage * 1000;
   const after = samples.filter((sample) => sample.at >= writable);
   const failed = after.filter((sample) => sample.written === null && !excused(sample));
   if (failed.length > 0) {
