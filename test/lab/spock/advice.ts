@@ -94,6 +94,10 @@ async function readAdvice(
     return step;
   }
 
+  const restarts = [...output.matchAll(/is not connected to etcd: run "(.*?)"/gu)];
+  for (const [, restart = ''] of restarts) await type(step.host, restart);
+  if (restarts.length > 0) return step;
+
   const absent = /ERROR: (\S+) has not rejoined/u.exec(output)?.[1];
   if (absent !== undefined) return { host: absent, command: 'bash recover.sh' };
 
