@@ -25,11 +25,11 @@ get_survivor_progress() {
 # the script, so there is no wait if the script goes on regardless, or is already bound to stop.
 poll_progress() {
   local database="$1" instance="$2"
-  local subject="${instance} to answer" timed_out="${SCRATCH}/survivor-timed-out"
-  if is_divergence_accepted "${database}" || [[ -e "${timed_out}" ]]; then
+  local subject="${instance} to answer"
+  if is_divergence_accepted "${database}" || [[ -e "${SCRATCH}/survivor-timed-out" ]]; then
     poll_until 0 "${subject}" yes probe_progress "$@"
   elif ! poll_until "${DEADLINE_FRESH}" "${subject}" yes probe_progress "$@"; then
-    : >"${timed_out}"
+    : >"${SCRATCH}/survivor-timed-out"
     return 1
   fi
 }
