@@ -1,7 +1,10 @@
-# Output of the tests -> each failure with at most 40 lines of what it said.
+# Output of the tests -> each failure with its first 15 lines, which name it, and its last 30.
 
 function over() {
-  for (i = lines > 40 ? lines - 39 : 1; i <= lines; i++) print kept[i]
+  for (i = 1; i <= lines; i++) {
+    if (i <= 15 || i > lines - 30) print kept[i]
+    else if (i == 16) print "..."
+  }
   lines = 0
   open = ""
 }
@@ -13,7 +16,7 @@ open == "lab" && /^[0-9][0-9a-z-]* +[0-9.]+ s  / { over() }
 open == "vitest" && /^[^ ]*[-=\342]/ && NR > started + 2 { over() }
 
 /^not ok/ { over(); open = "bats" }
-/^FAILED / { over(); print; open = "lab"; next }
+/^FAILED / { over(); open = "lab" }
 /FAIL .*\.test\.ts/ { over(); open = "vitest"; started = NR }
 /^left behind:$/ { over(); open = "lab" }
 /^== check: / { check = $0 }
