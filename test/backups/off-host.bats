@@ -63,6 +63,7 @@ load case
   back_up 1 "${WORK}/site/acme is a directory on this host's own disk"
 }
 
+# bats test_tags=exhaustive
 @test "a bucket key that may only write objects is enough, and the rehearsal says that it could not read the copy" {
   BUNDLE=proxied
   overlay /root

@@ -69,6 +69,7 @@ fails() {
   fails 69 'https://github.com/etcd-io/etcd/releases'
 }
 
+# bats test_tags=exhaustive
 @test "a stack file that has another image or other variables than the running container is pointed out, without their values" {
   edit_json "${WORK}/swarm/container.json" '.[0].Config.Env = ["PGEDGE_HOST_ID=host-1", "PGEDGE_MQTT__PASSWORD=secret-1"]
     | .[0].Config.Image = "control-plane:v0.10.1@sha256:45"'

@@ -419,7 +419,7 @@ test.each(['swarm.patroni_config', 'systemd.patroni_config'])(
   'has %s rewritten without a change of the etcd passwords',
   async (type) => {
     const { cluster, reAdd, useInstalledJq } = await replaceHost2();
-    useInstalledJq();
+    if (type === 'systemd.patroni_config') useInstalledJq(); // once, because it is slow
     const readState = storePatroniConfig(cluster, type);
     const expected = readState();
     const marked = { error: expect.stringContaining('etcd members') };

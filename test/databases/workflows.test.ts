@@ -37,8 +37,8 @@ test.each([
 
 test('a task is left alone if its workflow is alive, or cannot be found', async () => {
   const { read, write, wait, useInstalledJq } = await startWithTask('running');
-  useInstalledJq();
   expectExit(await wait(), 75, 'no progress for 600 s');
+  useInstalledJq();
   write('/workflows/instances/w/e', { state: 0 });
   expectExit(await wait(), 75, 'no progress for 600 s');
   expect(read(taskKey).task.status).toBe('running');

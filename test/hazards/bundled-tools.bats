@@ -99,6 +99,7 @@ setup() {
   assert_output --partial "has no tools/riscv64: using this host's tools"
 }
 
+# bats test_tags=exhaustive
 @test "timers keep using the bundled tools after the bundle is deleted" {
   rm -rf -- "${WORLD:?}"
   GENERATED="${WORLD_SUITE}/bundles" WORLD_INTACT=yes build_world "${three}"

@@ -8,6 +8,7 @@ load ../scripts/case
   refused 78 'requires Control Plane 0.7' guide-rejoin/05-remove-host-2-on-host-1.sh
 }
 
+# bats test_tags=exhaustive
 @test "0.6: a host is not reattached" {
   export WORLD_GENERATION=0.6
   world_before "${reattach}"

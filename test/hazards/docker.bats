@@ -57,8 +57,13 @@ survives_timeouts() {
   assert_sound
 }
 
-for name in "${prepare}" "${restore}" "${rewrite}" "${start}" "${reattach}" "${verify}" "${remove}"; do
+for name in "${prepare}" "${restore}" "${rewrite}" "${start}" "${reattach}"; do
   bats_test_function --description "${name#*/} finishes on a busy machine" -- survives_timeouts "${name}"
+done
+
+for name in "${verify}" "${remove}"; do
+  bats_test_function --tags exhaustive --description "${name#*/} finishes on a busy machine" \
+    -- survives_timeouts "${name}"
 done
 
 @test "a service is scaled down again until Swarm has cancelled its last task" {

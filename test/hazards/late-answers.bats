@@ -17,6 +17,7 @@ assert_sent() {
   assert_sent 1 '^docker node update --label-rm'
 }
 
+# bats test_tags=exhaustive
 @test "a restart that has not taken effect is repeated" {
   world_before "${verify}"
   fault 'docker service update --force*host-2' hang '' 1

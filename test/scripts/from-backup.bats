@@ -108,6 +108,7 @@ back_up_and_lose_quorum() {
   allowed "${prepare}" "${fenced[@]}" --fenced host-8 --from /root/host-1.tar
 }
 
+# bats test_tags=exhaustive
 @test "a survivor that has left its Swarm keeps its data, and takes the stack from the latest archive" {
   in_world leave_swarm host-1
   recovered host-1 'Log in to host-2' "${fenced[@]}"

@@ -32,6 +32,7 @@ load case
   refused 75 'could not tell whether host-2 is already a voting member' "${join}"
 }
 
+# bats test_tags=exhaustive
 @test "a client host that is down is named, and is no longer waited for once it has been removed" {
   local clients='guide-rejoin/09-start-clients-on-host-1.sh'
   world_before "${clients}"

@@ -100,6 +100,7 @@ assert_repointed() {
   refute [ -e "$(here plan-recovery/inventory.json)" ]
 }
 
+# bats test_tags=exhaustive
 @test "a replacement joins from a new address" {
   world_with_two_voters
   replace_machine host-3

@@ -19,6 +19,7 @@ stack_file="${WORLD}/disk/node-1/root/control-plane.yaml"
   refute_line --regexp 'WARNING: .*(stack|yaml)'
 }
 
+# bats test_tags=exhaustive
 @test "recover.sh names the corrected stack file once, in its summary" {
   world_after "${finish}"
   recovered node-1 'The recovery is finished'
@@ -26,6 +27,7 @@ stack_file="${WORLD}/disk/node-1/root/control-plane.yaml"
   assert_equal "$(grep -c 'yaml.corrected' <<<"${output}")" 1
 }
 
+# bats test_tags=exhaustive
 @test "constraints that cannot be corrected are listed for every moved service" {
   local host
   world_after "${finish}"

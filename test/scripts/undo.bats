@@ -21,6 +21,7 @@ roll_back_after() {
 }
 
 @test "rollback after phase 1" { roll_back_after "${prepare}"; }
+# bats test_tags=exhaustive
 @test "rollback after phase 2" { roll_back_after "${restore}"; }
 # bats test_tags=exhaustive
 @test "rollback after phase 3" { roll_back_after "${rewrite}"; }
@@ -118,6 +119,7 @@ roll_back_after() {
   assert_same_data_tree host-4
 }
 
+# bats test_tags=exhaustive
 @test "a host that was cleared but never rejoined gets its data back, and can be reattached later" {
   world_before "${reattach}"
   save_data_tree host-2

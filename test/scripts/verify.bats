@@ -68,6 +68,7 @@ load case
   refused 75 'etcd on host-3 is not healthy' "${verify}"
 }
 
+# bats test_tags=exhaustive
 @test "running phase 8 again verifies the client hosts again" {
   world_after guide-rejoin/10-verify-on-host-1.sh
   switch_off host-4
@@ -130,6 +131,7 @@ load case
   refused 75 'could not tell whether the old cluster is running on host-3' "${verify}"
 }
 
+# bats test_tags=exhaustive
 @test "a server that was added under a new name does not keep the recovery open" {
   world_after "${verify}"
   add_member "$(get_state current)" 4
@@ -137,6 +139,7 @@ load case
   already_done "${verify}"
 }
 
+# bats test_tags=exhaustive
 @test "restart all-at-once: an interruption leaves every service scaled to 1, and the next run finishes" {
   local script='guide-rejoin/10-verify-on-host-1.sh'
   world_before "${script}"

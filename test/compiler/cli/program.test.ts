@@ -110,7 +110,9 @@ test('--lost declares losses, and the resulting plan can be emitted again', () =
   expect(unknown.stderr).toContain('INV042');
 });
 
-test('before an incident, each candidate gets a bundle that can be emitted on its own', () => {
+test('before an incident, each candidate gets a bundle that can be emitted on its own', {
+  tags: ['exhaustive'],
+}, () => {
   const file = inventory('before', { servers: ['-', '-'] });
   const out = join(place, 'before');
   expect(plan(['compile', file, '--out', out, '--no-lint']).status).toBe(0);

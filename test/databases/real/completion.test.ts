@@ -88,7 +88,9 @@ test('a copied node gets back what the last backup recorded, and continues after
   expect(sql('n2', "SELECT nextval('orders_id_seq')")).toBe('2000011');
 });
 
-test('without a backup, what cannot be known is named with a statement, after which verification passes', async () => {
+test('without a backup, what cannot be known is named with a statement, after which verification passes', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, rebuild, verify, complete, backUp, followAdvice } = await startDatabase('n1', 'n2');
   sql('n1', 'SELECT lo_create(0)');
   await rebuild('n2');
