@@ -266,6 +266,7 @@ export async function runUntil(
   path: string,
   options: readonly string[],
   line: RegExp,
+  deadline = Date.now() + 240_000,
 ): Promise<ReturnType<typeof begin>> {
   const host = hostOf(operator.cluster, scriptAt(operator.bundle, path).host);
   const seen = (await readRecoveryLog(host)).length;
@@ -276,10 +277,15 @@ export async function runUntil(
   void script.done.then(() => {
     over = true;
   });
-  const deadline = Date.now() + 240_000;
   while (!line.test((await readRecoveryLog(host)).slice(seen))) {
     if (over) {
       const { status, stdout, stderr } = await script.done;
+      const isStarting =
+        status === 75 && (stdout + stderr).includes('if it has just started, wait');
+      if (isStarting && Date.now() < deadline) {
+        await sleep(5000);
+        return runUntil(operator, path, options, line, deadline);
+      }
       throw new Error(`${path} ended with status ${status} before ${line}:\n${stdout}${stderr}`);
     }
     if (Date.now() > deadline) throw new Error(`${path}: no ${line} within 240 s`);
