@@ -66,18 +66,24 @@ export async function buildPinned(tools: PinnedTools): Promise<string> {
   await mkdir(cache, { recursive: true });
   const fresh = await mkdtemp(join(cache, `${tools.into}-`));
   for (const [name, { source, cgo }] of Object.entries(tools.packages)) {
-    const flags = { CGO_ENABLED: cgo ? '1' : '0', GOFLAGS: '-mod=readonly -buildvcs=false' };
-    await $({
-      cwd: tools.from,
-      quiet: true,
-      env: { ...process.env, ...flags },
-    })`${go} build -trimpath -ldflags=-s -o ${join(fresh, name)} ${source}`;
+    const shell = $({ cwd: tools.from, quiet: true, env: buildGoEnvironment({ cgo }) });
+    await shell`${go} build -o ${join(fresh, name)} ${source}`;
   }
   await chmod(fresh, 0o755);
   await writeFile(join(fresh, 'SHA256SUMS'), await sumsOf(fresh, names, pins));
   await rm(directory, { recursive: true, force: true });
   await rename(fresh, directory);
   return directory;
+}
+
+/** Builds share compiled packages only if their flags are the same. Ours need no debug information. */
+export function buildGoEnvironment({ cgo }: { readonly cgo: boolean }): NodeJS.ProcessEnv {
+  return {
+    ...process.env,
+    CGO_ENABLED: cgo ? '1' : '0',
+    GOFLAGS: '-mod=readonly -buildvcs=false -trimpath -gcflags=all=-dwarf=false -ldflags=-s',
+    GOGC: '400', // trades the compiler's memory for time
+  };
 }
 
 /** The first line names the sources, the others are `sha256  name` of each binary that exists. */

@@ -4,7 +4,7 @@ import { mkdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { $ } from 'zx';
-import { findGo } from '../../tools/build.ts';
+import { buildGoEnvironment, findGo } from '../../tools/build.ts';
 
 const here = fileURLToPath(new URL('.', import.meta.url));
 const cache = fileURLToPath(new URL('../../../.cache/lab/', import.meta.url));
@@ -14,12 +14,8 @@ export async function buildStandIn(): Promise<string> {
   await mkdir(cache, { recursive: true });
   const binary = join(cache, 'plan-lab-control-plane');
   const fresh = `${binary}.${process.pid}`;
-  const env = { ...process.env, CGO_ENABLED: '0', GOFLAGS: '-mod=readonly -buildvcs=false' };
-  await $({
-    cwd: here,
-    quiet: true,
-    env,
-  })`${await findGo()} build -trimpath -ldflags=-s -o ${fresh} .`;
+  const shell = $({ cwd: here, quiet: true, env: buildGoEnvironment({ cgo: false }) });
+  await shell`${await findGo()} build -o ${fresh} .`;
   // A rename, so that a binary in use is never half written.
   await rename(fresh, binary);
   return binary;
