@@ -19,6 +19,7 @@ import { renderManPage } from '../compiler/cli/manual.ts';
 import { createProgram } from '../compiler/cli/program.ts';
 import type { Diagnostic } from '../compiler/diagnostics/diagnostic.ts';
 import { formatDiagnostics } from '../compiler/diagnostics/format.ts';
+import { memoize } from '../compiler/emit/memoize.ts';
 import { getGeneratedSection } from '../compiler/emit/parts.ts';
 import type { EmittedFile } from '../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../compiler/emit/templates.ts';
@@ -87,11 +88,11 @@ function readExample(example: string) {
   return { text, plans: buildPlans(parsed.inventory) };
 }
 
-/** Compiles an example in memory. */
-export async function bundleOf(example: string): Promise<readonly EmittedFile[]> {
+/** Compiles an example in memory, once. */
+export const bundleOf = memoize(async (example): Promise<readonly EmittedFile[]> => {
   const { text, plans } = readExample(example);
   return [...emitBundle(plans, text, loadTemplates())];
-}
+});
 
 /** What is stale, missing or left over in an example's folder. */
 export async function stale(example: string): Promise<readonly Diagnostic[]> {

@@ -36,6 +36,11 @@ count() { # PASSED FAILED
   failed=$((failed + $2))
 }
 
+# Most checks keep only one processor busy, so the other compiles the bundles for the scripts' tests.
+export GENERATED="${PWD}/.cache/bundles"
+test/tools/tsx test/goldens.ts --bundles "${GENERATED}" &
+compiling=$!
+
 for part in "${checks[@]}"; do
   announce "check: ${part}"
   if npm run --silent "check:${part}"; then
@@ -45,6 +50,11 @@ for part in "${checks[@]}"; do
     count 0 1
   fi
 done
+
+if ! wait "${compiling}"; then
+  echo 'not ok the examples do not compile'
+  count 0 1
+fi
 
 announce compiler
 rm -f .cache/vitest.json
@@ -63,7 +73,7 @@ fi
 if [[ "${scope}" != '--quick' ]]; then bash test/install.sh "${installs[@]}" >.cache/install.out 2>&1 & fi
 
 announce 'scripts in a fake world'
-bash test/scripts/run.sh "${scripts[@]}" | tee .cache/bats.tap || true
+SKIP_COMPILE=yes bash test/scripts/run.sh "${scripts[@]}" | tee .cache/bats.tap || true
 if grep -q '^1\.\.' .cache/bats.tap; then
   planned=$(sed -nE 's/^1\.\.([0-9]+).*/\1/p' .cache/bats.tap | head -n 1)
   ok=$(grep -c '^ok ' .cache/bats.tap || true)

@@ -48,7 +48,6 @@ finish_recovery() {
   refute [ -e "$(data_path host-1 plan-recovery/holds/app:n1)" ]
 }
 
-# bats test_tags=quick
 @test "a stale backup: the old primary returns first, and the one that took over is promoted" {
   with_replica "${three}" host-2 host-3
   restore_stale_backup
