@@ -32,6 +32,7 @@ export const encryptedBackup: Scenario = {
   name: '29',
   title: 'total loss, from an encrypted off-host backup, on new addresses; one host never returns',
   generation: '0.9',
+  extra: true,
   run: async (stage) => {
     const { cluster, baseline } = await prepare(stage, servers(3));
     const host = hostOf(cluster, 'host-1');

@@ -16,6 +16,7 @@ export const staleBackup: Scenario = {
   name: '31',
   title: 'a backup from before a failover: the instance with the newest rows becomes the primary',
   generation: '0.9',
+  extra: true,
   long: true,
   standInOnly: true,
   run: async (stage) => {
