@@ -2849,11 +2849,9 @@ sql_describe_losses() {
       SELECT EXISTS (SELECT FROM losses WHERE node = $1 AND (is_copy OR origin_id = $2 AND $3 > after AND $3 <= before))
         OR EXISTS (SELECT FROM discarded WHERE node = $1 AND origin_id = $2 AND at = $3) $$;
 
-    -- Whether a node has missed a transaction that may have deleted a row of this age. A copy's own rows came later.
+    -- Only a new copy has no rows of its own to lose. That a node has missed commits does not name the rows that they deleted.
     CREATE FUNCTION pg_temp.may_have_missed_delete(node text, name text, at timestamptz, is_own boolean) RETURNS boolean
-    LANGUAGE sql AS $$
-      SELECT EXISTS (SELECT FROM losses WHERE node = $1 AND CASE WHEN is_copy THEN NOT $4 ELSE before > $3 END)
-        OR EXISTS (SELECT FROM discarded WHERE node = $1 AND deleted_from = $2 AND at > $3) $$;
+    LANGUAGE sql AS $$ SELECT pg_temp.is_copy($1) AND NOT $4 $$;
 SQL
 }
 

@@ -35,10 +35,10 @@ async function startSurvivors(tables = schema) {
   return { ...nodes, receive, lose };
 }
 
-test('a survivor gets the inserts, updates and deletes that it has missed, and keeps what they replace', async () => {
+test('a survivor gets the inserts and updates that it has missed, and keeps what they replace', async () => {
   const { sql, receive, lose, verify, call, cluster } = await startSurvivors();
   receive(['n1', 'n2'], 1, `${line(1, "'x'")} ${line(2, "'y'")} INSERT INTO log VALUES ('a')`);
-  receive(['n1'], 2, `DELETE FROM "Order Lines" WHERE id = 1; ${line(3, "'x'")}`);
+  receive(['n1'], 2, line(3, "'z'"));
   receive(['n1'], 3, `UPDATE "Order Lines" SET note = E'line\\n\\\\ $$ :''z'''  WHERE id = 2`);
   receive(['n1'], 4, `${line(4, 'NULL')} INSERT INTO events VALUES (1, now())`);
   receive(['n1'], 5, "INSERT INTO log VALUES ('a'), ('b')");
@@ -46,13 +46,13 @@ test('a survivor gets the inserts, updates and deletes that it has missed, and k
   const rows = sql('n1', showRows);
 
   const dryRun = 'DATABASE_ROWS=$(build_database_report); compare_databases; report_databases';
-  expectExit(await call('verify', dryRun), 0, /REPAIR .* differ in 7 rows .*: run bash recover/u);
+  expectExit(await call('verify', dryRun), 0, /REPAIR .* differ in 6 rows .*: run bash recover/u);
   expect(sql('n2', 'SELECT count(*) FROM log')).toBe('1');
 
-  expectExit(await verify(), 0, 'on n2 (5 inserts, 1 update, 1 delete)', /db1 +ok/u);
+  expectExit(await verify(), 0, 'on n2 (5 inserts, 1 update)', /db1 +ok/u);
   expect([sql('n1', showRows), sql('n2', showRows)]).toEqual([rows, rows]);
   expect(sql('n2', "SELECT old_row->>'note' FROM plan_recovery.replaced_rows ORDER BY 1")).toBe(
-    'x\ny',
+    'y',
   );
   expect(
     sql('n2', 'SELECT extract(epoch FROM pg_xact_commit_timestamp(xmin))::int FROM events_1'),
@@ -101,6 +101,15 @@ test('a row that is deleted while it is being copied does not come back', async 
     ALTER TABLE events_1 ENABLE ALWAYS TRIGGER overtake`,
   );
   expectExit(await verify(), 0, 'on n2 (1 insert, 1 delete)', /db1 +ok/u);
+});
+
+test('a row that only the lagging node has is not taken for a missed delete', async () => {
+  const { sql, receive, lose, verify } = await startSurvivors();
+  receive(['n2'], 1, 'INSERT INTO events SELECT generate_series(1, 500)');
+  receive(['n1'], 3, "INSERT INTO log VALUES ('missed')");
+  lose('n2', 2, 5);
+  expectExit(await verify(), 0, 'on n2 (1 insert)', /REPAIR .* differ in 500 rows/u);
+  expect(sql('n2', 'SELECT count(*) FROM events')).toBe('500');
 });
 
 test('a difference that no loss explains is reported and left alone, until somebody repairs it', async () => {
