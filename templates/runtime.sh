@@ -68,7 +68,8 @@ clean_up() {
 enter_data_dir() {
   local directory
   directory=$(get_existing_parent "${DATA_DIR}")
-  exec {LOCK_FD}<"${directory}"
+  LOCK_FD="${PLAN_LOCK_FD:-}" # a script that starts this one shares its lock
+  if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
   if ! flock --timeout 10 "${LOCK_FD}"; then
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
       "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
@@ -95,6 +96,7 @@ start_log() {
 
 main() {
   parse_options "$@"
+  if [[ -n "${OPTIONS[--json]:-}" ]]; then exec 3>&2; fi
   printf -v COMMAND_LINE ' %q' "${SELF}" "$@"
   COMMAND_LINE="${COMMAND_LINE# }"
   if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${COMMAND_LINE}"; fi

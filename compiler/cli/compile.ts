@@ -43,7 +43,7 @@ export function compileCommand(): Command {
         'compile for the loss of two hosts',
       'plan compile inventory.json --check recovery --diff': 'check that recovery/ is up to date',
       'plan compile inventory.json --tools releases':
-        'bundle the etcd tools, jq, age and ACE found in releases/',
+        'bundle the etcd tools, jq and age found in releases/',
     },
   });
 }

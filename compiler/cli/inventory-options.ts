@@ -17,7 +17,7 @@ export const strictOption = ['--strict', 'treat warnings as errors'] as const;
 
 export const toolsOption = [
   '--tools <directory>',
-  'bundle etcd, etcdctl and etcdutl 3.6, and optionally jq, age and ACE, from this directory',
+  'bundle etcd, etcdctl and etcdutl 3.6, and optionally jq and age, from this directory',
 ] as const;
 
 /** Parses comma-separated ids. Repeated options accumulate. */

@@ -471,11 +471,11 @@ export const codes = {
   ),
   TOOL001: error(
     'tools directory cannot be read',
-    '"--tools DIR" is searched four levels deep for etcd, etcdctl and etcdutl, and optionally jq, age and ace. Unpacked release directories can be used as they are.',
+    '"--tools DIR" is searched four levels deep for etcd, etcdctl and etcdutl, and optionally jq and age. Unpacked release directories can be used as they are.',
   ),
   TOOL002: error(
     'tool is missing',
-    "etcd, etcdctl and etcdutl must all be present for each architecture. jq, age and ace are optional; if they are not bundled, the host's copies are used.",
+    "etcd, etcdctl and etcdutl must all be present for each architecture. jq and age are optional; if they are not bundled, the host's copies are used.",
     'Programs are found by their names, such as etcdctl or jq-linux-amd64. Archives are not opened: unpack the release first.',
   ),
   TOOL003: error(
@@ -492,7 +492,7 @@ export const codes = {
   ),
   TOOL006: error(
     'tool has the wrong version',
-    'etcd, etcdctl and etcdutl must be 3.6.x: the Control Plane rejects data that 3.7 has opened, and 3.5 cannot restore as required. jq must be 1.6 or newer, age 1.0 or newer, and ace 2.1 or a later 2.x.',
+    'etcd, etcdctl and etcdutl must be 3.6.x: the Control Plane rejects data that 3.7 has opened, and 3.5 cannot restore as required. jq must be 1.6 or newer, and age 1.0 or newer.',
   ),
   TOOL007: error(
     'tool version cannot be determined',

@@ -425,6 +425,16 @@ export const recoveryObject = strict({
         'How the verify script restarts the Control Plane on Swarm: the servers that were gated and then the recovery host, all hosts at once, or only the servers that were gated.',
       examples: ['rolling'],
     }),
+  // Left out unless it is set, so that existing inventories keep their digests.
+  repairRows: z
+    .boolean()
+    .optional()
+    .meta({
+      description:
+        "Whether the repair script may change an application's rows. With false, it only compares them and reports.",
+      default: true,
+      examples: [false],
+    }),
   owner: z
     .union(
       [

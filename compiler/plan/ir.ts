@@ -33,6 +33,7 @@ const role = z.enum([
   'verify',
   're-add',
   'promote',
+  'repair',
   'snapshot',
   'rehearse',
   'install-timer',
@@ -100,6 +101,7 @@ const planRecovery = z.strictObject({
   tokenWindow: settings.tokenWindow.unwrap(),
   rejoin: settings.rejoin.unwrap(),
   restart: settings.restart.unwrap(),
+  repairRows: settings.repairRows,
   owner: settings.owner.unwrap(),
   /** Seconds. */
   deadlines: z.strictObject({

@@ -23,6 +23,7 @@ export const actions: Readonly<Record<Script['role'], string>> = {
   verify: 'verify',
   're-add': 're-add',
   promote: 'promote',
+  repair: 'repair',
   snapshot: 'snapshot',
   rehearse: 'rehearse',
   'install-timer': 'install-timer',

@@ -60,6 +60,7 @@ export function planScripts(
       .filter(mayReturn)
       .map((host) => ({ ...onHost('re-add', host, 'if-needed'), host: chosen })),
     ...hosts.filter(mayReturn).map((host) => onHost('promote', host, 'if-needed')),
+    onHost('repair', chosen, 'if-needed'),
     // Phase 1 may find that it has to create a Swarm although the inventory does not say so.
     ...(swarm && !newSwarm ? clients.filter(hasDisk) : []).map((host) =>
       onHost('client-swarm', host, 'if-needed'),
@@ -156,6 +157,7 @@ const closingAdvice: Partial<Readonly<Record<Role, string>>> = {
     'take a backup now (see before/), and keep plan-recovery/ until you no longer need the old data',
   're-add': 'resume writes, and run bash recover.sh to verify again',
   promote: 'continue with bash recover.sh',
+  repair: 'continue with bash recover.sh',
   'client-swarm': 'run bash recover.sh on the recovery host',
   snapshot: 'keep a copy of the backup outside this cluster',
   rehearse: 'nothing',

@@ -33,8 +33,7 @@ const maxDepth = 4;
 const maxEntries = 10_000;
 
 /** Also matches the names of jq's release files, such as `jq-linux-amd64` and `jq-linux64`. */
-const nameForm =
-  /^(etcd|etcdctl|etcdutl|jq|age|ace)(?:-linux-?(?:amd64|x86_64|64|arm64|aarch64))?$/u;
+const nameForm = /^(etcd|etcdctl|etcdutl|jq|age)(?:-linux-?(?:amd64|x86_64|64|arm64|aarch64))?$/u;
 
 /** Finds and checks the tools in a directory. Links are not followed; other files are left alone. */
 export function inspectTools(directory: string): Inspected {

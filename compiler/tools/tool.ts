@@ -5,7 +5,7 @@ import { line, type ValueOf } from '../cluster/hosts.ts';
 
 /** Bundled together or not at all. */
 export const etcdTools = ['etcd', 'etcdctl', 'etcdutl'] as const;
-export const toolNames = [...etcdTools, 'jq', 'age', 'ace'] as const;
+export const toolNames = [...etcdTools, 'jq', 'age'] as const;
 export type ToolName = (typeof toolNames)[number];
 
 /** Supported architectures, named as in etcd releases. */
@@ -13,7 +13,8 @@ const architectures = ['amd64', 'arm64'] as const;
 export type Architecture = (typeof architectures)[number];
 
 const bundledTool = z.strictObject({
-  name: z.enum(toolNames),
+  /** Plans up to plan/6 may list pgEdge ACE, which no script uses any more. */
+  name: z.enum([...toolNames, 'ace']),
   architecture: z.enum(architectures),
   /** Such as `3.6.8`. */
   version: line.regex(/^[0-9]+(\.[0-9]+)+$/u),

@@ -21,7 +21,6 @@ const versionCommands: Readonly<
   etcdctl: { argument: 'version', answer: /^etcdctl version: (\d+\.\d+\.\d+)/mu },
   etcdutl: { argument: 'version', answer: /^etcdutl version: (\d+\.\d+\.\d+)/mu },
   age: { argument: '--version', answer: /^v?(\d+\.\d+\.\d+)/mu },
-  ace: { argument: '--version', answer: /^ace version v?(\d+\.\d+\.\d+)/mu },
   jq: { argument: '--version', answer: /^jq-(\d+(?:\.\d+)+)/mu },
 };
 
@@ -32,7 +31,6 @@ const embeddedVersions: Readonly<Record<ToolName, RegExp>> = {
   etcdutl: etcdModule,
   jq: /\0(?:jq-)?(1\.\d{1,2}(?:\.\d{1,2})?)(?=\0)/gu,
   age: /(?:mod\tfilippo\.io\/age\t|main\.Version=)v?(\d+\.\d+\.\d+)/gu,
-  ace: /(?:mod\tgithub\.com\/pgedge\/ace\t|main\.version=)v?([1-9]\d*\.\d+\.\d+)/gu,
 };
 
 export function detectVersion(
@@ -96,17 +94,15 @@ export function readEmbeddedVersion(name: ToolName, bytes: Buffer): string | nul
   return found.size === 1 ? ([...found][0] ?? null) : null;
 }
 
-/** Requires etcd 3.6, jq 1.6 or newer, age 1.0 or newer, and ACE 2.1 or a later 2.x. */
+/** Requires etcd 3.6, jq 1.6 or newer, and age 1.0 or newer. */
 export function isSupportedVersion(name: ToolName, version: string): boolean {
   const [major = 0, minor = 0] = version.split('.').map(Number);
   if (name === 'age') return major >= 1;
-  if (name === 'ace') return major === 2 && minor >= 1;
   if (name !== 'jq') return major === 3 && minor === 6;
   return major > 1 || (major === 1 && minor >= 6);
 }
 
 export function describeSupportedVersions(name: ToolName): string {
   if (name === 'age') return '1.0 or newer';
-  if (name === 'ace') return '2.1 or a later 2.x';
   return name === 'jq' ? '1.6 or newer' : '3.6';
 }

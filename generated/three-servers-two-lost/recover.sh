@@ -40,8 +40,12 @@
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #
 # Databases:
-#   --source-of-truth DB=NODE,...   where rows differ for no known reason, give the other nodes this node's version
+#   --approve ID,ID   take these choices of a repair plan
+#   --source-of-truth DB=NODE,...   for every table whose rows differ for no known reason, approve this node's version
+#   --no-repair   compare rows and report, but change none
+#   --compare-for N   stop comparing a database after this many seconds, instead of 600; the next run goes on
 #   --accept-divergence DB,DB   remove their lost nodes without first making the surviving ones equal
+#   --rebuild DB=NODE,...   dump this node to a file, drop it, and copy it again from the most complete one
 #   --restore-database DB,DB   if none of their nodes has survived, restore these databases from their backups
 #   --delete-database DB,DB   delete these databases if none of their nodes has survived
 #   --release DB,DB   cancel a stuck operation of these databases, and update them even if a node has no primary
@@ -51,6 +55,7 @@
 #   --skip-verification DB,DB   open the new nodes of these databases without completing or verifying them
 #   --database DB,DB   add hosts to these databases only
 #   --source-node NODE   copy or restore this node instead
+#   --compare DB,DB   compare all tables of these databases, even if no node has missed anything
 #   --promote NAME,NAME   promote these databases without waiting for absent instances, or promote these instances
 #
 # Exit status: 0 nothing is left to do here, 3 changes are pending, 64 usage error, otherwise that of the failed script.
@@ -61,7 +66,7 @@ awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: 
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
   exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
-    PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
+    PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_LOCK_FD="${PLAN_LOCK_FD:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -109,8 +114,12 @@ readonly -A OPTION_SYNTAX=(
   ['--host']='HOST'
   ['--address']='ADDRESS'
   ['--moved']='HOST=ADDRESS,...'
+  ['--approve']='ID,ID'
   ['--source-of-truth']='DB=NODE,...'
+  ['--no-repair']=''
+  ['--compare-for']='N'
   ['--accept-divergence']='DB,DB'
+  ['--rebuild']='DB=NODE,...'
   ['--restore-database']='DB,DB'
   ['--delete-database']='DB,DB'
   ['--release']='DB,DB'
@@ -120,6 +129,7 @@ readonly -A OPTION_SYNTAX=(
   ['--skip-verification']='DB,DB'
   ['--database']='DB,DB'
   ['--source-node']='NODE'
+  ['--compare']='DB,DB'
   ['--promote']='NAME,NAME'
 )
 readonly JOIN_COMMAND='bash recover.sh'
@@ -130,12 +140,12 @@ readonly -a SCRIPTS=( # SCRIPT ROLE HOST SUBJECT WHEN FLAG...
   '04-start-on-host-1.sh start host-1 host-1 always --also'
   '05-reattach-on-host-2.sh reattach host-2 host-2 always --swarm-token-file'
   '06-reattach-on-host-3.sh reattach host-3 host-3 always --swarm-token-file'
-  'if-needed/01-remove-host-2-on-host-1.sh remove host-1 host-2 if-needed --also --retire --reattach --quorum-intact --source-of-truth --accept-divergence --restore-database --delete-database --release --connect-as --parallel'
-  'if-needed/02-remove-host-3-on-host-1.sh remove host-1 host-3 if-needed --also --retire --reattach --quorum-intact --source-of-truth --accept-divergence --restore-database --delete-database --release --connect-as --parallel'
+  'if-needed/01-remove-host-2-on-host-1.sh remove host-1 host-2 if-needed --also --retire --reattach --quorum-intact --approve --source-of-truth --no-repair --compare-for --skip-rows --accept-divergence --rebuild --restore-database --delete-database --release --connect-as --parallel'
+  'if-needed/02-remove-host-3-on-host-1.sh remove host-1 host-3 if-needed --also --retire --reattach --quorum-intact --approve --source-of-truth --no-repair --compare-for --skip-rows --accept-divergence --rebuild --restore-database --delete-database --release --connect-as --parallel'
   'if-needed/03-join-on-host-2.sh join host-2 host-2 if-needed --swarm-token-file'
   'if-needed/04-join-on-host-3.sh join host-3 host-3 if-needed --swarm-token-file'
-  'if-needed/re-add-host-1-on-host-1.sh re-add host-1 host-1 if-needed --accept-divergence --restore-database --delete-database --all --writes-paused --skip-verification --source-of-truth --database --source-node --release --connect-as --parallel --no-verification'
-  '07-verify-on-host-1.sh verify host-1 host-1 always --source-of-truth --skip-verification'
+  'if-needed/re-add-host-1-on-host-1.sh re-add host-1 host-1 if-needed --accept-divergence --rebuild --restore-database --delete-database --all --writes-paused --skip-verification --approve --source-of-truth --no-repair --compare-for --skip-rows --database --source-node --release --connect-as --parallel --no-verification'
+  '07-verify-on-host-1.sh verify host-1 host-1 always --approve --source-of-truth --no-repair --compare-for --ask --skip-rows --compare --skip-verification'
 )
 
 # Each round observes the cluster, decides what comes next, and does it. The last one exits through `finish`.
@@ -147,6 +157,7 @@ main() {
   if [[ ! -f "${caller_dir}/recover.sh" ]]; then info "To paste the commands that follow, first run: cd ${PWD@Q}"; fi
   require_valid_host_options
   OPTIONS[--all]='yes' OPTIONS['--no-verification']='yes'
+  if is_status_only; then OPTIONS['--skip-rows']='yes'; elif [[ -z "${OPTIONS[--yes]:-}" ]]; then OPTIONS[--ask]='yes'; fi
   trap 'finish_interrupted 130' INT
   trap 'finish_interrupted 143' TERM
   observe_this_host
@@ -313,7 +324,7 @@ may_lack_instances() {
     has_nodes_to_add
     return
   fi
-  if [[ -n "${OPTIONS['--writes-paused']:-}${OPTIONS[--database]:-}" ]] \
+  if [[ -n "${OPTIONS['--writes-paused']:-}${OPTIONS[--database]:-}${OPTIONS[--rebuild]:-}" ]] \
     || ! records=$(read_recovery_keys removed --print-value-only) \
     || compgen -G "${DATA_DIR_OF["${HOST}"]}/plan-recovery/${PLAN}-*/from-backup" >/dev/null; then
     return 0
@@ -794,6 +805,12 @@ describe_unverified_databases() {
   echo "not verified by this run${held:+. Without a primary: ${held}}"
 }
 
+# Prints what the repair script has left of its last plan for each database.
+get_repair_plans() {
+  read_recovery_keys verdicts --print-value-only \
+    | jq -sc 'map(select(.findings != []) | {(.database): {changes, questions, findings}}) | add // {}'
+}
+
 finish_interrupted() {
   local status="$1"
   trap - INT TERM # a second one cuts the summary short
@@ -802,7 +819,7 @@ finish_interrupted() {
 
 finish() {
   local status="$1" state="$2" text="$3" next_script="${4:-}" next_host="${5:-${HOST}}"
-  local left
+  local left repairs='{}'
   left=$(printf '%s\n' "${LEFT[@]}")
   if [[ "${state}" == 'stopped' ]] && has_moved "${RECOVERY_HOST}"; then
     info "On any other host, add:$(get_moved_option '' || true)"
@@ -811,10 +828,13 @@ finish() {
   if [[ -n "${left}" ]]; then info "Left to do: ${left//$'\n'/; }"; fi
   info "${text}"
   if [[ -n "${OPTIONS[--json]:-}" ]]; then
+    if [[ -n "${REGISTERED_HOSTS:-}" ]]; then repairs=$(get_repair_plans) || repairs='null'; fi
     jq -n --arg plan 'acme-host-1' --arg host "${HOST}" --arg state "${state}" --arg text "${text}" --arg left "${left}" \
       --arg script "${next_script}" --arg next_host "${next_host}" --arg address "${ADDRESSES_OF["${next_host}"]%% *}" \
+      --slurpfile repairs <(echo "${repairs}") \
       '{format: "recover/1", $plan, $host, $state, $text, done: $ARGS.positional, left: ($left / "\n"),
-        next: (if $script == "" then null else {$script, host: $next_host, $address} end)}' --args -- "${FINISHED[@]}"
+        next: (if $script == "" then null else {$script, host: $next_host, $address} end),
+        repairs: $repairs[0]}' --args -- "${FINISHED[@]}"
   fi
   exit "${status}"
 }
@@ -933,6 +953,7 @@ set_option() {
       value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
+    REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac

@@ -8,8 +8,20 @@ import { type Argv, createMatcher, describeCall, getScriptName, needsListing } f
 const cache = new URL('../../.cache/', import.meta.url);
 const matchedFile = new URL('matched-changes', cache);
 
-/** Returns a message for each call that the script does not list. Scripts of earlier releases have no list. */
-export function findUndeclaredChanges(script: string, calls: readonly Argv[]): readonly string[] {
+/** Returns a message for each call that neither the script lists, nor one that it has `started`. */
+export function findUndeclaredChanges(
+  script: string,
+  calls: readonly Argv[],
+  started?: string,
+): readonly string[] {
+  const own = selectUndeclared(script, calls);
+  return (started === undefined ? own : selectUndeclared(started, own)).map(
+    (argv) => `${getScriptName(script)} does not list:  # Change: ${describeCall(argv)}`,
+  );
+}
+
+/** Scripts of earlier releases have no list. */
+function selectUndeclared(script: string, calls: readonly Argv[]): readonly Argv[] {
   const changes = readChangeList(script);
   if (changes === undefined) return [];
   const match = createMatcher(changes);
@@ -18,9 +30,7 @@ export function findUndeclaredChanges(script: string, calls: readonly Argv[]): r
   mkdirSync(cache, { recursive: true });
   appendFileSync(matchedFile, [...matched].join(''));
 
-  return calls
-    .filter((argv) => needsListing(argv) && match(argv).length === 0)
-    .map((argv) => `${getScriptName(script)} does not list:  # Change: ${describeCall(argv)}`);
+  return calls.filter((argv) => needsListing(argv) && match(argv).length === 0);
 }
 
 /** The declarations of these scripts that no test has matched since .cache/matched-changes was removed. */

@@ -42,24 +42,24 @@ const harmless = [
   /^log: > \$\{LOG_FILE/u,
   /^require_etcd_tools: \$\{name\} \$\{argument\}$/u, // prints the version
   /^get_tool_version: \$@$/u, // prints the version
-  /^has_ace: ace --version$/u,
   /^decode_backup: \$\{decoder\} -dc$/u, // a decompressor, to standard output
   /^call_rclone: rclone /u, // lists features; transfers go through run
   /^get_repository_info: .* pgbackrest info /u,
   /^stream_snapshot: \$\{extract/u, // tar, to standard output
-  /^query_instance: (psql|docker exec) /u, // a SELECT
+  /^(query_instance: docker exec|run_client: \$\{program\}) /u, // a SELECT
   /^read_wal: docker_once run --rm --network none /u, // pg_waldump, on a read-only mount
   // These write below SCRATCH, which is in memory.
   /^main: mktemp -d \/dev\/shm\//u,
   /^(enter_data_dir|load_backup|open_backup|load_databases?|plan_restoration): mkdir (-p )?-- \$\{directory\}$/u,
   /^(open_archive|unpack_manifest): (tar -xf \S+ -C \$\{directory\} |rm -- \$\{archive_head\}$)/u,
-  /^(open_snapshot|write_manifest|read_archive_head|collect_configuration|pack_in_place|load_databases?|plan_\w+|compare_survivors): > (\$\{directory\}\/|manifest)/u,
+  /^(open_snapshot|write_manifest|read_archive_head|collect_configuration|pack_in_place|load_databases?|plan_\w+|compare_survivors|leave_out_lost_hosts): > (\$\{directory\}\/|manifest)/u,
   /^(edit_removal_record|update_database|take_first_backups|start_first_backup): > \$\{directory\}\/\w+\.json$/u,
   /^(write_archive_head|collect_stack_file): (>|truncate .*) (\$\{target\}|manifest\.sha256)$/u,
   /^call_tar: tar /u, // to standard output; its other uses go through run
-  /: > \$\{(samples|response|task|error|database|profiles)_file\}$/u,
-  /^(configure_ace|write_certificates): (>|mkdir -p --) \$\{(directory|prefix)\}/u,
-  /^query_instance: rm -f -- "\$\{certificates\}/u,
+  /: > \$\{(samples|response|task|error|database|profiles|request|plan|verdict|pid)_file\}$/u,
+  /^write_certificates: > \$\{prefix\}/u,
+  /^run_client: rm -f -- "\$\{certificates\}/u,
+  /^run_repair_script: (bash \$\{script\} |rm -f -- \$\{pid_file\})/u, // it logs for itself, and a dry run passes no --apply
   /^get_instance_access: > \$\{access_file\}$/u,
   // The one real exception: a temporary Swarm service is the only way to query a database on another host.
   /^run_beside_instance: docker(_once|_retry)? service (create|logs|rm) /u,

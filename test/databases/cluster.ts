@@ -32,7 +32,7 @@ type Host = {
   cohort: { member_id: string };
   status: { state: string };
 };
-type Response = readonly [status: number, body: unknown];
+export type Response = readonly [status: number, body: unknown];
 
 export function readRecording<T = Database>(name: string): T {
   return JSON.parse(readFileSync(`test/fixtures/recordings/0.10-databases/${name}.json`, 'utf8'));
@@ -77,10 +77,10 @@ export function createCluster() {
     postgres: {} as Record<string, Answers | null>,
     /** The instances whose Patroni has lost its member key. */
     disconnected: [] as string[],
-    /** What a comparison of the rows finds, before and after a repair, if they are not equal. Null makes it fail. */
-    rows: { compared: {}, repaired: {} } as Record<'compared' | 'repaired', object | null>,
+    /** The plans that comparisons of the rows return, one after the other, before the rows are equal. Null fails. */
+    plans: [] as (object | null)[],
     /** Answers every query instead, from a real Postgres. */
-    forwardQuery: null as ((args: readonly string[]) => string | undefined) | null,
+    forwardQuery: null as ((args: readonly string[]) => Promise<Response>) | null,
     /** For each node, the time of the last commit that it has applied, if that is recent enough to be found. */
     lastApplied: {} as Record<string, string>,
     lastCommit: '2029-12-31 23:58:07+00',
@@ -111,9 +111,19 @@ export function storeCertificates({ etcd, database }: Cluster): void {
   etcd.set(key, JSON.stringify(stored));
 }
 
-export function respond(cluster: Cluster, method: string, path: string, body: string): Response {
+export async function respond(
+  cluster: Cluster,
+  method: string,
+  path: string,
+  body: string,
+): Promise<Response> {
   if (path === '/tool') {
-    const output = runTool(cluster, body.split('\0'));
+    const argv = body.split('\0');
+    if (cluster.forwardQuery && argv.includes('psql')) {
+      cluster.commands.push(argv.slice(0, -1).join(' '));
+      return cluster.forwardQuery(argv.slice(1, -1));
+    }
+    const output = runTool(cluster, argv);
     return output === undefined ? [500, ''] : [200, output];
   }
   if (method !== 'GET') cluster.changes.push(`${method} ${path}`);
@@ -169,7 +179,6 @@ function runTool(cluster: Cluster, argv: readonly string[]): string | undefined 
   if (cluster.failingCommand !== null && command.includes(cluster.failingCommand)) return undefined;
   if (command.includes('--prefix --keys-only /patroni/')) return listMemberKeys(cluster);
   if (tool === 'etcdctl') return runEtcdctl(cluster, command, args.at(-1) ?? '', argv.at(-1) ?? '');
-  if (cluster.forwardQuery && args.includes('psql')) return cluster.forwardQuery(args);
   const answer = answerQuery(cluster, command);
   if (answer !== undefined) {
     cluster.docker['service logs'] = JSON.stringify(answer);

@@ -10,7 +10,7 @@ import { text } from 'node:stream/consumers';
 import { expect, onTestFinished } from 'vitest';
 import { $ } from 'zx';
 import { assessQuorum, listRecoveryCandidates } from '../../compiler/cluster/quorum.ts';
-import { createScriptEmitter } from '../../compiler/emit/scripts/script.ts';
+import { createScriptEmitter, type EmittedFile } from '../../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../../compiler/emit/templates.ts';
 import { parseInventory } from '../../compiler/inventory/parse.ts';
 import { buildPlan } from '../../compiler/plan/build.ts';
@@ -23,7 +23,13 @@ await $`bash ${quickJq}`;
 const templates = loadTemplates();
 const recordedDataDirectory = '/data/pgedge/control-plane';
 
-function emitScript(orchestrator: string, name: string): string {
+/** What the inventory says, besides the hosts. */
+interface Site {
+  readonly orchestrator: 'swarm' | 'systemd';
+  readonly repairRows?: boolean;
+}
+
+function emitScript({ orchestrator, ...settings }: Site, name: string): EmittedFile {
   const hosts = [1, 2, 3].map((n) => ({
     id: `host-${n}`,
     addresses: [`192.0.2.${n}`],
@@ -36,7 +42,7 @@ function emitScript(orchestrator: string, name: string): string {
       cluster: 'acme',
       orchestrator,
       hosts,
-      recovery: { deadlines: { fresh: 20 } },
+      recovery: { deadlines: { fresh: 20 }, ...settings },
     }),
     'inventory.json',
   );
@@ -45,37 +51,41 @@ function emitScript(orchestrator: string, name: string): string {
   const plan = buildPlan(parsed.inventory, assessQuorum(parsed.inventory), choice);
   const script = plan.scripts.find(({ path }) => path.endsWith(`${name}-on-host-1.sh`));
   if (script === undefined) throw new Error(`the plan has no script ${name}`);
-  return createScriptEmitter(plan, templates)(script).text;
+  return createScriptEmitter(plan, templates)(script);
 }
 
-const emittedScripts = new Map<string, string>();
+const emittedScripts = new Map<string, EmittedFile>();
 
-function getScript(orchestrator: string, name: string): string {
-  const key = `${orchestrator} ${name}`;
-  const script = emittedScripts.get(key) ?? emitScript(orchestrator, name);
+function getScript(site: Site, name: string): EmittedFile {
+  const key = JSON.stringify([site, name]);
+  const script = emittedScripts.get(key) ?? emitScript(site, name);
   emittedScripts.set(key, script);
   return script;
 }
 
-/** Replaces the clock, and the checks of the machine, which test/hazards covers. */
-const overrides = `
+const fakeClock = `
 get_uptime() { echo "$(<"\${DATA_DIR}/clock")"; }
 sleep() {
   local draft="\${DATA_DIR}/clock.\${BASHPID}"
   echo "$(($(get_uptime) + (\${1%.*} == 5 ? 5 : 60)))" >"\${draft}" && mv -- "\${draft}" "\${DATA_DIR}/clock"
 }
+`;
+
+/** Replaces the checks of the machine, which test/hazards covers. */
+const machineChecks = `
 require_own_host() { :; }
 require_restored_cluster() { RUN_DIR=plan-recovery/run ETCDCTL_ENDPOINTS="\${RECOVERY_ETCD:-}"; }
 `;
 
-export async function startHost(orchestrator: 'swarm' | 'systemd' = 'swarm') {
+export async function startHost(orchestrator: Site['orchestrator'] = 'swarm') {
+  let site: Site = { orchestrator };
   const cluster = createCluster();
   const directory = mkdtempSync(join(tmpdir(), 'databases-'));
   const requests: string[] = [];
   const listener: RequestListener = async (request, response) => {
     const url = `http://${request.headers.host}${request.url}`;
     if (request.url !== '/tool') requests.push(`curl -X ${request.method} ${url}`);
-    const [status, body] = respond(
+    const [status, body] = await respond(
       cluster,
       request.method ?? '',
       request.url ?? '',
@@ -104,15 +114,17 @@ export async function startHost(orchestrator: 'swarm' | 'systemd' = 'swarm') {
   write('plan-recovery/run/started');
   write('instances/db1-n1-689qacsi/data/PG_VERSION');
   mkdirSync(join(directory, 'bin'));
-  for (const tool of ['etcdctl', 'docker', 'psql']) {
+  for (const tool of ['etcdctl', 'docker', 'psql', 'pg_dump']) {
     symlinkSync(resolve('test/databases/tool.sh'), join(directory, 'bin', tool));
   }
   await $`bash ${quickJq} ${directory}/lib ${directory}/bin/jq`;
   const resources = JSON.stringify(readRecording('resource-state'));
   cluster.etcd.set('/resource_state/db1', resources.replaceAll(recordedDataDirectory, directory));
 
-  async function execute(name: string, functions: string, args: readonly string[]) {
-    const script = getScript(orchestrator, name)
+  /** Puts a script into its place in the bundle, adapted to this host. */
+  function install(name: string, functions: string) {
+    const { path, text } = getScript(site, name);
+    const script = text
       .replaceAll('192.0.2.', '127.0.0.')
       .replaceAll(/\b(3000|2379|2380)\b/gu, String(port))
       .replaceAll(recordedDataDirectory, directory)
@@ -120,18 +132,37 @@ export async function startHost(orchestrator: 'swarm' | 'systemd' = 'swarm') {
       .replaceAll('/var/run/docker.sock', join(directory, 'socket'))
       .replace(
         /^main "\$@"$/mu,
-        (main) => `PATH="${directory}/bin:$PATH"${overrides}${functions}\n${main}`,
+        (main) => `PATH="${directory}/bin:$PATH"${machineChecks}${functions}\n${main}`,
       );
-    write('script.sh', script);
-    const earlierCommands = cluster.commands.length;
-    const shell = $({ nothrow: true, quiet: true, input: '' });
-    const { exitCode, stdout, stderr } = await shell`bash ${join(directory, 'script.sh')} ${args}`;
-    expect(stdout + stderr + cluster.commands.join()).not.toMatch(/secret-\d/u);
-    const calls = [...requests.splice(0), ...cluster.commands.slice(earlierCommands)];
-    const argvs = calls.map((call) => call.split(' '));
-    expect(findUndeclaredChanges(script, argvs)).toEqual([]);
-    return { status: exitCode, output: stdout + stderr };
+    write(`bundle/${path}`, script);
+    return { file: join(directory, 'bundle', path), script };
   }
+
+  /** The script gets a process group, as it does in a terminal, so that `interrupt` is like Ctrl-C. */
+  function launch(name: string, functions: string, args: readonly string[]) {
+    // A real Postgres takes real time.
+    const repair = install('repair', cluster.forwardQuery === null ? fakeClock : '');
+    const { file, script } =
+      name === 'repair' && functions === '' ? repair : install(name, fakeClock + functions);
+    const earlierCommands = cluster.commands.length;
+    const running = $({
+      nothrow: true,
+      quiet: true,
+      input: '',
+      detached: true,
+    })`bash ${file} ${args}`;
+    const result = Promise.resolve(running).then(({ exitCode, stdout, stderr }) => {
+      expect(stdout + stderr + cluster.commands.join()).not.toMatch(/secret-\d/u);
+      const calls = [...requests.splice(0), ...cluster.commands.slice(earlierCommands)];
+      const argvs = calls.map((call) => call.split(' '));
+      const started = script.includes('run_repair_script') ? repair.script : undefined;
+      expect(findUndeclaredChanges(script, argvs, started)).toEqual([]);
+      return { status: exitCode, output: stdout + stderr, stdout };
+    });
+    return { result, interrupt: () => process.kill(-Number(running.pid), 'SIGINT') };
+  }
+  const execute = (name: string, functions: string, args: readonly string[]) =>
+    launch(name, functions, args).result;
 
   return {
     cluster,
@@ -144,6 +175,10 @@ export async function startHost(orchestrator: 'swarm' | 'systemd' = 'swarm') {
     useInstalledJq: () => rmSync(join(directory, 'bin/jq'), { force: true }),
     /** Runs a whole script, such as `remove-host-3`. */
     run: (name: string, ...args: readonly string[]) => execute(name, '', args),
+    launch: (name: string, ...args: readonly string[]) => launch(name, '', args),
+    forbidRepairs() {
+      site = { ...site, repairRows: false };
+    },
     /** Runs one function of a script. */
     call: (name: string, functionName: string) =>
       execute(name, `preflight() { require_restored_cluster; }; apply() { ${functionName}; }`, [

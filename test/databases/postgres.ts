@@ -4,7 +4,31 @@ import type { Cluster, Database } from './cluster.ts';
 
 const position = 50_331_648;
 
-const equalRows = { repaired: [], pending: [], differing: {}, errors: [], skipped: [] };
+const equalRows = {
+  is_planned: true,
+  tables: 1,
+  compared: 1,
+  changes: [],
+  questions: [],
+  doubts: [],
+};
+
+const missedRows = { node: 'n1', table: 'public.t', inserts: 150, updates: 0, deletes: 0 };
+export const provedPlan = { changes: [{ ...missedRows, evidence: 'missed commits of n2' }] };
+
+/** The missed commits may have deleted rows, which the WAL no longer shows. */
+export const heldPlan = {
+  ...provedPlan,
+  doubts: [{ node: 'n1', origin: 'n2', text: 'are no longer all in the WAL' }],
+  questions: [
+    {
+      table: 'public.t',
+      rows: 160,
+      is_blocking: true,
+      choices: [{ id: '0a1b2c3d', source: 'n3', counts: [{ node: 'n1', deletes: 160 }] }],
+    },
+  ],
+};
 
 /** What an instance answers instead. `null` as a whole or as an answer makes the query fail. */
 export interface Answers {
@@ -18,18 +42,20 @@ export interface Answers {
   readonly backedUpMegabytes?: () => number;
   readonly hasCommits?: boolean | null;
   readonly disk?: object;
+  readonly irregularities?: object | null;
+  readonly schema?: object | null;
   readonly isArchived?: boolean | null;
 }
 
 /** The reply to a psql command: undefined if it is no query of verification, and null if it fails. */
 export function answerQuery(
-  { database: current, samples, postgres, commands, rows }: Cluster,
+  { database: current, samples, postgres, commands, plans }: Cluster,
   command: string,
 ): unknown {
   const database = samples[0] ?? current;
   const lastOf = (word: string) => commands.findLastIndex((earlier) => earlier.includes(word));
   const isVerifying =
-    lastOf('is_replaying') >= 0 || lastOf('has_large_objects') > lastOf('pg_temp');
+    lastOf('is_replaying') >= 0 || lastOf('has_large_objects') > lastOf('has_discards');
   const hasSentEvents = lastOf('SELECT spock.sync_event() -') > lastOf('has_large_objects');
   const id = /host=postgres-([\w-]+)/u.exec(command)?.[1] ?? '';
   const instance = database.instances.find((each) => each.id === id);
@@ -40,11 +66,21 @@ export function answerQuery(
     Object.fromEntries(database.spec.nodes.map(({ name }) => [name, value]));
   const progress = perNode({ lsn: position });
   const replies: Readonly<Record<string, () => unknown>> = {
-    'pg_temp.compare': () => {
-      const result = command.includes('pg_temp.repair_node') ? rows.repaired : rows.compared;
-      return result === null ? null : { ...equalRows, ...result };
+    'pg_temp.advance': () => {
+      const plan = plans.shift();
+      return plan === null ? null : { ...equalRows, ...plan };
     },
+    'pg_temp.change_nodes': () => [missedRows],
+    'plan_comparison CASCADE': () => true,
+    'plan-recovery comparison': () => true,
+    local_host: () => perNode({ id: 1, dsn: 'host=node' }),
+    has_discards: () => (answers.irregularities === null ? null : { ...answers.irregularities }),
+    of_extensions: () =>
+      answers.schema === null ? null : { schema: { ...answers.schema }, local: [] },
     'pg_service.conf': () => true,
+    '-wFc': () => 'dump',
+    'ALTER SYSTEM': () => true,
+    pg_reload_conf: () => true,
     'df -Pk': () => ({ size: position, free: 2 ** 30, wal_rate: 1000, ...answers.disk }),
     is_replaying: () => ({
       is_primary: instance?.postgres?.role === 'primary',

@@ -11,7 +11,7 @@ import {
   storeCertificates,
 } from './cluster.ts';
 import { expectExit, startHost } from './host.ts';
-import { describeResources } from './postgres.ts';
+import { describeResources, heldPlan } from './postgres.ts';
 import { storedSpec } from './specs.ts';
 
 const update = 'POST /v1/databases/db1?force_update=true';
@@ -501,8 +501,8 @@ test('does not rebuild the recovery host from survivors that still differ, or fr
   const rebuild = () => run('re-add-host-1', '--apply', '--writes-paused');
   loseInstanceData();
   cluster.progress = { n2: { n1: 5 }, n3: { n1: 4 } };
-  cluster.rows.repaired = { differing: { 'public.t': 1 } };
-  expectExit(await rebuild(), 75, 'differ in 1 row of', '--accept-divergence db1');
+  cluster.plans = [heldPlan];
+  expectExit(await rebuild(), 75, 'differ in 160 rows of', '--accept-divergence db1');
   cluster.failingCommand = '/resource_state/db1';
   expectExit(await rebuild(), 75, 'could not read what etcd stores');
   expect(cluster.changes).toEqual([]);

@@ -1,12 +1,10 @@
 // @module-tag slow
 
-import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { findUndeclaredChanges } from '../changes/drift.ts';
 import { readRecording, setHostState, storeCertificates } from './cluster.ts';
 import { expectExit, startHost } from './host.ts';
+import { heldPlan, provedPlan } from './postgres.ts';
 import { shownSpec, storedSpec } from './specs.ts';
 
 const update = 'POST /v1/databases/db1?remove_host=host-2';
@@ -253,110 +251,56 @@ test('waits for the replica of a lost primary to be promoted', async () => {
   expect(cluster.changes).toEqual([]);
 });
 
-const differing = { differing: { 'public.t': 160 } };
-
 test('survivors that differ are repaired before the removal, but not in a dry run', async () => {
   const { cluster, run, remove, useInstalledJq } = await loseHost2();
   useInstalledJq();
   cluster.progress.n3 = { n2: 1000 };
+  cluster.plans = [provedPlan, provedPlan];
   const finding = /n3 is the most complete copy of n2 .* n1 is 100 bytes of WAL behind/u;
-  expectExit(await run('remove-host-2'), 3, finding, 'gets the rows that it has missed');
-  expect(cluster.commands.join()).not.toContain('pg_temp.repair_node');
+  expectExit(await run('remove-host-2'), 3, finding, /n1 +public.t +150 +0 +0 +missed/u);
+  expect(cluster.commands.join()).not.toContain('pg_temp.change_nodes');
 
-  cluster.rows.repaired = { repaired: [{ node: 'n1', action: 'insert', rows: 150 }] };
-  expectExit(await remove('--accept-divergence', 'db11'), 0, 'on n1 (150 inserts)');
+  expectExit(await remove('--accept-divergence', 'db11'), 0, 'on n1 (150 inserts)', '--undo');
   expect(cluster.commands.join()).toContain('[{"node":"n1","origin":"n2",');
   expect(cluster.changes).toEqual([update, removal]);
 });
 
 test.each([
-  [differing, 'differ in 160 rows of public.t'],
+  [heldPlan, 'differ in 160 rows of public.t'],
   [null, 'could not be compared'],
-])('a repair that leaves %j keeps the lost node', async (result, message) => {
+])('a comparison that ends with %j keeps the lost node', async (plan, message) => {
   const { cluster, remove } = await loseHost2();
   cluster.progress.n3 = { n2: 1000 };
-  cluster.rows.repaired = result;
+  cluster.plans = [plan];
   expectExit(await remove(), 75, message, 'add --accept-divergence db1');
   expect(cluster.changes).toEqual([]);
 });
 
-test('rows that stay different can be rebuilt from the most complete node', async () => {
-  const { cluster, remove } = await loseHost2();
+test('a decision is checked, and passed on to the repair script', async () => {
+  const { cluster, run, remove } = await loseHost2();
   cluster.progress.n3 = { n2: 1000 };
-  cluster.rows.repaired = differing;
-  expectExit(await remove(), 75, 'add --source-of-truth db1=n3');
+  cluster.plans = [heldPlan];
+  expectExit(
+    await run('remove-host-2'),
+    78,
+    '--approve 0a1b2c3d   n3 is right: change n1 (160 deletes)',
+  );
   expectExit(await remove('--source-of-truth', 'db1=n2'), 64, 'db1=n1 or db1=n3');
   expectExit(await remove('--source-of-truth', 'db1=n3,bd1=n3'), 64, 'there is no database bd1');
   expectExit(await remove('--source-of-truth', 'db1'), 64, 'use --source-of-truth DB=NODE');
   expect(cluster.changes).toEqual([]);
 
-  cluster.rows.repaired = {};
-  expectExit(await remove('--source-of-truth', 'db1=n3'), 0);
-  expect(cluster.commands.join()).toContain("AND 'n3' <> ''");
-});
-
-/** n1 has missed rows of public.t, and a program called ace records its calls and its settings. */
-async function loseHost2WithAce(version: string, orchestrator?: 'systemd') {
-  const host = await loseHost2(orchestrator);
-  const { cluster, directory } = host;
-  storeCertificates(cluster);
-  cluster.progress.n3 = { n2: 1000 };
-  cluster.rows.compared = { for_ace: [{ table: 'public.t', source: 'n3' }] };
-  const program = `#!/bin/sh
-    if [ "$1" = --version ]; then echo '${version}' && exit; fi
-    echo "$*" >>${directory}/ace-calls
-    cp pg_service.conf ${directory}/
-    touch public_t_diffs-1.json`;
-  writeFileSync(join(directory, 'bin/ace'), program, { mode: 0o755 });
-  return host;
-}
-
-test('ACE inserts the missed rows first, and its success proves nothing', async () => {
-  const { cluster, run, remove, read } = await loseHost2WithAce('ace version 2.1.0', 'systemd');
-  expectExit(await run('remove-host-2'), 3);
-  expect(() => read('ace-calls')).toThrow('ENOENT');
-
-  cluster.rows.repaired = differing;
-  expectExit(await remove(), 75, 'ACE is copying the rows of n2 in public.t', 'differ in 160 rows');
-  const calls = read('ace-calls').trim().split('\n');
-  const argvs = calls.map((call) => ['ace', ...call.split(' ')]);
-  expect(findUndeclaredChanges(read('script.sh'), argvs)).toEqual([]);
-  expect(calls).toEqual([
-    'table-diff --against-origin n2 survivors public.t',
-    expect.stringMatching(
-      /^table-repair .* --insert-only --source-of-truth n3 survivors public.t$/u,
-    ),
-  ]);
-  expect(read('pg_service.conf').match(/^\[.*/gmu)).toEqual(['[survivors.n1]', '[survivors.n3]']);
-  expect(cluster.changes).toEqual([]);
-});
-
-test("on Swarm, ACE runs in an instance's network, and its failure stops nothing", async () => {
-  const { cluster, remove } = await loseHost2WithAce('ace version 2.1.0');
-  cluster.failingCommand = 'table-diff';
-  expectExit(await remove(), 0, 'ACE could not compare public.t');
-  expect(cluster.commands.join()).toMatch(/docker run --rm --network container:\S+ .* table-diff/u);
-  expect(cluster.commands.join()).toContain('pg_temp.repair_node');
-});
-
-test('ACE is left out if no survivor lacks commits of a lost node', async () => {
-  const { cluster, call } = await loseHost2WithAce('ace version 2.1.0');
-  expectExit(await call('remove-host-2', `insert_rows_with_ace db1 '["n1","n3"]' '[]'`), 0);
-  expect(cluster.commands.join()).not.toContain('pg_temp.compare');
-});
-
-test('another program called ace is left alone', async () => {
-  const { remove, read } = await loseHost2WithAce('Ace editor 2.1', 'systemd');
-  expectExit(await remove(), 0);
-  expect(() => read('ace-calls')).toThrow('ENOENT');
+  expectExit(await remove('--source-of-truth', 'db1=n3', '--approve', '0a1b2c3d'), 0);
+  expect(cluster.commands.join()).toMatch(/"source":"n3".*"approved":\["0a1b2c3d"\]/u);
 });
 
 test('an accepted difference is counted and left alone, and verification repeats it', async () => {
-  const { cluster, remove, call } = await loseHost2();
+  const { cluster, run, remove, call } = await loseHost2();
   cluster.progress.n3 = { n2: 1000 };
-  cluster.rows = { compared: differing, repaired: differing };
-  expectExit(await remove('--accept-divergence', 'db1'), 0, '160 rows of public.t. You have');
-  expect(cluster.commands.join()).not.toContain('pg_temp.repair_node');
+  cluster.plans = [heldPlan, heldPlan];
+  const accept = ['--accept-divergence', 'db1'];
+  expectExit(await run('remove-host-2', ...accept), 3, '160 rows of public.t');
+  expectExit(await remove(...accept), 0);
   expectExit(
     await call('verify', 'verify_databases'),
     0,
@@ -365,7 +309,39 @@ test('an accepted difference is counted and left alone, and verification repeats
     'host-2 was removed',
     'work that is left for db1',
   );
+  expect(cluster.commands.join()).not.toContain('pg_temp.change_nodes');
 });
+
+test.each([undefined, 'systemd'] as const)(
+  '--rebuild dumps a survivor, and drops it with the lost node (%s)',
+  async (orchestrator) => {
+    const { cluster, run, remove, read } = await loseHost2(orchestrator);
+    storeCertificates(cluster);
+    cluster.progress.n3 = { n2: 1000 };
+    expectExit(await remove('--rebuild', 'db1=n9'), 64, 'its nodes are: n1, n2, n3');
+    expectExit(
+      await run('remove-host-2', '--rebuild', 'db1=n1'),
+      3,
+      'run/db1.n1.dump',
+      'dropping n1, n2',
+    );
+
+    cluster.failingCommand = '-wFc';
+    expectExit(await remove('--rebuild', 'db1=n1'), 75, 'so it accepts writes again');
+    expect(cluster.commands.findLast((command) => command.includes('ALTER SYSTEM'))).toContain(
+      'RESET',
+    );
+    expect(cluster.changes).toEqual([]);
+
+    cluster.failingCommand = null;
+    expectExit(await remove('--rebuild', 'db1=n1'), 0, 'Dumping node n1');
+    expect(cluster.changes).toEqual([update, removal]);
+    expect(cluster.bodies[0]?.spec.nodes).toMatchObject([{ name: 'n3' }]);
+    expect(read('plan-recovery/run/dropped.db1.n1')).toBe('');
+    // The same option does not drop the new n1.
+    expectExit(await run('re-add-host-1', '--rebuild', 'db1=n1'), 3, /Add host-1 .* n1 from n3/u);
+  },
+);
 
 test('survivors that have applied the same last commit are equal, whatever their positions', async () => {
   const { cluster, run } = await loseHost2();
@@ -389,7 +365,7 @@ test('a survivor that cannot be queried does not count as equal', async () => {
 test('a survivor that is still starting is waited for', async () => {
   const { cluster, call } = await loseHost2();
   let attempts = 0;
-  cluster.forwardQuery = () => (++attempts > 4 ? '{"n2":{"lsn":900}}' : undefined);
+  cluster.forwardQuery = async () => (++attempts > 4 ? [200, '{"n2":{"lsn":900}}'] : [500, '']);
   const query = 'get_database db1 >db1.json; get_survivor_progress db1 db1.json n1';
   expectExit(await call('remove-host-2', `sleep() { :; }; ${query}`), 0, '"lsn":900');
 });

@@ -13,6 +13,8 @@ exec 3<>"/dev/tcp/127.0.0.1/$(<"${0%/*}/../port")" || exit 1
   printf '%s\0' "${0##*/}" "$@"
   printf '%s' "${input}"
 } >&3
-read -r _ status _ <&3 && [[ "${status}" == 200 ]] || exit 1
+read -r _ status _ <&3 || exit 1
 while read -r header <&3 && [[ "${header}" != $'\r' ]]; do :; done
-exec cat <&3
+if [[ "${status}" == 200 ]]; then exec cat <&3; fi
+cat <&3 >&2
+exit 1

@@ -220,13 +220,38 @@ test('phase 4 does not record an unreadable database list as empty', async () =>
 
 test('a database whose rows could not be compared is not verified', async () => {
   const { cluster, verify } = await startWith('healthy-three-nodes');
-  cluster.rows.repaired = null;
+  cluster.postgres['db1-n1-689qacsi'] = { irregularities: { has_discards: true } };
+  cluster.plans = [null];
   expectExit(await verify(), 75, /db1 +NOT VERIFIED .* could not be compared/u);
 });
 
+test.each([
+  [{ irregularities: null }, 'could not tell whether its nodes have missed anything'],
+  [{ schema: null }, 'the schemas of its nodes could not be read'],
+])('a node that answers %j is not verified', async (answers, message) => {
+  const { cluster, verify } = await startWith('healthy-three-nodes');
+  cluster.postgres['db1-n1-689qacsi'] = answers;
+  expectExit(await verify(), 75, 'NOT VERIFIED', message);
+});
+
 test('a table that could not be compared after a loss is noted', async () => {
-  const { cluster, verify, read } = await startWith('healthy-three-nodes');
-  cluster.rows.repaired = { skipped: ['public.one_way'] };
-  expectExit(await verify(), 0, /db1 +REPAIR .* rows may be missing from public.one_way/u);
-  expect(read('plan-recovery/repairs/db1')).toContain('public.one_way');
+  const { cluster, verify } = await startWith('healthy-three-nodes');
+  cluster.etcd.set(
+    'plan-recovery/losses/db1/n1',
+    '{"node":"n1","origin":"n2","after":1,"before":2}',
+  );
+  const question = {
+    table: 'public.one_way',
+    obstacle: 'it is so',
+    is_blocking: true,
+    choices: [],
+  };
+  cluster.plans = [{ questions: [question] }];
+  expectExit(
+    await verify(),
+    0,
+    /db1 +REPAIR .* public.one_way cannot be compared, because it is so/u,
+  );
+  expect(cluster.etcd.get('plan-recovery/verdicts/db1')).toContain('public.one_way');
+  expect(cluster.etcd.has('plan-recovery/losses/db1/n1')).toBe(true);
 });

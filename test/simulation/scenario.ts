@@ -1,6 +1,6 @@
 // Turns a seed into a cluster, an incident and a schedule of faults.
 
-import { createHash } from 'node:crypto';
+import { createRandom, type Random } from '../tools/random.ts';
 
 type Fate = 'alive' | 'returning' | 'replaced' | 'gone';
 
@@ -68,18 +68,6 @@ export interface Scenario {
 }
 
 /** Each choice depends only on the seed and its own name, so adding one leaves the others as they are. */
-function createRandom(seed: number) {
-  const below = (name: string, limit: number) =>
-    createHash('sha256').update(`${seed} ${name}`).digest().readUInt32BE() % limit;
-  return {
-    below,
-    chance: (name: string, percent: number) => below(name, 100) < percent,
-    pick: <const T>(name: string, values: readonly T[]) => values[below(name, values.length)] as T,
-  };
-}
-
-type Random = ReturnType<typeof createRandom>;
-
 /** Some are prefixes of others, to catch matching by substring. */
 const serverIds = ['host-1', 'host-10', 'host-2', 'a-host-1', 'host-21', 'host-3', 'host-4'];
 

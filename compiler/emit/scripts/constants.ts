@@ -1,5 +1,6 @@
 // The constants that bash functions read. A script declares only those that it uses.
 
+import { posix } from 'node:path';
 import type { Host } from '../../cluster/hosts.ts';
 import { apiTls, apiUrl, clientUrl, peerUrl, runName, swarmAddress } from '../../plan/addresses.ts';
 import type { Plan, Script } from '../../plan/ir.ts';
@@ -82,6 +83,7 @@ export function getScriptConstants(script: Script, view: ScriptView): Constants 
     PREPARE_SCRIPT: view.prepare,
     PREVIOUS_SCRIPT: view.after,
     UNDO_SCRIPT: view.undo,
+    REPAIR_SCRIPT: posix.relative(posix.dirname(`/${script.path}`), `/${view.repair}`),
     // The plan's own text is part of its digest, and dates from when writes had to be paused.
     NEXT: script.next.replace(/^resume writes, and /u, ''),
     REJOIN_ADVICE:

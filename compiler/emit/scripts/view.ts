@@ -31,6 +31,7 @@ export function createViewBuilder(plan: Plan) {
       undo: getPath('undo', host),
       removal: getPath('remove', subject),
       join: getPath('join', subject) || getPath('client-clear', subject),
+      repair: getPath('repair', plan.recovery.host),
       saving: getPath('snapshot', subject),
       ifNeeded: when === 'if-needed',
       isRecoveryHost: host === plan.recovery.host,
@@ -67,6 +68,7 @@ function buildPlanView(plan: Plan, hosts: readonly HostView[], recoveryHost: Hos
       .map(({ subject }) => subject),
     totalLoss,
     restoresBackup: !usesLocalData,
+    repairsRows: recovery.repairRows !== false,
     restart: recovery.restart,
     restartsTogether: recovery.restart === 'all-at-once',
     snapshot: {

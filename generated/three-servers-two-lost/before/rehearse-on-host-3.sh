@@ -33,7 +33,7 @@ awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: 
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
   exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
-    PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
+    PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_LOCK_FD="${PLAN_LOCK_FD:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -299,6 +299,7 @@ set_option() {
       value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
+    REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -3230,7 +3231,8 @@ clean_up() {
 enter_data_dir() {
   local directory
   directory=$(get_existing_parent "${DATA_DIR}")
-  exec {LOCK_FD}<"${directory}"
+  LOCK_FD="${PLAN_LOCK_FD:-}" # a script that starts this one shares its lock
+  if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
   if ! flock --timeout 10 "${LOCK_FD}"; then
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
       "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
@@ -3257,6 +3259,7 @@ start_log() {
 
 main() {
   parse_options "$@"
+  if [[ -n "${OPTIONS[--json]:-}" ]]; then exec 3>&2; fi
   printf -v COMMAND_LINE ' %q' "${SELF}" "$@"
   COMMAND_LINE="${COMMAND_LINE# }"
   if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${COMMAND_LINE}"; fi

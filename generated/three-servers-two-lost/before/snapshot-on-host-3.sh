@@ -36,7 +36,7 @@ awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: 
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
   exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
-    PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
+    PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_LOCK_FD="${PLAN_LOCK_FD:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -249,6 +249,7 @@ set_option() {
       value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
+    REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -1398,12 +1399,11 @@ find_database_container() {
 # network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local connection container
+  local connection settings container
   local -a psql_command
-  connection=$(get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
-    + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"') || return
-  psql_command=(env "PGDATABASE=${database_name}"
-    psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
+  connection=$(get_connection "${database}" "${instance}") || return
+  settings=$(sql_configure_session)
+  psql_command=(env "PGDATABASE=${database_name}" psql -XAtwq -d "${connection}" -c "${settings}" -c "${sql}")
   container=$(find_database_container "${database}") || return
   if [[ -n "${container}" ]]; then
     with_timeout "${query_seconds:-30}" 'docker' exec "${container}" "${psql_command[@]}"
@@ -1411,6 +1411,12 @@ query_instance() {
     # Rarely: the database has no instance on this host
     run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
   fi
+}
+
+get_connection() {
+  local database="$1" instance="$2"
+  get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
+    + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert) user=pgedge connect_timeout=10"'
 }
 
 # Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
@@ -1443,6 +1449,26 @@ probe_service_task() {
   local state
   state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
   echo "${state%% *}"
+}
+
+# == configure-session.sql
+
+# Begins every session of these scripts, so that no setting of the user's applies to it. With the user's search path, a
+# function of theirs could also take the place of a built-in one, and run as the superuser.
+sql_configure_session() {
+  cat <<'SQL'
+    SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+    SET search_path = pg_catalog, pg_temp;
+    DO $$ BEGIN
+      PERFORM set_config(name, value, false) FROM pg_settings JOIN (VALUES
+        ('statement_timeout', '0'), ('transaction_timeout', '0'), ('lock_timeout', '1 min'),
+        ('idle_session_timeout', '0'), ('idle_in_transaction_session_timeout', '0'),
+        ('default_transaction_read_only', 'off'), ('default_transaction_isolation', 'read committed'),
+        ('standard_conforming_strings', 'on'), ('array_nulls', 'on'), ('DateStyle', 'ISO'),
+        ('client_min_messages', 'error'), ('jit', 'off'),
+        ('spock.enable_ddl_replication', 'off'), ('event_triggers', 'off')) AS wanted (name, value) USING (name);
+    END $$;
+SQL
 }
 
 # == find-gaps.jq
@@ -1625,7 +1651,10 @@ sql_node_profile() {
       memberships AS (
         SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name, 'columns', set_att_list,
           'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
-        FROM spock.replication_set_table JOIN spock.replication_set USING (set_id) GROUP BY 1),
+        FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
+        -- Baselines spell a filter for the user's search path. This query has been parsed by the time that it is set.
+        WHERE (SELECT set_config(name, reset_val, true) FROM pg_settings WHERE name = 'search_path') IS NOT NULL
+        GROUP BY 1),
       consumers AS (
         SELECT refobjid AS sequence, adrelid AS relation, adnum AS number, pg_get_expr(adbin, adrelid) AS expression
         FROM pg_depend JOIN pg_attrdef d ON classid = 'pg_attrdef'::regclass AND d.oid = objid
@@ -2283,7 +2312,8 @@ clean_up() {
 enter_data_dir() {
   local directory
   directory=$(get_existing_parent "${DATA_DIR}")
-  exec {LOCK_FD}<"${directory}"
+  LOCK_FD="${PLAN_LOCK_FD:-}" # a script that starts this one shares its lock
+  if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
   if ! flock --timeout 10 "${LOCK_FD}"; then
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
       "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
@@ -2310,6 +2340,7 @@ start_log() {
 
 main() {
   parse_options "$@"
+  if [[ -n "${OPTIONS[--json]:-}" ]]; then exec 3>&2; fi
   printf -v COMMAND_LINE ' %q' "${SELF}" "$@"
   COMMAND_LINE="${COMMAND_LINE# }"
   if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${COMMAND_LINE}"; fi

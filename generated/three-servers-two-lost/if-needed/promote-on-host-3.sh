@@ -64,7 +64,7 @@ awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: 
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
   exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
-    PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
+    PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_LOCK_FD="${PLAN_LOCK_FD:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -287,6 +287,7 @@ set_option() {
       value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
+    REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -1198,12 +1199,11 @@ find_database_container() {
 # network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local connection container
+  local connection settings container
   local -a psql_command
-  connection=$(get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
-    + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"') || return
-  psql_command=(env "PGDATABASE=${database_name}"
-    psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
+  connection=$(get_connection "${database}" "${instance}") || return
+  settings=$(sql_configure_session)
+  psql_command=(env "PGDATABASE=${database_name}" psql -XAtwq -d "${connection}" -c "${settings}" -c "${sql}")
   container=$(find_database_container "${database}") || return
   if [[ -n "${container}" ]]; then
     with_timeout "${query_seconds:-30}" 'docker' exec "${container}" "${psql_command[@]}"
@@ -1211,6 +1211,12 @@ query_instance() {
     # Rarely: the database has no instance on this host
     run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
   fi
+}
+
+get_connection() {
+  local database="$1" instance="$2"
+  get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
+    + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert) user=pgedge connect_timeout=10"'
 }
 
 # Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
@@ -1295,6 +1301,26 @@ read_wal() {
 
 # Spock's connection strings hold names on the database's own network, which follow a host that moves.
 repoint_subscriptions() { :; }
+
+# == configure-session.sql
+
+# Begins every session of these scripts, so that no setting of the user's applies to it. With the user's search path, a
+# function of theirs could also take the place of a built-in one, and run as the superuser.
+sql_configure_session() {
+  cat <<'SQL'
+    SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+    SET search_path = pg_catalog, pg_temp;
+    DO $$ BEGIN
+      PERFORM set_config(name, value, false) FROM pg_settings JOIN (VALUES
+        ('statement_timeout', '0'), ('transaction_timeout', '0'), ('lock_timeout', '1 min'),
+        ('idle_session_timeout', '0'), ('idle_in_transaction_session_timeout', '0'),
+        ('default_transaction_read_only', 'off'), ('default_transaction_isolation', 'read committed'),
+        ('standard_conforming_strings', 'on'), ('array_nulls', 'on'), ('DateStyle', 'ISO'),
+        ('client_min_messages', 'error'), ('jit', 'off'),
+        ('spock.enable_ddl_replication', 'off'), ('event_triggers', 'off')) AS wanted (name, value) USING (name);
+    END $$;
+SQL
+}
 
 # == has-commits.sql
 
@@ -1413,7 +1439,10 @@ sql_node_profile() {
       memberships AS (
         SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name, 'columns', set_att_list,
           'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
-        FROM spock.replication_set_table JOIN spock.replication_set USING (set_id) GROUP BY 1),
+        FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
+        -- Baselines spell a filter for the user's search path. This query has been parsed by the time that it is set.
+        WHERE (SELECT set_config(name, reset_val, true) FROM pg_settings WHERE name = 'search_path') IS NOT NULL
+        GROUP BY 1),
       consumers AS (
         SELECT refobjid AS sequence, adrelid AS relation, adnum AS number, pg_get_expr(adbin, adrelid) AS expression
         FROM pg_depend JOIN pg_attrdef d ON classid = 'pg_attrdef'::regclass AND d.oid = objid
@@ -1519,19 +1548,15 @@ SQL
 }
 
 # ==== 11. Rows ========================================================================================================
-# Compares the rows of a database's nodes while applications write, and copies what a node has missed. Spock keeps the origin
-# and commit time of every row, so a difference is repaired only if a known loss explains it. Any other is reported,
-# unless the operator names a source of truth.
+# Finds out from positions and logs whether a node has missed anything, and compares the nodes' schemas. Only the repair script
+# reads or writes an application's rows. It changes one only if evidence ties it to a known loss, or the operator has approved.
 #
 # State in plan-recovery/, on disk or in etcd: losses
 
-# == rows.sh
-# Runs the comparison. It is one session on a primary, which reads from all nodes, so no row passes through this script.
-#
+# == losses.sh
 # A loss says which commits a node has missed. Its times are those of the origin's clock, in seconds:
 #   {node, origin, after, before}    those of the origin between two times
 #   {node, origin, after, reached}   those after a time, up to the furthest that any node has reached
-#   {node}                           any, because it is a new copy
 
 # The evidence for a loss does not last, so it waits in etcd until all nodes can be compared.
 record_loss() {
@@ -2581,7 +2606,6 @@ SQL
 # Writes: setval, on this node only
 sql_skip_keys() {
   cat <<'SQL'
-    SET TRANSACTION READ WRITE;
     SELECT count(setval(format('%I.%I', schemaname, sequencename), (last_value + increment_by * steps)::bigint))
     FROM pg_sequences, CAST(CASE WHEN increment_by > 0 THEN max_value ELSE min_value END AS numeric) AS bound,
       least(10000, div(bound - last_value, increment_by * 100.0)) AS steps
@@ -2672,7 +2696,8 @@ clean_up() {
 enter_data_dir() {
   local directory
   directory=$(get_existing_parent "${DATA_DIR}")
-  exec {LOCK_FD}<"${directory}"
+  LOCK_FD="${PLAN_LOCK_FD:-}" # a script that starts this one shares its lock
+  if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
   if ! flock --timeout 10 "${LOCK_FD}"; then
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
       "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
@@ -2699,6 +2724,7 @@ start_log() {
 
 main() {
   parse_options "$@"
+  if [[ -n "${OPTIONS[--json]:-}" ]]; then exec 3>&2; fi
   printf -v COMMAND_LINE ' %q' "${SELF}" "$@"
   COMMAND_LINE="${COMMAND_LINE# }"
   if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${COMMAND_LINE}"; fi

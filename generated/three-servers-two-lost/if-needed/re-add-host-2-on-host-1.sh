@@ -8,14 +8,18 @@
 # nodes from the most complete survivor, and updates the etcd members in every Patroni configuration.
 # Applications keep writing: a new node rejects clients until its replication is verified in both directions.
 #
-# Cannot be undone: deleting what a failed attempt has added, and repairing the rows in which a new node differs.
+# Cannot be undone: deleting what a failed attempt has added.
 #
 # Options:
 #   --apply   make the changes
 #   --all   add every host that has joined again, in the same update
 #   --writes-paused   applications have stopped writing, so do not close the new nodes
 #   --skip-verification DB,DB   open the new nodes of these databases without completing or verifying them
-#   --source-of-truth DB=NODE,...   where rows differ for no known reason, give the other nodes this node's version
+#   --approve ID,ID   take these choices of a repair plan
+#   --source-of-truth DB=NODE,...   for every table whose rows differ for no known reason, approve this node's version
+#   --no-repair   compare rows and report, but change none
+#   --compare-for N   stop comparing a database after this many seconds, instead of 600; the next run goes on
+#   --skip-rows   in a dry run, read no application table
 #   --database DB,DB   add hosts to these databases only
 #   --source-node NODE   copy or restore this node instead
 #   --release DB,DB   cancel a stuck operation of these databases, and update them even if a node has no primary
@@ -38,30 +42,28 @@
 #       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #   extend_database:
-#       docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
-#       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  [rarely, if the recovery host is a new machine]  @run_comparison:13
-#       etcdctl del --prefix plan-recovery/losses/<database>/  [rarely, if the recovery host is a new machine]  [if a replica has been promoted]  @forget_losses:7
-#       docker service rm plan-recovery-query-$database  [rarely, if the recovery host is a new machine]  [rarely, if ACE is installed or bundled]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
-#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if ACE is installed or bundled]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
-#     ! docker run --rm ... --entrypoint /ace ...  (ACE inserts the rows that a surviving node has missed)  [rarely, if the recovery host is a new machine]  [rarely, if ACE is installed or bundled]  @run_ace:9
-#     ! psql INSERT ... UPDATE ... DELETE ...  (the changes that a node has missed; keeps the rows that they replace)  [rarely, if the recovery host is a new machine]  [if a surviving node has missed commits]  @repair_rows:6
-#       docker service rm plan-recovery-query-$database  [rarely, if the recovery host is a new machine]  [if a surviving node has missed commits]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
-#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [if a surviving node has missed commits]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
-#       psql CREATE TEMP TABLE disk  (for the output of df, even in a dry run)  [rarely, if the recovery host is a new machine]  @get_disk_usage:7
-#       docker service rm plan-recovery-query-$database  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
-#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
-#     ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine]  @remove_database_hosts:16
-#     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]  @release_database:10
-#       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if --release is given]  @mark_database_failed:6
-#       etcdctl put <key root>/resource_state/$database  (bypasses the API, to record what that task has changed)  [rarely, if the recovery host is a new machine]  [rarely, if the last update was cancelled]  @save_cancelled_work:17
-#       etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine]  @edit_removal_record:7
-#       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine]  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
-#       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if the recovery host is a new machine]  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
-#       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [rarely, if the recovery host is a new machine]  [if a node is copied from an idle database]  @commit_empty_transaction:6
-#       psql CHECKPOINT  (on a primary, if the copy of a new replica is waiting for one)  [rarely, if the recovery host is a new machine]  [if a replica is copied]  @end_wait_for_checkpoint:8
-#       etcdctl del /patroni/<node>/leader  [rarely, if the recovery host is a new machine]  [if a dropped node had replicas]  [rarely, if a held node has been removed from its database]  @drop_hold:8
-#       etcdctl del plan-recovery/holds/<node>  [rarely, if the recovery host is a new machine]  [if a dropped node had replicas]  @forget_hold:3
+#       docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
+#       psql ALTER SYSTEM ... default_transaction_read_only  (on, until the new primary is prepared)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if --rebuild is given]  @set_read_only:6
+#       docker service rm plan-recovery-query-$database  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if --rebuild is given]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if --rebuild is given]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
+#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if --rebuild is given]  @catch_up:6
+#       docker exec ... pg_dump ...  (of the node that is rebuilt, to $RUN_DIR)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if --rebuild is given]  @dump_instance:11
+#       etcdctl del --prefix plan-recovery/losses/<database>/  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [if a replica has been promoted]  @forget_losses:7
+#       psql CREATE TEMP TABLE disk  (for the output of df, even in a dry run)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  @get_disk_usage:7
+#       docker service rm plan-recovery-query-$database  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
+#     ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  @remove_database_hosts:19
+#     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if --release is given]  @release_database:10
+#       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if --release is given]  @mark_database_failed:6
+#       etcdctl put <key root>/resource_state/$database  (bypasses the API, to record what that task has changed)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if the last update was cancelled]  @save_cancelled_work:17
+#       etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine, or a node is rebuilt]  @edit_removal_record:7
+#       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
+#       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
+#       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [if a node is copied from an idle database]  @commit_empty_transaction:6
+#       psql CHECKPOINT  (on a primary, if the copy of a new replica is waiting for one)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [if a replica is copied]  @end_wait_for_checkpoint:8
+#       etcdctl del /patroni/<node>/leader  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [if a dropped node had replicas]  [rarely, if a held node has been removed from its database]  @drop_hold:8
+#       etcdctl del plan-recovery/holds/<node>  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [if a dropped node had replicas]  @forget_hold:3
 #     ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]  @rebuild_database:9
 #     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]  @release_database:10
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]  @mark_database_failed:6
@@ -96,20 +98,20 @@
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied from an idle database]  @commit_empty_transaction:6
 #       psql CHECKPOINT  (on a primary, if the copy of a new replica is waiting for one)  [if a replica is copied]  @end_wait_for_checkpoint:8
-#       psql DELETE FROM ...  (on the rebuilt node only: the rows of that copy, which starts over)  [if a node is copied]  [rarely, if an earlier run has left a table being copied]  [rarely, if Spock has failed to copy a table]  @restart_table_copies:7
+#       psql CREATE SCHEMA plan_sandbox ... ALTER ROLE  (to run a statement as the table's owner; never committed)  [if a node is copied]  [rarely, if an earlier run has left a table being copied]  [rarely, if Spock has failed to copy a table]  @restart_table_copies:6
+#       psql DELETE FROM ...  (on the rebuilt node only: the rows of that copy, which starts over)  [if a node is copied]  [rarely, if an earlier run has left a table being copied]  [rarely, if Spock has failed to copy a table]  @restart_table_copies:9
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied]  [rarely, if an earlier run has left a table being copied]  @commit_empty_transaction:6
 #       etcdctl put plan-recovery/baselines/$database  [if a node is copied]  @save_baseline:6
 #       psql ...  (the replication sets, subscriptions, extensions and materialized views that the rebuilt node had)  [if a node is copied]  @close_gaps:10
 #       psql SELECT spock.sub_disable(...)  (on the rebuilt node, until its tables are copied)  [if a node is copied]  @copy_own_sets:13
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data)  [if a node is copied]  @catch_up:6
 #       psql SELECT spock.sub_resync_table(...)  (on the rebuilt node)  [if a node is copied]  @copy_own_sets:17
-#       psql DELETE FROM ...  (on the rebuilt node only: the rows of that copy, which starts over)  [if a node is copied]  [rarely, if Spock has failed to copy a table]  @restart_table_copies:7
+#       psql CREATE SCHEMA plan_sandbox ... ALTER ROLE  (to run a statement as the table's owner; never committed)  [if a node is copied]  [rarely, if Spock has failed to copy a table]  @restart_table_copies:6
+#       psql DELETE FROM ...  (on the rebuilt node only: the rows of that copy, which starts over)  [if a node is copied]  [rarely, if Spock has failed to copy a table]  @restart_table_copies:9
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied]  @commit_empty_transaction:6
 #       psql SELECT spock.sub_enable(...)  (on the rebuilt node)  [if a node is copied]  @copy_own_sets:26
-#       psql ALTER SEQUENCE ...  (on the rebuilt node only: its old range, after its last key)  [if a node is copied]  @restore_sequences:8
-#     ! psql INSERT ... UPDATE ... DELETE ...  (the changes that a node has missed; keeps the rows that they replace)  [if a node is copied]  @repair_rows:6
-#       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  [if a node is copied]  @run_comparison:13
-#       etcdctl del --prefix plan-recovery/losses/<database>/  [if a node is copied]  [if a replica has been promoted]  @forget_losses:7
+#       psql CREATE SCHEMA plan_sandbox ... ALTER ROLE  (to run a statement as the table's owner; never committed)  [if a node is copied]  @restore_sequences:7
+#       psql ALTER SEQUENCE ...  (on the rebuilt node only: its old range, after its last key)  [if a node is copied]  @restore_sequences:9
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
 #       POST http://192.168.104.1:3000/v1/databases/$database  (opens the new nodes, and adds their replicas and services)  [if a node is copied]  @open_database:14
@@ -118,10 +120,8 @@
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
-#     ! psql INSERT ... UPDATE ... DELETE ...  (the changes that a node has missed; keeps the rows that they replace)  [if a database has several nodes]  @repair_rows:6
-#       psql CREATE TEMP TABLE ...  (compares the rows of all nodes, even in a dry run)  [if a database has several nodes]  @run_comparison:13
-#       etcdctl del --prefix plan-recovery/losses/<database>/  [if a database has several nodes]  [if a replica has been promoted]  @forget_losses:7
 #       etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]  @save_repair_notes:9
+#       etcdctl put plan-recovery/schemas/<database>  [rarely, if --approve is given]  @save_approved_schemas:6
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -129,7 +129,7 @@ awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: 
 if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
   exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
-    PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
+    PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_LOCK_FD="${PLAN_LOCK_FD:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -140,6 +140,7 @@ readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
 declare API_URL='http://192.168.104.1:3000'
 declare PEER_URL='https://192.168.104.1:2380'
+readonly REPAIR_SCRIPT='repair-on-host-1.sh'
 declare NEXT='run bash recover.sh to verify again'
 readonly REJOIN_ADVICE='run on host-1: bash recover.sh --gone host-2; then on host-2: bash recover.sh'
 readonly PLAN='acme-host-1-06c4b23ddce6'
@@ -180,7 +181,11 @@ readonly -A OPTION_SYNTAX=(
   ['--all']=''
   ['--writes-paused']=''
   ['--skip-verification']='DB,DB'
+  ['--approve']='ID,ID'
   ['--source-of-truth']='DB=NODE,...'
+  ['--no-repair']=''
+  ['--compare-for']='N'
+  ['--skip-rows']=''
   ['--database']='DB,DB'
   ['--source-node']='NODE'
   ['--release']='DB,DB'
@@ -188,7 +193,7 @@ readonly -A OPTION_SYNTAX=(
   ['--parallel']='N'
   ['--no-verification']=''
 )
-readonly IRREVERSIBLE='deleting what a failed attempt has added, and repairing the rows in which a new node differs.'
+readonly IRREVERSIBLE='deleting what a failed attempt has added.'
 
 # ---- main: the preflight checks, then the steps.
 
@@ -199,7 +204,8 @@ preflight() {
   require_restored_cluster
   require_host_joined 'host-2'
   load_databases
-  require_valid_source_option
+  require_valid_repair_options
+  EXIT_HOOKS+=(stop_repair_scripts)
   MOVES=$(list_moves)
   select_databases
   # A host that left its databases with --also is still registered, but has not joined again.
@@ -416,6 +422,7 @@ set_option() {
       value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
+    REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -1292,15 +1299,6 @@ get_instance_access() (
     && jq -nce --arg id "${instance}" 'input[$id]' "${access_file}"
 )
 
-# Writes the superuser's certificates from get_instance_access to PREFIX.NAME, which has to be in memory.
-write_certificates() {
-  local access="$1" prefix="$2"
-  local name
-  for name in ca_cert superuser_cert superuser_key; do
-    jq -er --arg name "${name}" '.[$name]' <<<"${access}" | base64 -d >"${prefix}.${name}" || return
-  done
-}
-
 forget_instance_access() {
   local database="$1"
   : >"${SCRATCH}/access.${database}"
@@ -1636,12 +1634,11 @@ find_database_container() {
 # network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local connection container
+  local connection settings container
   local -a psql_command
-  connection=$(get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
-    + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"') || return
-  psql_command=(env "PGDATABASE=${database_name}"
-    psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
+  connection=$(get_connection "${database}" "${instance}") || return
+  settings=$(sql_configure_session)
+  psql_command=(env "PGDATABASE=${database_name}" psql -XAtwq -d "${connection}" -c "${settings}" -c "${sql}")
   container=$(find_database_container "${database}") || return
   if [[ -n "${container}" ]]; then
     with_timeout "${query_seconds:-30}" 'docker' exec "${container}" "${psql_command[@]}"
@@ -1649,6 +1646,27 @@ query_instance() {
     # Rarely: the database has no instance on this host
     run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
   fi
+}
+
+get_connection() {
+  local database="$1" instance="$2"
+  get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
+    + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert) user=pgedge connect_timeout=10"'
+}
+
+# Writes a dump in pg_dump's custom format. The log of a temporary service could not carry one.
+dump_instance() {
+  local database="$1" instance="$2" database_name="$3" file="$4"
+  local connection container
+  connection=$(get_connection "${database}" "${instance}") || return
+  container=$(find_database_container "${database}") || return
+  if [[ -z "${container}" ]]; then
+    echo "this needs an instance of database ${database} on ${HOST}"
+    return 1
+  fi
+  # Change: docker exec ... pg_dump ... (of the node that is rebuilt, to $RUN_DIR)
+  with_timeout "${query_seconds}" 'docker' exec "${container}" env "PGDATABASE=${database_name}" \
+    pg_dump -wFc -d "${connection}" >"${file}"
 }
 
 # Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
@@ -2012,6 +2030,26 @@ sql_commit_empty_transaction() {
 SQL
 }
 
+# == configure-session.sql
+
+# Begins every session of these scripts, so that no setting of the user's applies to it. With the user's search path, a
+# function of theirs could also take the place of a built-in one, and run as the superuser.
+sql_configure_session() {
+  cat <<'SQL'
+    SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+    SET search_path = pg_catalog, pg_temp;
+    DO $$ BEGIN
+      PERFORM set_config(name, value, false) FROM pg_settings JOIN (VALUES
+        ('statement_timeout', '0'), ('transaction_timeout', '0'), ('lock_timeout', '1 min'),
+        ('idle_session_timeout', '0'), ('idle_in_transaction_session_timeout', '0'),
+        ('default_transaction_read_only', 'off'), ('default_transaction_isolation', 'read committed'),
+        ('standard_conforming_strings', 'on'), ('array_nulls', 'on'), ('DateStyle', 'ISO'),
+        ('client_min_messages', 'error'), ('jit', 'off'),
+        ('spock.enable_ddl_replication', 'off'), ('event_triggers', 'off')) AS wanted (name, value) USING (name);
+    END $$;
+SQL
+}
+
 # == describe-task-progress.jq
 
 # Reads a task's log and then the Patroni keys of its database. Prints the latest step, and the amount of WAL of each of
@@ -2338,7 +2376,10 @@ sql_node_profile() {
       memberships AS (
         SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name, 'columns', set_att_list,
           'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
-        FROM spock.replication_set_table JOIN spock.replication_set USING (set_id) GROUP BY 1),
+        FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
+        -- Baselines spell a filter for the user's search path. This query has been parsed by the time that it is set.
+        WHERE (SELECT set_config(name, reset_val, true) FROM pg_settings WHERE name = 'search_path') IS NOT NULL
+        GROUP BY 1),
       consumers AS (
         SELECT refobjid AS sequence, adrelid AS relation, adnum AS number, pg_get_expr(adbin, adrelid) AS expression
         FROM pg_depend JOIN pg_attrdef d ON classid = 'pg_attrdef'::regclass AND d.oid = objid
@@ -2493,6 +2534,41 @@ jq_rebuild_resource_state() {
     | {database_id, state: (reduce $changes[] as $change (.state; record($change)))}' "$@"
 }
 
+# == run-as-owner.sql
+
+# Defines `run_as_owner`, for a statement on an application's table. Even planning one can call the owner's functions.
+# Postgres refreshes a materialized view as its owner, in the same restricted mode in which Spock applies a change. Such
+# a function can then neither leave that role nor leave anything behind in the session.
+# Writes: CREATE SCHEMA plan_sandbox and ALTER ROLE, which last only for the statement
+sql_run_as_owner() {
+  cat <<'SQL'
+    SET session_replication_role = replica;
+    CREATE FUNCTION pg_temp.run_as_owner(relation regclass, columns text, statement text, path text = 'pg_catalog')
+    RETURNS SETOF record LANGUAGE plpgsql AS $$
+    DECLARE owner regrole; needs_bypass boolean;
+    BEGIN
+      -- As under Spock, the functions of an ordinary owner find their tables in the usual search path.
+      SELECT relowner, relforcerowsecurity AND NOT (rolbypassrls OR rolsuper),
+        concat_ws(', ', path, CASE WHEN NOT rolsuper THEN nullif(reset_val, '') END) INTO owner, needs_bypass, path
+      FROM pg_class JOIN pg_roles ON pg_roles.oid = relowner, pg_settings
+      WHERE pg_class.oid = relation AND name = 'search_path';
+      CREATE SCHEMA plan_sandbox;
+      EXECUTE format($sql$
+        CREATE FUNCTION plan_sandbox.run(text, text) RETURNS TABLE (%s) LANGUAGE plpgsql
+          AS 'BEGIN PERFORM set_config(''search_path'', $1, true); RETURN QUERY EXECUTE $2; END';
+        GRANT EXECUTE ON FUNCTION plan_sandbox.run TO PUBLIC $sql$, columns);
+      EXECUTE format('CREATE MATERIALIZED VIEW plan_sandbox.result AS SELECT * FROM plan_sandbox.run(%L, %L) WITH NO DATA',
+        path, statement);
+      EXECUTE format('ALTER MATERIALIZED VIEW plan_sandbox.result OWNER TO %s', owner);
+      IF needs_bypass THEN EXECUTE format('ALTER ROLE %s BYPASSRLS', owner); END IF;
+      REFRESH MATERIALIZED VIEW plan_sandbox.result;
+      IF needs_bypass THEN EXECUTE format('ALTER ROLE %s NOBYPASSRLS', owner); END IF;
+      RETURN QUERY EXECUTE 'TABLE plan_sandbox.result';
+      DROP SCHEMA plan_sandbox CASCADE;
+    END $$;
+SQL
+}
+
 # == streamed-megabytes.sql
 
 # How much a primary has sent to the replicas that are being copied from it.
@@ -2526,175 +2602,15 @@ SQL
 }
 
 # ==== 11. Rows ========================================================================================================
-# Compares the rows of a database's nodes while applications write, and copies what a node has missed. Spock keeps the origin
-# and commit time of every row, so a difference is repaired only if a known loss explains it. Any other is reported,
-# unless the operator names a source of truth.
+# Finds out from positions and logs whether a node has missed anything, and compares the nodes' schemas. Only the repair script
+# reads or writes an application's rows. It changes one only if evidence ties it to a known loss, or the operator has approved.
 #
-# State in plan-recovery/, on disk or in etcd: losses, repairs
+# State in plan-recovery/, on disk or in etcd: losses, repairs, verdicts
 
-# == ace.sh
-# Runs pgEdge's documented repair, where its tool ACE is installed or bundled. ACE only gets to insert: an update of its
-# would overwrite whatever an application has written since its diff. It also misses deletes, and exits with 0 after an
-# error. So repair_rows always follows, checks the result, and does the rest.
-
-# Other programs are called ace too.
-has_ace() {
-  local version
-  version=$(command 'ace' --version 2>/dev/null) || return
-  [[ "${version}" =~ ^ace\ version\ v?2\.[1-9] ]]
-}
-
-insert_rows_with_ace() {
-  local database="$1" nodes="$2" losses="$3"
-  local directory="${SCRATCH}/ace" tables origins table source origin
-  origins=$(jq -r 'map(.origin) | unique[]' <<<"${losses}")
-  if [[ -z "${origins}" ]]; then return 0; fi
-  tables=$(compare_rows "${database}" "${nodes}" "${losses}" | jq -r '.for_ace[]? | "\(.table) \(.source)"')
-  if [[ -z "${tables}" ]]; then return 0; fi
-  if ! configure_ace "${database}" "${nodes}" "${directory}"; then
-    warn "going on without ACE, because the addresses and certificates of database ${database} could not be read"
-    return 0
-  fi
-  while read -r table source; do
-    for origin in ${origins}; do
-      copy_missing_rows "${database}" "${directory}" "${table}" "${origin}" "${source}" </dev/null
-    done
-  done <<<"${tables}"
-}
-
-# The directory is in memory, because it gets the superuser's keys and the rows that differ.
-configure_ace() {
-  local database="$1" nodes="$2" directory="$3"
-  local database_file="${directory}/database.json" name primaries node instance access
-  mkdir -p -- "${directory}"
-  get_database "${database}" >"${database_file}" || return
-  name=$(jq -r .spec.database_name "${database_file}")
-  primaries=$(get_profiles "${database}" "${database_file}" \
-    | jq -r --argjson nodes "${nodes}" '$nodes[] as $node | "\($node) \(.[$node].instance)"') || return
-  jq_build_ace_settings -n >"${directory}/ace.yaml"
-  while read -r node instance; do
-    access=$(get_instance_access "${database}" "${instance}") || return
-    write_certificates "${access}" "${directory}/${node}" || return
-    jq_describe_ace_node -r --arg node "${node}" --arg name "${name}" <<<"${access}"
-  done <<<"${primaries}" | replace_former_addresses '^host=' >"${directory}/pg_service.conf"
-}
-
-copy_missing_rows() {
-  local database="$1" directory="$2" table="$3" origin="$4" source="$5"
-  local diff_file error status=0
-  run rm -f -- "${directory}"/*_diffs-*.json
-  run_ace "${database}" "${directory}" table-diff --against-origin "${origin}" survivors "${table}" || status=$?
-  if diff_file=$(compgen -G "${directory}/*_diffs-*.json"); then
-    info "ACE is copying the rows of ${origin} in ${table} from ${source}, in database ${database}"
-    run_ace "${database}" "${directory}" table-repair --diff-file "${diff_file}" --recovery-mode --preserve-origin \
-      --insert-only --source-of-truth "${source}" survivors "${table}" \
-      || info "ACE has failed, so ${table} is repaired without it"
-  elif error=$(grep -m 1 -E 'ERRO|FATA' "${SCRATCH}/output") || ((status != 0)); then
-    # Unlike those of a repair, the errors of a diff quote no rows.
-    info "ACE could not compare ${table} in database ${database}, so it is repaired without ACE: ${error:-status ${status}}"
-  else
-    debug "ACE reports no missing rows of ${origin} in ${table}, in database ${database}"
-  fi
-}
-
-# == rows.sh
-# Runs the comparison. It is one session on a primary, which reads from all nodes, so no row passes through this script.
-#
+# == losses.sh
 # A loss says which commits a node has missed. Its times are those of the origin's clock, in seconds:
 #   {node, origin, after, before}    those of the origin between two times
 #   {node, origin, after, reached}   those after a time, up to the furthest that any node has reached
-#   {node}                           any, because it is a new copy
-
-# Prints the result of sql_report_differences for these nodes (a JSON array), or null if they could not be compared.
-compare_rows() {
-  local database="$1" nodes="$2" losses="$3"
-  run_comparison "${database}" "${nodes}" "${losses}" ''
-}
-
-# Like compare_rows, but first repairs what the losses explain. Those that a promotion has recorded are then forgotten.
-repair_rows() {
-  local database="$1" nodes="$2" losses="$3"
-  local sql result repaired skipped
-  sql=$(sql_repair_differences)
-  # Irreversible: psql INSERT ... UPDATE ... DELETE ... (the changes that a node has missed; keeps the rows that they replace)
-  result=$(run_comparison "${database}" "${nodes}" "${losses}" "${sql}")
-  echo "${result}"
-  repaired=$(describe_comparison repaired <<<"${result}")
-  if [[ -n "${repaired}" ]]; then info "Repaired the rows of database ${database} on ${repaired}"; fi
-  skipped=$(describe_comparison skipped <<<"${result}")
-  # Rarely: the nodes do not replicate a table alike
-  if [[ -n "${skipped}" ]]; then add_repair_note "${database}" "${skipped}"; fi
-  if jq -e '.pending == [] and (.is_partial | not)' <<<"${result}" >/dev/null; then forget_losses "${database}"; fi
-}
-
-run_comparison() {
-  local database="$1" nodes="$2" losses="$3" repair_sql="$4"
-  local database_file="${SCRATCH}/compared-${database}.json" response_file="${SCRATCH}/rows-${database}"
-  local name instance source sql
-  source=$(get_source_of_truth "${database}" "${nodes}")
-  if ! get_database "${database}" >"${database_file}" \
-    || ! instance=$(get_profiles "${database}" "${database_file}" | jq -er 'first(.[]).instance') \
-    || ! losses=$(get_losses "${database}" | jq -c --argjson more "${losses}" '. + $more'); then
-    echo null
-    return
-  fi
-  name=$(jq -r .spec.database_name "${database_file}")
-  # Change: psql CREATE TEMP TABLE ... (compares the rows of all nodes, even in a dry run)
-  sql=$(
-    sql_connect_nodes nodes="${nodes}" patience="${DEADLINE_FRESH}"
-    sql_describe_tables
-    sql_describe_losses losses="${losses}"
-    sql_find_differences source="${source}"
-    echo "${repair_sql}"
-    sql_report_differences
-  )
-  if query_seconds=86400 query_instance "${database}" "${instance}" "${name}" "${sql}" \
-    2>&1 >"${response_file}" </dev/null | report_comparison_progress "${database}"; then
-    tail -n 1 -- "${response_file}"
-  else
-    echo null
-  fi
-}
-
-# A misspelled database would leave its rows as they are, without a word.
-require_valid_source_option() {
-  local choices="${OPTIONS['--source-of-truth']:-}"
-  local choice
-  for choice in ${choices//,/ }; do require_known_database "${choice%=*}" --source-of-truth; done
-}
-
-# Prints the node that --source-of-truth names for a database, or nothing. Any other name would count as a node that
-# has no rows.
-get_source_of_truth() {
-  local database="$1" nodes="$2"
-  local source choices
-  source=$(jq -Rr --arg database "${database}" '[. / "," | .[] / "=" | select(.[0] == $database)[1]] | unique | join(",")' \
-    <<<"${OPTIONS['--source-of-truth']:-}")
-  if [[ -n "${source}" ]] && ! jq -e --arg source "${source}" 'index($source)' <<<"${nodes}" >/dev/null; then
-    choices=$(jq -r --arg database "${database}" 'map("\($database)=\(.)") | join(" or ")' <<<"${nodes}")
-    die 64 "${source} is not one of the remaining nodes of database ${database}" "use --source-of-truth ${choices}"
-  fi
-  echo "${source}"
-}
-
-# Only the first line of an error is kept, because its details may quote a row.
-report_comparison_progress() {
-  local database="$1"
-  local level text
-  while read -r level text; do
-    case "${level}" in
-      INFO:) info "Comparing the rows of database ${database}: ${text}" ;;
-      ERROR: | FATAL: | psql:) warn "could not compare the rows of database ${database}: ${text}" ;;
-      *) ;;
-    esac
-  done
-}
-
-# Reads a result, and prints one of the sentences of jq_describe_comparison, or nothing.
-describe_comparison() {
-  local part="$1"
-  jq_describe_comparison -c | jq -r --arg part "${part}" '.[$part] // empty'
-}
 
 get_losses() {
   local database="$1"
@@ -2718,510 +2634,253 @@ add_repair_note() {
   run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
 }
 
-# == swarm/run-ace.sh
+# == repair-script.sh
+# Rows are read and written by a script of their own, which the removal, the addition and verification start.
 
-# Runs ACE in a directory. The superuser may only connect from the database's own network, so ACE borrows that of an
-# instance on this host. Fails if there is none.
-run_ace() {
-  local database="$1" directory="$2" arguments=("${@:3}")
-  local container image program
-  container=$(find_database_container "${database}")
-  image=$(docker_once inspect --format '{{.Image}}' "${container}" 2>"${SCRATCH}/output") || return
-  program=$(type -P 'ace')
-  # Irreversible: docker run --rm ... --entrypoint /ace ... (ACE inserts the rows that a surviving node has missed)
-  run with_timeout "${DEADLINE_TRANSFER}" 'docker' run --rm --network "container:${container}" --user 0 \
-    --security-opt label=disable --volume "${directory}:${directory}" --workdir "${directory}" \
-    --volume "${program}:/ace:ro" --entrypoint /ace "${image}" "${arguments[@]}"
+# A misspelled database would leave its rows as they are, without a word.
+require_valid_repair_options() {
+  local flag choices choice
+  for flag in --source-of-truth --compare --rebuild; do
+    choices="${OPTIONS["${flag}"]:-}"
+    for choice in ${choices//,/ }; do require_known_database "${choice%=*}" "${flag}"; done
+  done
 }
 
-# == build-ace-settings.jq
+# Prints what an option of the form DB=NODE,... names for a database.
+get_named_node() {
+  local flag="$1" database="$2"
+  if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi
+  jq -Rr --arg database "${database}" '[. / "," | .[] / "=" | select(.[0] == $database)[1]] | unique | join(",")' \
+    <<<"${OPTIONS["${flag}"]}"
+}
 
-# Prints ace.yaml, which ACE cannot run without. JSON is valid YAML.
-jq_build_ace_settings() {
+# Prints the node that --source-of-truth names for a database, or nothing. Any other name would count as a node that
+# has no rows.
+get_source_of_truth() {
+  local database="$1" nodes="$2"
+  local source choices
+  source=$(get_named_node --source-of-truth "${database}")
+  if [[ -n "${source}" ]] && ! jq -e --arg source "${source}" 'index($source)' <<<"${nodes}" >/dev/null; then
+    choices=$(jq -r --arg database "${database}" 'map("\($database)=\(.)") | join(" or ")' <<<"${nodes}")
+    die 64 "${source} is not one of the remaining nodes of database ${database}" "use --source-of-truth ${choices}"
+  fi
+  echo "${source}"
+}
+
+# Succeeds if the operator asks for all of a database's rows to be compared.
+is_comparison_requested() {
+  local database="$1"
+  is_listed "${database}" "${OPTIONS[--compare]:-}" || [[ ",${OPTIONS['--source-of-truth']:-}" == *",${database}="* ]]
+}
+
+may_read_rows() { [[ -z "${OPTIONS['--skip-rows']:-}" ]]; }
+
+# Runs the repair script for a database, with this script's options and lock, and returns its exit status. It runs in the
+# background because bash handles Ctrl-C at once only during `wait`.
+run_repair_script() {
+  local database="$1" arguments=("${@:2}")
+  local script="${SELF%/*}/${REPAIR_SCRIPT}" pid_file="${SCRATCH%%/databases/*}/repair-script.${database}" flag status=0
+  if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
+  for flag in --address --moved --incident --verbose --approve --source-of-truth --compare --compare-for --no-repair \
+    --rebuild --ask; do
+    if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
+    arguments+=("${flag}")
+    if [[ -n "${OPTION_SYNTAX["${flag}"]:-}" ]]; then arguments+=("${OPTIONS["${flag}"]}"); fi
+  done
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" --database "${database}" "${arguments[@]}" </dev/null >&3 &
+  echo "$!" >"${pid_file}"
+  wait "$!" || status=$?
+  rm -f -- "${pid_file}"
+  return "${status}"
+}
+
+# An exit hook. Nothing may be written after this script has exited, so it waits for them to stop their work on the server.
+stop_repair_scripts() {
+  local pid_file pid
+  for pid_file in "${SCRATCH}"/repair-script.*; do
+    if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
+    timeout "${DEADLINE_FRESH}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
+  done
+}
+
+# == schemas.sh
+# A schema change can be missed like any other commit. Rows do not show that, but replication stops at the next write.
+
+# Prints the differences between the schemas of these primaries, given as {NODE: INSTANCE}, or fails.
+compare_schemas() {
+  local differences
+  differences=$(read_schema_differences "$@") || return
+  if [[ -z "${differences}" ]]; then return 0; fi
+  sleep 2 # a migration may be on its way
+  read_schema_differences "$@"
+}
+
+read_schema_differences() {
+  local database="$1" database_name="$2" primaries="$3"
+  local sql node instance
+  sql=$(sql_describe_schema)
+  jq -r 'to_entries[] | "\(.key) \(.value)"' <<<"${primaries}" | while read -r node instance; do
+    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
+      | jq -ce --arg node "${node}" 'values | {$node} + .' || exit
+  done | jq_compare_schemas -sr
+}
+
+# == verdicts.sh
+# The repair script leaves its verdict on a database in etcd, so that verification need not read any row.
+
+# Prints the latest verdict, or {}. See jq_build_verdict.
+get_verdict() {
+  local database="$1"
+  read_etcd get --print-value-only "plan-recovery/verdicts/${database}" | jq -sc 'add // {}'
+}
+
+# Prints {verdict, losses, notes, nodes} for these primaries, given as {NODE: INSTANCE}, or fails. Each of the nodes has
+# its `node`, its `instance`, and the result of sql_find_irregularities.
+observe_rows() {
+  local database="$1" database_name="$2" primaries="$3"
+  local verdict losses notes='' nodes node instance checked sql
+  verdict=$(get_verdict "${database}") && losses=$(get_losses "${database}") || return
+  if [[ -e "plan-recovery/repairs/${database}" ]]; then notes=$(sort -u -- "plan-recovery/repairs/${database}"); fi
+  nodes=$(jq -r 'to_entries[] | "\(.key) \(.value)"' <<<"${primaries}" | while read -r node instance; do
+    checked=$(jq -r --arg node "${node}" '.checked[$node] // ""' <<<"${verdict}")
+    sql=$(sql_find_irregularities checked="${checked}")
+    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
+      | jq -ce --arg node "${node}" --arg instance "${instance}" 'values | {$node, $instance} + .' || exit
+  done) || return
+  jq -nc --arg notes "${notes}" '{verdict: input, losses: input, $notes, nodes: [inputs]}' <<<"${verdict} ${losses} ${nodes}"
+}
+
+# == compare-schemas.jq
+
+# Reads an array of {node, schema, local}, and prints a sentence for each difference. A table that is local on some node
+# is a matter of replication sets, which find-gaps.jq judges.
+jq_compare_schemas() {
   jq '
-    {postgres: {connection_timeout: 10}, cert_auth: {use_cert_auth: true},
-      table_diff: {concurrency_factor: 1, max_diff_rows: 100000, compare_unit_size: 10000,
-        diff_block_size: 10000, min_diff_block_size: 1, max_diff_block_size: 1000000,
-        diff_batch_size: 1, max_diff_batch_size: 1000}}' "$@"
+    def describe($subject): group_by(.value) | select(length > 1)
+      | "\($subject) is " + (map("\(.[0].value // "missing") on \(map(.node) | join(" and "))") | join(", but "));
+
+    (([.[].schema | keys[]] | unique) - [.[].local[]])[] as $object
+    | map({node, value: .schema[$object]})
+    | if map(.value) | unique | length == 1 then empty
+      elif any(.value == null) then map(.value |= if . then "present" else null end) | describe($object)
+      else ([.[].value | keys[]] | unique[]) as $part | map(.value |= .[$part])
+        | describe(if $part == "" then $object else "the \($part) of \($object)" end) end' "$@"
 }
 
-# == connect-nodes.sql
+# == describe-schema.sql
 
-# Connects this session to the primary of each of these nodes, as Spock does, and defines `ask` and `catch_up`. It calls
-# the library of dblink without creating the extension, so everything ends with the session.
-# Writes: temporary tables, and a sync event on each node
-sql_connect_nodes() {
-  fill_sql "$@" <<'SQL'
-    SET TRANSACTION READ WRITE;
-    SET spock.enable_ddl_replication = off;
-    SET client_min_messages = error;
-    SET search_path = pg_catalog;
-    SET statement_timeout = '1 d';
-    SET jit = off;
-    SET plan.patience = :'patience';
-    CREATE FUNCTION pg_temp.connect(text, text) RETURNS text STRICT LANGUAGE c AS 'dblink', 'dblink_connect';
-    CREATE FUNCTION pg_temp.send(text, text) RETURNS int STRICT LANGUAGE c AS 'dblink', 'dblink_send_query';
-    CREATE FUNCTION pg_temp.receive(text) RETURNS SETOF record STRICT LANGUAGE c AS 'dblink', 'dblink_get_result';
-    CREATE FUNCTION pg_temp.execute(text, text) RETURNS text STRICT LANGUAGE c AS 'dblink', 'dblink_exec';
-
-    -- The Control Plane updates only the addresses that a subscription uses. So this node borrows the certificates of
-    -- one, and connects locally.
-    CREATE TEMP TABLE nodes AS
-    WITH providers AS (
-      SELECT sub_origin, if_dsn FROM spock.subscription JOIN spock.node_interface ON if_id = sub_origin_if)
-    SELECT name, node_id AS id, CASE WHEN node_id = (SELECT node_id FROM spock.local_node)
-      THEN (SELECT min(if_dsn) FROM providers) || format(' host=%s port=%s', local_host, current_setting('port'))
-      ELSE (SELECT min(if_dsn) FROM providers WHERE sub_origin = node_id) END AS dsn
-    FROM jsonb_array_elements_text(:'nodes') AS names (name) LEFT JOIN spock.node ON node_name = name,
-      CAST(CASE WHEN inet_server_addr() IS NULL THEN current_setting('unix_socket_directories') ELSE 'localhost' END
-        AS text) AS local_host;
-
-    DO $$ DECLARE node record; reason text;
-    BEGIN
-      FOR node IN TABLE nodes LOOP
-        IF node.dsn IS NULL THEN RAISE 'there is no subscription to node %', node.name; END IF;
-        BEGIN
-          PERFORM pg_temp.connect(node.name, node.dsn || ' tcp_user_timeout=10000 keepalives_idle=10');
-        EXCEPTION WHEN connection_exception THEN
-          GET STACKED DIAGNOSTICS reason = PG_EXCEPTION_DETAIL;
-          RAISE 'could not connect to node %: %', node.name, reason;
-        END;
-        -- Every node has to write a value as the same text.
-        PERFORM pg_temp.execute(node.name, $sql$
-          SET search_path = pg_catalog; SET standard_conforming_strings = on; SET bytea_output = hex;
-          SET TimeZone = UTC; SET DateStyle = ISO; SET IntervalStyle = postgres;
-          SET extra_float_digits = 3; SET lc_monetary = 'C'; SET jit = off;
-          SET statement_timeout = '1 d'; SET idle_session_timeout = 0; SET lock_timeout = '1 min' $sql$);
-      END LOOP;
-    END $$;
-
-    -- Runs a query on all nodes at once. Its rows are JSON.
-    CREATE FUNCTION pg_temp.ask(query text) RETURNS TABLE (node text, answer jsonb) LANGUAGE plpgsql AS $$
-    BEGIN
-      PERFORM pg_temp.send(name, format('SELECT to_jsonb(answer) FROM (%s) AS answer', query)) FROM nodes;
-      RETURN QUERY SELECT name, line FROM nodes, pg_temp.receive(name) AS (line jsonb);
-      PERFORM FROM nodes, pg_temp.receive(name) AS (line jsonb); -- the end of the results
-    END $$;
-
-    -- Returns once every node has applied all that the others have committed so far.
-    CREATE FUNCTION pg_temp.catch_up() RETURNS void LANGUAGE plpgsql AS $$
-    DECLARE events jsonb; behind text; deadline timestamptz;
-    BEGIN
-      deadline := clock_timestamp() + current_setting('plan.patience')::int * interval '1 s';
-      SELECT jsonb_object_agg(node, answer->'lsn') INTO events FROM pg_temp.ask('SELECT spock.sync_event() AS lsn');
-      LOOP
-        SELECT format('%s does not catch up with %s', node, answer->>'provider') INTO behind FROM pg_temp.ask($sql$
-          SELECT node_name AS provider, coalesce(remote_lsn, '0/0') AS lsn
-          FROM spock.subscription JOIN spock.node ON node_id = sub_origin
-          LEFT JOIN pg_replication_origin_status ON external_id = sub_slot_name $sql$)
-        WHERE (answer->>'lsn')::pg_lsn < (events->>(answer->>'provider'))::pg_lsn;
-        EXIT WHEN behind IS NULL;
-        IF clock_timestamp() > deadline THEN RAISE '%', behind; END IF;
-        PERFORM pg_sleep(0.05);
-      END LOOP;
-    END $$;
-SQL
-}
-
-# == describe-ace-node.jq
-
-# Reads the address of a primary, and prints the section of pg_service.conf for its $node. $name is the Postgres database.
-jq_describe_ace_node() {
-  jq '
-    "[survivors.\($node)]",
-    "host=\(.PeerHost)", "port=\(.PeerPort)", "dbname=\($name)", "user=pgedge",
-    "sslmode=verify-ca", "sslrootcert=\($node).ca_cert",
-    "sslcert=\($node).superuser_cert", "sslkey=\($node).superuser_key"' "$@"
-}
-
-# == describe-comparison.jq
-
-# Reads the result of report-differences.sql or null, and prints it in sentences: {repaired, differing, skipped}, each maybe null.
-jq_describe_comparison() {
-  jq '
-    def list: (.[:3] | join(", ")) + if length > 3 then " and \(length - 3) more" else "" end;
-    def rows: "\(.) \(if . == 1 then "row" else "rows" end)";
-    def count_changes: sort_by(.action as $action | ["insert", "update", "delete"] | index($action))
-      | map("\(.rows) \(.action)\(if .rows == 1 then "" else "s" end)") | join(", ");
-
-    if . == null then {differing: "the rows of the nodes could not be compared"} else {
-      repaired: ([.repaired | group_by(.node)[] | "\(.[0].node) (\(count_changes))"]
-        | if . == [] then null else join(" and ") end),
-      differing: (if .differing == {} then null else
-        "the nodes differ in \(if .is_partial then "more than " else "" end)\([.differing[]] | add | rows) of "
-        + (.differing | keys | list) + (if .errors == [] then "" else " (\(.errors | list))" end) end),
-      skipped: (if .skipped == [] then null else
-        "rows may be missing from \(.skipped | list), which could not be compared" end)
-    } end' "$@"
-}
-
-# == describe-losses.sql
-
-# Takes the losses that rows.sh describes, and defines what they explain. The transactions that Spock has discarded,
-# for example because they updated a missing row, count as lost too.
-# Writes: temporary tables
-sql_describe_losses() {
-  fill_sql "$@" <<'SQL'
-    CREATE TEMP TABLE losses AS
-    SELECT node, origin IS NULL AS is_copy, node_id AS origin_id, to_timestamp(after) AS after,
-      to_timestamp(coalesce(before, max(reached) OVER (PARTITION BY origin))) AS before
-    FROM jsonb_to_recordset(:'losses') AS (node text, origin text, after float8, before float8, reached float8)
-    LEFT JOIN spock.node ON node_name = origin;
-    DELETE FROM losses WHERE after >= before;
-
-    CREATE TEMP TABLE discarded (node text, origin_id oid, at timestamptz, deleted_from text);
-    CREATE INDEX ON discarded (node, at);
-    CREATE FUNCTION pg_temp.load_discarded() RETURNS void LANGUAGE sql AS $$
-      TRUNCATE discarded;
-      INSERT INTO discarded SELECT node, line.* FROM pg_temp.ask($sql$
-        SELECT DISTINCT remote_origin, remote_commit_ts, CASE operation WHEN 'DELETE'
-          THEN to_regclass(quote_ident(table_schema) || '.' || quote_ident(table_name))::text END AS deleted_from
-        FROM spock.exception_log $sql$),
-        jsonb_to_record(answer) AS line (remote_origin oid, remote_commit_ts timestamptz, deleted_from text) $$;
-
-    CREATE FUNCTION pg_temp.is_copy(node text) RETURNS boolean LANGUAGE sql AS $$
-      SELECT EXISTS (SELECT FROM losses WHERE node = $1 AND is_copy) $$;
-
-    CREATE FUNCTION pg_temp.has_missed(node text, origin_id oid, at timestamptz) RETURNS boolean LANGUAGE sql AS $$
-      SELECT EXISTS (SELECT FROM losses WHERE node = $1 AND (is_copy OR origin_id = $2 AND $3 > after AND $3 <= before))
-        OR EXISTS (SELECT FROM discarded WHERE node = $1 AND origin_id = $2 AND at = $3) $$;
-
-    -- Only a new copy has no rows of its own to lose. That a node has missed commits does not name the rows that they deleted.
-    CREATE FUNCTION pg_temp.may_have_missed_delete(node text, name text, at timestamptz, is_own boolean) RETURNS boolean
-    LANGUAGE sql AS $$ SELECT pg_temp.is_copy($1) AND NOT $4 $$;
-SQL
-}
-
-# == describe-tables.sql
-
-# Lists the tables that every node replicates to all the others in the same way, and as `skipped` those that only some do.
-#   keys, others   its columns. In a table without a key, all columns are keys. Without updates, the others may differ
-#   filter         what the row filters of all nodes let through
-#   has_deletes    a row that one node lacks must not exist on any other
-# Writes: temporary tables
-sql_describe_tables() {
-  cat <<'SQL'
-    CREATE TEMP TABLE descriptions AS SELECT answer->>'name' AS name, answer FROM pg_temp.ask($sql$
-      WITH members AS (
-          SELECT * FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
-          WHERE set_name::text IN (SELECT unnest(sub_replication_sets) FROM spock.subscription)),
-        tables AS (
-          SELECT set_reloid AS id, bool_or(replicate_update) AS has_updates, bool_or(replicate_delete) AS has_deletes,
-            CASE WHEN every(set_row_filter IS NOT NULL)
-              THEN string_agg(pg_get_expr(set_row_filter, set_reloid), ' OR ') END AS filter
-          FROM members GROUP BY 1 HAVING bool_or(replicate_insert))
-      SELECT id::text AS name, filter, greatest(reltuples, relpages * 20) AS size,
-        jsonb_build_object('has_updates', has_updates, 'has_deletes', has_deletes, 'has_key', indkey IS NOT NULL,
-          'keys', keys, 'others', coalesce(others, '{}')) AS shape
-      FROM tables JOIN pg_class ON oid = id AND relkind = 'r'
-      LEFT JOIN pg_index ON indrelid = id AND CASE relreplident WHEN 'i' THEN indisreplident ELSE indisprimary END,
-      LATERAL (
-        SELECT array_agg(quote_ident(attname) ORDER BY attname) FILTER (WHERE is_key) AS keys,
-          array_agg(quote_ident(attname) ORDER BY attname) FILTER (WHERE NOT is_key) AS others
-        FROM pg_attribute, coalesce(attnum = ANY (indkey[:indnkeyatts - 1]), true) AS is_key
-        WHERE attrelid = id AND attnum > 0 AND NOT attisdropped AND attgenerated = ''
-          AND EXISTS (SELECT FROM members WHERE set_reloid = id AND coalesce(attname = ANY (set_att_list), true))
-      ) AS columns
-      WHERE relnamespace::regnamespace::text NOT IN ('spock', 'plan_recovery') AND keys IS NOT NULL $sql$);
-
-    -- A filter sees only the key of a deleted row, so it may hold the delete back.
-    CREATE TEMP TABLE tables AS
-    SELECT name, keys, others, has_key, has_updates, coalesce(filter, 'true') AS filter,
-      has_deletes AND has_key AND filter IS NULL AS has_deletes, size
-    FROM (
-      SELECT name, answer->'shape' AS shape, max((answer->'size')::numeric) AS size,
-        string_agg(DISTINCT '(' || (answer->>'filter') || ')', ' AND ') AS filter
-      FROM descriptions GROUP BY 1, 2 HAVING count(*) = (SELECT count(*) FROM nodes)) AS alike,
-      jsonb_to_record(shape) AS (keys text[], others text[], has_key boolean, has_updates boolean, has_deletes boolean);
-    CREATE TEMP TABLE skipped AS SELECT name FROM descriptions EXCEPT SELECT name FROM tables;
-SQL
-}
-
-# == find-differences.sql
-
-# Defines `compare`, which fills `differences` with the rows that replication will not make equal.
+# This node's `schema`, as {OBJECT: {PART: DEFINITION}}, and the `local` tables that it does not replicate. It reads only
+# the catalogs. Materialized views and sequences belong to each node, and are left out. So are the objects of extensions.
 #
-# The nodes first compare checksums of buckets of about 100 rows. The rows of the buckets that differ are then read three
-# times, and the nodes catch up in between. A change that was merely on its way has arrived by then. So a row counts only
-# if it differs each time, and one node's version of it has not moved.
-# Writes: temporary tables
-sql_find_differences() {
-  fill_sql "$@" <<'SQL'
-    CREATE TEMP TABLE readings (round int, node text, key text, copy bigint, hash text, others text, is_shared boolean,
-      origin_id oid, is_own boolean, is_replayed boolean, at timestamptz, address text);
-    CREATE INDEX ON readings USING hash (key);
-    CREATE TEMP TABLE differences (name text, key text, node text, action text, others text, at timestamptz,
-      address text);
-    CREATE TEMP TABLE repairs (node text, action text, rows bigint, error text);
-    CREATE TEMP TABLE inserted (name text, key text, node text);
-    CREATE INDEX ON inserted USING hash (key);
-
-    -- The SQL for a text array that has an expression for each of these columns. Their own collations might
-    -- conflict, or ignore case.
-    CREATE FUNCTION pg_temp.map_columns(columns text[], expression text) RETURNS text LANGUAGE sql AS $$
-      SELECT format('ARRAY[%s]::text[]', string_agg(format(expression, name) || ' COLLATE "default"', ', '))
-      FROM unnest(columns) AS name $$;
-
-    -- The SQL for the values of these columns as a list of literals.
-    CREATE FUNCTION pg_temp.list_values(columns text[]) RETURNS text LANGUAGE sql AS $$
-      SELECT format('array_to_string(%s, %L)', pg_temp.map_columns(columns, 'quote_nullable(%s)'), ', ') $$;
-
-    -- The query for a table's rows. Rows without a key are counted, which needs an end. The hash is not taken of
-    -- `others`, because quoting takes several times as long as hashing.
-    CREATE FUNCTION pg_temp.select_rows(t tables) RETURNS text LANGUAGE sql AS $$
-      SELECT format($sql$
-        SELECT *, abs(hashtext(key) %% %s) AS bucket
-        FROM (SELECT %s AS key, %s AS others, CASE WHEN %L THEN hash_array_extended(%s, 0) ELSE 0 END AS hash,
-            coalesce(%s, false) AS is_shared, xmin AS xid, ctid AS tid
-          FROM ONLY %s WHERE %L OR coalesce(pg_xact_commit_timestamp(xmin) <= %L, true)) AS rows $sql$,
-        (t.size / 100 + 1)::int, pg_temp.list_values(t.keys), pg_temp.list_values(t.others),
-        t.has_updates, pg_temp.map_columns(t.others, '%s::text'), t.filter,
-        t.name, t.has_key, current_setting('plan.cutoff')) $$;
-
-    -- Reads the rows that meet a condition, and returns the keys on which the nodes differ. Identical rows are
-    -- numbered. Those that a node has applied twice, or that another has missed, come last.
-    CREATE FUNCTION pg_temp.read_rows(t tables, number int, condition text) RETURNS text[] LANGUAGE sql AS $$
-      WITH rows AS (
-        SELECT node, line.*, CASE roident WHEN 0 THEN id ELSE roident END AS origin_id,
-          xid <> min(xid) OVER (PARTITION BY node, key, at) AS is_replayed
-        FROM pg_temp.ask(format($sql$
-          SELECT key, hash, CASE WHEN %L THEN others END AS others, is_shared, xid, tid, roident,
-            coalesce(timestamp, '2000-01-02') AS at
-          FROM (%s) AS rows, pg_xact_commit_timestamp_origin(xid) WHERE %s $sql$,
-          number = 3, pg_temp.select_rows(t), condition)) JOIN nodes ON name = node,
-        jsonb_to_record(answer) AS line (key text, hash text, others text, is_shared boolean, xid bigint, tid text,
-          roident oid, at timestamptz))
-      INSERT INTO readings
-      SELECT number, node, key, row_number() OVER copies, hash, others, is_shared, origin_id, roident = 0, is_replayed,
-        at, format('ctid = %L AND xmin = %L', tid, xid)
-      FROM rows WINDOW copies AS (PARTITION BY node, key ORDER BY is_replayed, NOT t.has_key AND EXISTS (
-        SELECT FROM nodes WHERE NOT pg_temp.is_copy(name) AND pg_temp.has_missed(name, origin_id, at)), at, tid);
-
-      SELECT array_agg(DISTINCT key) FROM (
-        SELECT key FROM readings WHERE round = number GROUP BY key, copy
-        HAVING every(is_shared) AND (count(*) < (SELECT count(*) FROM nodes) OR min(hash) <> max(hash))) AS keys $$;
-
-    -- Whether a node has had the same version of a row, or none, in all three readings.
-    CREATE FUNCTION pg_temp.is_unmoved(node text, key text, copy bigint) RETURNS boolean LANGUAGE sql AS $$
-      SELECT count(*) IN (0, 3) AND count(DISTINCT address) <= 1
-      FROM readings WHERE (node, key, copy) = ($1, $2, $3) $$;
-
-    -- Decides what each node has to do about these keys. A row has been deleted if a node lacks it without having
-    -- missed it. Otherwise its latest version counts, except that a copy has stamped its rows with the time of copying.
-    CREATE FUNCTION pg_temp.judge_rows(t tables, keys text[]) RETURNS void LANGUAGE sql AS $$
-      WITH latest AS (
-          SELECT DISTINCT ON (key, copy) * FROM readings WHERE round = 3 AND key IN (SELECT unnest(keys))
-          ORDER BY key, copy, pg_temp.is_copy(node), at DESC),
-        states AS (
-          SELECT name AS node, latest.key, latest.copy, latest.others, latest.at, own, own.hash IS NULL AS is_absent,
-            own.hash = latest.hash AS is_current,
-            pg_temp.is_unmoved(name, latest.key, latest.copy) AS is_unmoved,
-            -- A delete may have overtaken the repair that has inserted the row.
-            EXISTS (SELECT FROM inserted i WHERE (i.name, i.key, i.node) = (t.name, latest.key, nodes.name))
-              AS is_inserted,
-            EXISTS (SELECT FROM readings r WHERE (r.node, r.key, r.copy) = (name, latest.key, 1)) AS has_first_copy,
-            EXISTS (SELECT FROM readings r WHERE (r.key, r.copy) = (latest.key, latest.copy)
-              AND (own.hash IS NULL OR r.at > own.at OR pg_temp.is_copy(name))
-              AND pg_temp.has_missed(name, r.origin_id, r.at)) AS has_missed
-          FROM latest CROSS JOIN nodes
-          LEFT JOIN readings own ON (own.round, own.node, own.key, own.copy) = (3, name, latest.key, latest.copy)),
-        verdicts AS (
-          SELECT *, bool_or(is_absent AND is_unmoved AND NOT has_missed) OVER row AS is_deleted,
-            every(is_absent OR is_inserted OR pg_temp.may_have_missed_delete(node, t.name, (own).at, (own).is_own))
-              OVER row AS is_delete_explained,
-            every(has_first_copy) OVER row AS is_surplus
-          FROM states WINDOW row AS (PARTITION BY key, copy))
-      INSERT INTO differences SELECT t.name, key, node, action, others, at, (own).address
-      FROM verdicts, LATERAL (SELECT CASE
-        WHEN is_deleted AND is_absent THEN NULL
-        WHEN is_deleted AND t.has_deletes THEN CASE WHEN is_delete_explained THEN 'delete' ELSE 'unexplained' END
-        -- Spock applies transactions twice if both ends have crashed, and so does a node that is copied under load.
-        WHEN is_deleted THEN CASE WHEN is_surplus AND ((own).is_replayed OR pg_temp.is_copy(node)) THEN 'delete' END
-        WHEN is_current OR NOT is_unmoved THEN NULL
-        WHEN has_missed THEN CASE WHEN is_absent THEN 'insert' ELSE 'update' END
-        WHEN t.has_deletes THEN 'unexplained' END AS action) AS decision
-      WHERE action IS NOT NULL $$;
-
-    -- Where nothing explains a difference, the other nodes take the version of the source of truth, if one is named.
-    CREATE FUNCTION pg_temp.follow_source(t tables) RETURNS void LANGUAGE sql AS $$
-      WITH doubts AS (
-          SELECT key FROM differences WHERE name = t.name AND key IN (SELECT key FROM readings) AND :'source' <> ''
-          GROUP BY key HAVING every(action = 'unexplained')),
-        settled AS (DELETE FROM differences WHERE name = t.name AND key IN (TABLE doubts))
-      INSERT INTO differences
-      SELECT t.name, doubts.key, name, CASE WHEN NOT pg_temp.is_unmoved(name, doubts.key, 1) THEN 'unexplained'
-          WHEN truth.hash IS NULL THEN 'delete' WHEN own.hash IS NULL THEN 'insert' ELSE 'update' END,
-        truth.others, truth.at, own.address
-      FROM doubts CROSS JOIN nodes
-      LEFT JOIN readings truth ON (truth.round, truth.node, truth.key) = (3, :'source', doubts.key)
-      LEFT JOIN readings own ON (own.round, own.node, own.key) = (3, name, doubts.key)
-      WHERE own.hash IS DISTINCT FROM truth.hash $$;
-
-    CREATE FUNCTION pg_temp.compare_buckets(t tables, buckets int[]) RETURNS void LANGUAGE plpgsql AS $$
-    DECLARE keys text[];
-    BEGIN
-      TRUNCATE readings;
-      keys := pg_temp.read_rows(t, 1, format('bucket = ANY (%L::int[])', buckets));
-      FOR number IN 2..3 LOOP
-        IF keys IS NULL THEN RETURN; END IF;
-        PERFORM pg_temp.catch_up();
-        PERFORM pg_temp.load_discarded();
-        keys := pg_temp.read_rows(t, number, format('key = ANY (%L::text[])', keys));
-      END LOOP;
-      ANALYZE readings;
-      PERFORM pg_temp.judge_rows(t, keys);
-      PERFORM pg_temp.follow_source(t);
-    END $$;
-
-    -- It reads 20,000 buckets at a time, and stops at a million differences. That limits the temporary files. So does
-    -- OFFSET 0: without it, Postgres may sort whole rows by their bucket, which writes a copy of the table to disk.
-    CREATE FUNCTION pg_temp.compare_table(t tables) RETURNS void LANGUAGE plpgsql AS $$
-    DECLARE buckets int[];
-    BEGIN
-      SELECT array_agg(DISTINCT bucket) INTO buckets FROM (
-        SELECT (answer->'bucket')::int AS bucket FROM pg_temp.ask(format($sql$
-          SELECT bucket, sum(checksum) FROM (
-            SELECT bucket, hashtextextended(key, hash) AS checksum
-            FROM (%s) AS rows WHERE is_shared OFFSET 0) AS checksums
-          GROUP BY 1 $sql$, pg_temp.select_rows(t)))
-        GROUP BY answer HAVING count(*) < (SELECT count(*) FROM nodes)) AS differing;
-      WHILE cardinality(buckets) > 0 LOOP
-        IF count(*) >= 1000000 FROM differences WHERE name = t.name THEN
-          INSERT INTO differences (name, action) VALUES (t.name, 'more');
-          RETURN;
-        END IF;
-        PERFORM pg_temp.compare_buckets(t, buckets[:20000]);
-        buckets := buckets[20001:];
-      END LOOP;
-    END $$;
-
-    CREATE FUNCTION pg_temp.compare() RETURNS void LANGUAGE plpgsql AS $$
-    DECLARE t tables; reported timestamptz := clock_timestamp();
-    BEGIN
-      TRUNCATE differences;
-      PERFORM set_config('plan.cutoff', to_jsonb(clock_timestamp()) #>> '{}', false);
-      PERFORM pg_temp.catch_up();
-      FOR t IN SELECT * FROM tables ORDER BY name LOOP
-        IF clock_timestamp() > reported + interval '20 s' THEN
-          RAISE INFO '%', t.name;
-          reported := clock_timestamp();
-        END IF;
-        PERFORM pg_temp.compare_table(t);
-      END LOOP;
-    END $$;
-
-    SELECT pg_temp.compare();
+# A copied node has parsed its expressions twice, which moves casts and parentheses, and nodes may generate different
+# names for constraints and indexes. So those go by their text, without the casts and parentheses.
+sql_describe_schema() {
+  cat <<'SQL'
+    SET TimeZone = UTC;
+    WITH schemas AS (
+        SELECT * FROM pg_namespace
+        WHERE nspname !~ '^(pg_.*|information_schema|spock|snowflake|plan_recovery|plan_comparison)$'),
+      of_extensions AS (SELECT classid, objid FROM pg_depend WHERE deptype = 'e'),
+      relations AS (
+        SELECT oid AS id, oid::regclass::text AS name, * FROM pg_class
+        WHERE relnamespace IN (SELECT oid FROM schemas) AND (tableoid, oid) NOT IN (TABLE of_extensions)
+          AND (relkind IN ('v', 'c')
+            OR relkind IN ('r', 'p') AND oid IN (SELECT set_reloid FROM spock.replication_set_table))),
+      routines AS (
+        SELECT oid::regprocedure::text AS name, * FROM pg_proc
+        WHERE pronamespace IN (SELECT oid FROM schemas) AND (tableoid, oid) NOT IN (TABLE of_extensions)),
+      types AS (
+        SELECT oid::regtype::text AS name, * FROM pg_type
+        WHERE typtype IN ('e', 'd') AND typnamespace IN (SELECT oid FROM schemas)
+          AND (tableoid, oid) NOT IN (TABLE of_extensions)),
+      lists AS (
+        SELECT name, coalesce(relacl, acldefault('r', relowner)) AS acl FROM relations
+        UNION ALL SELECT format('%s.%I', name, attname), attacl FROM relations JOIN pg_attribute ON attrelid = id
+        UNION ALL SELECT name, coalesce(proacl, acldefault('f', proowner)) FROM routines
+        UNION ALL SELECT format('schema %I', nspname), coalesce(nspacl, acldefault('n', nspowner)) FROM schemas),
+      objects (parent, part, definition) AS (
+        SELECT name, NULL, concat('owned by ', relowner::regrole, CASE WHEN relrowsecurity THEN ', with row security' END)
+        FROM relations
+        UNION ALL SELECT name, format('column %I', attname), concat_ws(' ', format_type(atttypid, atttypmod),
+          'COLLATE ' || nullif(nullif(attcollation, 0), 100)::regcollation, CASE WHEN attnotnull THEN 'NOT NULL' END,
+          CASE attgenerated WHEN '' THEN 'DEFAULT ' ELSE 'GENERATED AS ' END || translate(pg_get_expr(adbin, adrelid), '()', ''))
+        FROM relations JOIN pg_attribute ON attrelid = id AND attnum > 0 AND NOT attisdropped
+        LEFT JOIN pg_attrdef ON (adrelid, adnum) = (id, attnum) WHERE relkind <> 'v'
+        UNION ALL SELECT name, 'constraint ' || pg_get_constraintdef(c.oid), 'present'
+        FROM (SELECT id, name FROM relations UNION ALL SELECT oid, name FROM types) AS parents
+        JOIN pg_constraint AS c ON id = greatest(conrelid, contypid) WHERE contype NOT IN ('n', 't')
+        UNION ALL SELECT name, concat(CASE WHEN indisunique THEN 'unique ' END, 'index ',
+          substring(pg_get_indexdef(indexrelid) FROM ' USING (.*)')), 'present'
+        FROM relations JOIN pg_index ON indrelid = id
+        WHERE indisvalid AND indexrelid NOT IN (SELECT conindid FROM pg_constraint WHERE contype IN ('p', 'u', 'x'))
+        UNION ALL SELECT name, format('trigger %I', tgname), format('calling %s, mode %s%s', tgfoid::regproc, tgenabled, tgtype)
+        FROM relations JOIN pg_trigger ON tgrelid = id AND NOT tgisinternal
+        WHERE tgfoid NOT IN (SELECT oid FROM pg_proc WHERE pronamespace = 'spock'::regnamespace)
+        UNION ALL SELECT name, format('policy %I %s %s %s', polname, polcmd, pg_get_expr(polqual, id), pg_get_expr(polwithcheck, id)),
+          'for ' || array_to_string(ARRAY(SELECT role::regrole::text FROM unnest(polroles) AS role ORDER BY 1), ', ')
+        FROM relations JOIN pg_policy ON polrelid = id
+        UNION ALL SELECT name, NULL, 'version ' || to_hex(hashtext(prosrc)) FROM routines
+        UNION ALL SELECT name, NULL, coalesce((SELECT string_agg(quote_literal(enumlabel), ', ' ORDER BY enumsortorder)
+          FROM pg_enum WHERE enumtypid = types.oid), format_type(typbasetype, typtypmod)) FROM types
+        UNION ALL SELECT name, 'grant to ' || CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END,
+          string_agg(DISTINCT privilege_type, ', ')
+        FROM lists, aclexplode(nullif(acl, '{}')) WHERE privilege_type <> 'MAINTAIN' GROUP BY 1, 2),
+      parts AS (
+        SELECT parent, jsonb_object_agg(regexp_replace(coalesce(part, ''),
+          '::(character varying|double precision|[a-z_.]+)([[][]])?|[()]', '', 'g'), definition) AS parts
+        FROM objects GROUP BY 1)
+    SELECT jsonb_build_object('schema', coalesce(jsonb_object_agg(parent, parts), '{}'), 'local', ARRAY(
+      SELECT oid::regclass::text FROM pg_class WHERE relkind IN ('r', 'p') AND oid NOT IN (SELECT id FROM relations)
+        AND relnamespace IN (SELECT oid FROM schemas)))
+    FROM parts
 SQL
 }
 
-# == repair-differences.sql
+# == find-irregularities.sql
 
-# Repairs the explained differences and compares again, because Spock may have discarded more in the meantime.
+# What has gone wrong with this node's replication since its rows were last compared. It reads no application table.
+#   has_discards   Spock has discarded transactions
+#   replayed       after a crash, the range of transactions that may have applied commits for the second time, or null.
+#                  It is empty if the crash is recent, but too far back to tell
 #
-# A row gets its original commit time, so that a later change still wins against it. It also gets an origin, so that Spock
-# does not replicate it. Triggers stay off, as they do for Spock. A row that has changed since it was read is left alone.
-# Writes: INSERT, UPDATE and DELETE on the nodes that have missed them, and the old rows to plan_recovery.replaced_rows
-sql_repair_differences() {
-  cat <<'SQL'
-    CREATE FUNCTION pg_temp.write_update(d differences, t tables) RETURNS text LANGUAGE sql AS $$
-      -- A column that is GENERATED ALWAYS AS IDENTITY cannot be set.
-      -- The union gives the literals their names and types.
-      SELECT format('UPDATE ONLY %1$s SET (%2$s) = (SELECT %2$s FROM (
-          SELECT %3$s FROM ONLY %1$s WHERE false UNION ALL SELECT %4$s) AS latest) WHERE %5$s',
-        t.name, string_agg(quote_ident(attname), ', '), array_to_string(t.others, ', '), d.others, d.address)
-      FROM pg_attribute
-      WHERE attrelid = t.name::regclass AND quote_ident(attname) = ANY (t.others) AND attidentity <> 'a' $$;
-
-    CREATE FUNCTION pg_temp.write_statement(d differences, t tables) RETURNS text LANGUAGE sql AS $$
-      SELECT CASE WHEN d.action <> 'insert' THEN format(
-          'INSERT INTO plan_recovery.replaced_rows SELECT now(), %L, to_jsonb(t.*) FROM ONLY %1$s AS t WHERE %s; ',
-          t.name, d.address) ELSE '' END
-        || CASE d.action
-          WHEN 'insert' THEN format('INSERT INTO %s (%s) OVERRIDING SYSTEM VALUE VALUES (%s)',
-            t.name, array_to_string(t.keys || t.others, ', '), concat_ws(', ', d.key, nullif(d.others, '')))
-          WHEN 'update' THEN pg_temp.write_update(d, t)
-          ELSE format('DELETE FROM ONLY %s WHERE %s', t.name, d.address) END $$;
-
-    -- The rows of one commit go into one transaction again. Deletes come first, because they may free a unique value.
-    CREATE FUNCTION pg_temp.repair_node(target text) RETURNS void LANGUAGE plpgsql AS $$
-    DECLARE batch record;
-    BEGIN
-      PERFORM pg_temp.execute(target, $sql$
-        SET spock.enable_ddl_replication = off; SET session_replication_role = replica;
-        DO $do$ BEGIN
-          IF pg_replication_origin_oid('plan_recovery') IS NULL THEN
-            PERFORM pg_replication_origin_create('plan_recovery');
-          END IF;
-          PERFORM pg_replication_origin_session_setup('plan_recovery');
-        END $do$ $sql$);
-      IF EXISTS (SELECT FROM differences WHERE node = target AND action IN ('update', 'delete')) THEN
-        PERFORM pg_temp.execute(target, 'CREATE SCHEMA IF NOT EXISTS plan_recovery;
-          CREATE TABLE IF NOT EXISTS plan_recovery.replaced_rows (at timestamptz, table_name text, old_row jsonb)');
-      END IF;
-      FOR batch IN
-        SELECT CASE WHEN action <> 'delete' THEN at END AS at, array_agg(action) AS actions,
-          string_agg(pg_temp.write_statement(d, t), '; ' ORDER BY action DESC) AS statements
-        FROM differences d JOIN tables t USING (name) WHERE node = target AND action IN ('insert', 'update', 'delete')
-        GROUP BY 1 ORDER BY 1 NULLS FIRST
-      LOOP
-        BEGIN
-          PERFORM pg_temp.execute(target, format('SELECT pg_replication_origin_xact_setup(%L, %L); %s',
-            '0/0', coalesce(batch.at, clock_timestamp()), batch.statements));
-          INSERT INTO repairs SELECT target, action, count(*) FROM unnest(batch.actions) AS action GROUP BY 2;
-        EXCEPTION WHEN OTHERS THEN
-          INSERT INTO repairs (node, error) VALUES (target, SQLERRM);
-        END;
-      END LOOP;
-      PERFORM pg_temp.execute(target, $sql$ DO $do$ BEGIN
-        PERFORM pg_replication_origin_session_reset();
-        PERFORM pg_replication_origin_drop('plan_recovery');
-      END $do$ $sql$);
-    END $$;
-
-    DO $$ DECLARE repaired bigint;
-    BEGIN
-      FOR round IN 1..10 LOOP
-        DELETE FROM repairs WHERE error IS NOT NULL;
-        repaired := count(*) FROM repairs;
-        PERFORM pg_temp.repair_node(name) FROM nodes
-        WHERE name IN (SELECT node FROM differences WHERE action IN ('insert', 'update', 'delete'));
-        INSERT INTO inserted SELECT name, key, node FROM differences WHERE action = 'insert';
-        EXIT WHEN repaired = count(action) FROM repairs;
-        PERFORM pg_temp.compare();
-      END LOOP;
-    END $$;
-SQL
-}
-
-# == report-differences.sql
-
-# Returns the result of a comparison:
-#   repaired, pending   [{node, action, rows}] that have been repaired, and that can be
-#   differing           {TABLE: ROWS} that still differ. If `is_partial`, there are more
-#   errors              why a repair has failed
-#   skipped             the tables that could not be compared, if a node may have missed changes to them
-#   for_ace             [{table, source}] in which ACE would insert the same rows as a repair does. It knows nothing of
-#                       row filters, column lists, quoted names, or what the source has missed
-sql_report_differences() {
-  cat <<'SQL'
+# A commit's time then appears again after later ones. Spock also repeats the latest time whenever it saves its progress,
+# so for the last commit before the crash, only the WAL can tell.
+sql_find_irregularities() {
+  fill_sql "$@" <<'SQL'
+    WITH since AS (SELECT coalesce(nullif(:'checked', '')::timestamptz, '-infinity') AS at),
+      crash AS ( -- it resets the statistics
+        SELECT stats_reset AS at, stats_reset > now() - interval '1 day' AS is_recent
+        FROM pg_stat_bgwriter, since WHERE stats_reset > since.at),
+      commits AS (
+        SELECT id, roident, timestamp, row_number() OVER (PARTITION BY roident ORDER BY id) AS place
+        FROM crash, CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
+          generate_series(greatest(next - 1000000, 3), next) AS id,
+          pg_xact_commit_timestamp_origin(id::text::xid8::xid)),
+      times AS (
+        SELECT (array_agg(id ORDER BY id))[2:] AS repeats, max(place) - min(place) >= count(*) AS has_come_back,
+          is_recent AND timestamp = max(timestamp) FILTER (WHERE timestamp < at) OVER (PARTITION BY roident) AS is_last
+        FROM commits, crash WHERE roident IN (SELECT node_id FROM spock.node)
+        GROUP BY roident, timestamp, at, is_recent)
     SELECT jsonb_build_object(
-      'repaired', ARRAY(SELECT jsonb_build_object('node', node, 'action', action, 'rows', sum(rows))
-        FROM repairs WHERE error IS NULL GROUP BY node, action),
-      'pending', ARRAY(SELECT jsonb_build_object('node', node, 'action', action, 'rows', count(*))
-        FROM differences WHERE action IN ('insert', 'update', 'delete') GROUP BY node, action),
-      'differing', (SELECT coalesce(jsonb_object_agg(name, rows), '{}')
-        FROM (SELECT name, count(DISTINCT key) FILTER (WHERE action <> 'more') AS rows FROM differences GROUP BY 1) AS t),
-      'is_partial', EXISTS (SELECT FROM differences WHERE action = 'more'),
-      'errors', ARRAY(SELECT DISTINCT format('%s on %s', error, node) FROM repairs WHERE error IS NOT NULL),
-      'skipped', ARRAY(SELECT DISTINCT name FROM skipped WHERE EXISTS (SELECT FROM losses WHERE NOT is_copy) ORDER BY 1),
-      'for_ace', ARRAY(SELECT jsonb_build_object('table', t.name, 'source', min(n.name)) FROM tables t, nodes n
-        WHERE has_deletes AND t.name NOT LIKE '%"%'
-          AND NOT EXISTS (
-            SELECT FROM spock.replication_set_table WHERE set_reloid = t.name::regclass AND set_att_list IS NOT NULL)
-          AND (SELECT bool_or(action = 'insert') AND every(action IN ('insert', 'update', 'delete') AND node <> n.name)
-            FROM differences WHERE name = t.name)
-        GROUP BY t.name ORDER BY t.name))
+      'has_discards', EXISTS (SELECT FROM spock.exception_log, since WHERE retry_errored_at > at),
+      'replayed', CASE
+        WHEN (SELECT count(*) > 1000000 AND every(roident <> 0 OR timestamp > at)
+          FROM commits, crash WHERE is_recent) THEN '{}'
+        ELSE (SELECT ARRAY[min(id), max(id)] FROM times, unnest(repeats) AS id
+          WHERE has_come_back OR is_last AND cardinality(repeats) > 1 HAVING count(*) > 0) END)
 SQL
+}
+
+# == list-reasons.jq
+
+# Reads an observation (see observe_rows), and prints each reason why the rows of the nodes may differ.
+jq_list_reasons() {
+  jq '
+    (.losses | map(select(.before == null or .after < .before) | "\(.node) may have missed commits of \(.origin)") | unique[]),
+    (.nodes[] | select(.has_discards) | "\(.node) has discarded transactions"),
+    (.nodes[] | select(.replayed) | "\(.node) may have applied transactions twice after a crash"),
+    (select(.notes != "" and .notes != .verdict.notes) | "a repair note says that rows may be missing"),
+    (select(.verdict.is_unfinished) | "the last comparison is unfinished")' "$@"
 }
 
 # ==== 12. Promotion ===================================================================================================
@@ -3279,6 +2938,31 @@ get_quarantined_instances() {
     | select($record and $record.created_at == .created_at) | . + $record'
 }
 
+# == slots.sh
+# Keeps a promotion from costing the other Spock nodes rows that are written after it.
+#
+# A subscriber may have received more of the old primary than the replica has. It would resume at that position, and skip
+# what the new primary writes before it. So the replica's slots are parked under other names, which keeps their WAL and
+# keeps subscribers out. Each gets its slot back once it has been checked, however much later its host returns.
+#
+# plan-recovery/promotions/NODE records what is left to do:
+#   read_only     the instances that accept no writes until they have all their slots, and have skipped keys
+#   may_lag       another instance, which is left out, may have had more commits
+#   is_promoted   the promotion has been seen
+#   peers         {PEER: {has_slot, position, last_commit, received_until}} as of the promotion: see sql_park_slots.
+#                 When a peer gets its slot back, sent_until says up to when it has this node's commits
+
+# ALTER SYSTEM has to be the only statement of its query.
+set_read_only() {
+  local database="$1" instance="$2" value="$3"
+  local sql
+  if [[ "${value}" == 'on' ]]; then sql=$(sql_refuse_writes); else sql=$(sql_accept_writes); fi
+  # Change: psql ALTER SYSTEM ... default_transaction_read_only (on, until the new primary is prepared)
+  run query_instance "${database}" "${instance}" postgres "${sql}" </dev/null || return
+  sql=$(sql_reload_settings)
+  run query_instance "${database}" "${instance}" postgres "${sql}" </dev/null
+}
+
 # == subscribers.sh
 # Compares a promoted node with each of its peers, records the commits that either lacks, and gives the peer its slot back.
 
@@ -3294,11 +2978,41 @@ require_checked_promotions() {
   fi
 }
 
+# == accept-writes.sql
+
+# Undoes refuse-writes.sql.
+# Writes: postgresql.auto.conf
+sql_accept_writes() {
+  cat <<'SQL'
+    ALTER SYSTEM RESET default_transaction_read_only
+SQL
+}
+
+# == refuse-writes.sql
+
+# Keeps ordinary clients from writing, also after a promotion or a restart.
+# Writes: postgresql.auto.conf
+sql_refuse_writes() {
+  cat <<'SQL'
+    ALTER SYSTEM SET default_transaction_read_only = on
+SQL
+}
+
+# == reload-settings.sql
+
+# Puts changed settings into force.
+sql_reload_settings() {
+  cat <<'SQL'
+    SELECT pg_reload_conf()
+SQL
+}
+
 # ==== 13. Replacement =================================================================================================
 # Takes destroyed hosts out of their databases and the cluster, and gives their replacements the nodes back. A database without a
 # surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
 #
 # Sets: ADDITIONS, DATABASES, JOBS
+# State in $RUN_DIR: dropped, dumped
 # State in plan-recovery/, on disk or in etcd: closed, log, retired
 
 # == completion.sh
@@ -3440,7 +3154,9 @@ restart_table_copies() {
   local database="$1" node="$2" database_name="$3"
   local instance sql tables
   instance=$(read_profiles "${node}" '.profiles[.rebuilt].instance')
-  sql=$(sql_restart_table_copies)
+  # Rarely: Spock has failed to copy a table
+  # Change: psql CREATE SCHEMA plan_sandbox ... ALTER ROLE (to run a statement as the table's owner; never committed)
+  sql=$(sql_run_as_owner && sql_restart_table_copies)
   # Rarely: Spock has failed to copy a table
   # Change: psql DELETE FROM ... (on the rebuilt node only: the rows of that copy, which starts over)
   tables=$(query_seconds="${DEADLINE_TRANSFER}" ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
@@ -3466,7 +3182,8 @@ restore_sequences() {
   sequences=$(jq_plan_sequences -c "${SCRATCH}/profiles-${node}.json")
   if [[ -z "${sequences}" ]]; then return 0; fi
   while read -r sequence; do
-    sql=$(sql_restore_sequence sequence="${sequence}")
+    # Change: psql CREATE SCHEMA plan_sandbox ... ALTER ROLE (to run a statement as the table's owner; never committed)
+    sql=$(sql_run_as_owner && sql_restore_sequence sequence="${sequence}")
     # Change: psql ALTER SEQUENCE ... (on the rebuilt node only: its old range, after its last key)
     query_seconds="${DEADLINE_TRANSFER}" change_node "${database}" "${node}" "${node}" "${sql}" \
       || warn_failed_statement "${database}" "${node}"
@@ -3495,15 +3212,15 @@ report_uncopied_data() {
 }
 
 # Under load, the Control Plane's copy overlaps with the first changes from a third node, and an update can lose against a
-# row that has just been copied. Verification reports whatever still differs afterwards.
+# row that has just been copied. So a copy is compared with its source while it is still closed.
 repair_copies() {
   local database="$1" copied="$2"
-  local node nodes losses
-  nodes=$(jq -c '[.spec.nodes[].name]' "${SCRATCH}/completion.json")
-  losses=$(for node in ${copied}; do
-    read_profiles "${node}" 'select(.profiles[.rebuilt].source) | {node: .rebuilt}'
-  done | jq -sc .)
-  if [[ "${losses}" != '[]' ]]; then repair_rows "${database}" "${nodes}" "${losses}" >/dev/null; fi
+  local node sources
+  sources=$(for node in ${copied}; do read_profiles "${node}" '.profiles[.rebuilt].source | values'; done)
+  if [[ -n "${sources}" ]] && ! run_repair_script "${database}" --apply; then
+    die 75 "node ${copied//$'\n'/, } of database ${database} has not been shown to have the rows of its source" \
+      "follow the advice above. To open it as it is, add --skip-verification ${database}"
+  fi
 }
 
 # == deletion.sh
@@ -3906,7 +3623,7 @@ rebuild_database() {
   local database="$1"
   local directory
   directory=$(get_database_directory "${database}")
-  # Rarely: the recovery host is a new machine
+  # Rarely: the recovery host is a new machine, or a node is rebuilt
   if [[ -e "${directory}/removal.json" ]]; then remove_database_hosts "${database}"; fi
   # Rarely: an earlier attempt has failed
   if [[ -e "${directory}/withdrawal.json" ]]; then
@@ -4011,6 +3728,64 @@ list_missing_redundancy() {
       --arg retired "${retired}"
 }
 
+# == rebuild.sh
+# Rows cannot express all that a node may have missed, such as a schema change. --rebuild then dumps the node, and drops it
+# like a lost one. The removal record has it added again as a copy.
+
+# Prints the node that --rebuild names for a database, unless this recovery has dropped it already.
+get_node_to_rebuild() {
+  local database="$1"
+  local node
+  node=$(get_named_node --rebuild "${database}")
+  if [[ -n "${node}" ]] && ! has_marker "dropped.${database}.${node}"; then echo "${node}"; fi
+}
+
+# Stops the writes on a node, lets the others receive its last commits, and dumps it.
+set_node_aside() {
+  local database="$1" node="$2"
+  local directory dump_file="${RUN_DIR}/${database}.${node}.dump" name primaries instance others other
+  directory=$(get_database_directory "${database}")
+  if has_marker "dumped.${database}.${node}"; then return 0; fi
+  name=$(jq -r .spec.database_name "${directory}/database.json")
+  primaries=$(get_database "${database}" | jq -c '[.instances[] | select(.postgres.role == "primary")]')
+  instance=$(jq -r --arg node "${node}" 'first(.[] | select(.node_name == $node).id)' <<<"${primaries}")
+  others=$(jq -r 'input.spec.nodes as $nodes | .[] | select(IN(.node_name; $nodes[].name)).id' \
+    - "${directory}/removal.json" <<<"${primaries}")
+  if [[ -z "${instance}" ]] || ! set_read_only "${database}" "${instance}" on; then
+    die 75 "node ${node} of database ${database} has no primary that answers" 'start it, then run this script again'
+  fi
+  for other in ${others}; do
+    if catch_up "${database}" "${name}" "${node}" "${instance}" "${other}"; then continue; fi
+    add_repair_note "${database}" "${other} did not catch up with the old ${node}, whose rows are in ${DATA_DIR}/${dump_file}"
+  done
+  info "Dumping node ${node} of database ${database} to ${DATA_DIR}/${dump_file}"
+  if ! query_seconds=86400 run dump_instance "${database}" "${instance}" "${name}" "${dump_file}"; then
+    info "$(tail -n 3 -- "${SCRATCH}/output")"
+    set_read_only "${database}" "${instance}" off
+    die 75 "could not dump node ${node} of database ${database}, so it accepts writes again" \
+      'correct the error above, then run this script again'
+  fi
+  run sync -- "${dump_file}"
+  run touch -- "${RUN_DIR}/dumped.${database}.${node}"
+}
+
+# Prints the hosts that a node is on, separated by commas.
+get_node_hosts() {
+  local database="$1" node="$2"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -r --arg node "${node}" '[.spec.nodes[] | select(.name == $node).host_ids[]] | join(",")' "${directory}/request.json"
+}
+
+# Prints the nodes that one spec has and the next lacks, separated by commas, except for one that is being rebuilt.
+get_lost_nodes() {
+  local database="$1" before_file="$2" after_file="$3"
+  local rebuilt
+  rebuilt=$(get_node_to_rebuild "${database}")
+  jq -sr --arg rebuilt "${rebuilt}" 'map([.spec.nodes[].name]) | .[0] - .[1] - [$rebuilt] | join(",")' \
+    "${before_file}" "${after_file}"
+}
+
 # == removal.sh
 # Removes a permanently lost host from its databases and from the cluster.
 
@@ -4096,16 +3871,17 @@ wait_for_primaries() {
 
 # Removes the hosts from the request on standard input, along with the nodes and services that have no other host.
 build_removal_request() {
-  local hosts="$1"
-  jq_remove_hosts -c --arg hosts "${hosts}"
+  local hosts="$1" rebuilt="${2:-}"
+  jq_remove_hosts -c --arg hosts "${hosts}" --arg rebuilt "${rebuilt}"
 }
 
 # Adds an entry to record.json for each host that is leaving.
 plan_removal_record() {
   local database="$1"
-  local directory hosts voters size record
+  local directory rebuilt hosts voters size record
   directory=$(get_database_directory "${database}")
-  hosts=$(<"${directory}/removed-hosts")
+  rebuilt=$(get_node_to_rebuild "${database}")
+  hosts="$(<"${directory}/removed-hosts"),$(get_node_hosts "${database}" "${rebuilt}")"
   voters=$(get_voters)
   get_request_with_ports "${database}" >"${directory}/with-ports.json" || die_unreadable "${database}"
   size=$(get_disk_usage "${database}" | jq 'map(.size) | max')
@@ -4134,12 +3910,16 @@ describe_removal() {
   directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/removed-hosts")
   nodes=$(get_dropped_nodes "${directory}")
-  echo "Remove ${hosts//,/, } from database ${database}${nodes:+, dropping ${nodes//,/, }}"
+  if [[ -z "${hosts}" ]]; then
+    echo "Drop ${nodes:-the old node} of database ${database}"
+  else
+    echo "Remove ${hosts//,/, } from database ${database}${nodes:+, dropping ${nodes//,/, }}"
+  fi
 }
 
 remove_database_hosts() {
   local database="$1"
-  local directory hosts others nodes
+  local directory hosts others nodes rebuilt
   directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/removed-hosts")
   if [[ ! -e "${directory}/progress.json" ]]; then
@@ -4150,10 +3930,14 @@ remove_database_hosts() {
   require_hosts_down "${others}"
   # Rarely: a host has moved
   repoint_subscriptions "${database}"
+  rebuilt=$(get_node_to_rebuild "${database}")
+  # Rarely: --rebuild is given
+  if [[ -n "${rebuilt}" ]]; then set_node_aside "${database}" "${rebuilt}"; fi
   converge_survivors "${database}"
   plan_removal_record "${database}"
   # Irreversible: POST ${RECOVERY_API}/v1/databases/${database}?remove_host=... (drops the nodes on the lost hosts)
-  update_database "${database}" removal "remove_host=${hosts//,/'&remove_host='}"
+  update_database "${database}" removal "${hosts:+remove_host=}${hosts//,/'&remove_host='}"
+  if [[ -n "${rebuilt}" ]]; then run touch -- "${RUN_DIR}/dropped.${database}.${rebuilt}"; fi
   edit_removal_record "${database}" 'del(.update)'
   nodes=$(get_dropped_nodes "${directory}")
   # When: a dropped node had replicas
@@ -4315,7 +4099,7 @@ compare_survivors() {
   directory=$(get_database_directory "${database}")
   get_database "${database}" >"${directory}/status.json"
   mapfile -t survivors < <(jq -r '.spec.nodes[].name' "${directory}/removal.json")
-  lost_nodes=$(get_dropped_nodes "${directory}")
+  lost_nodes=$(get_lost_nodes "${database}" "${directory}"/{request,removal}.json)
   if is_divergence_accepted "${database}"; then will_repair=false; fi
 
   if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)); then
@@ -4338,12 +4122,10 @@ require_comparable_survivors() {
     findings=$(jq -r '.findings[]' "${directory}/progress.json")
     if [[ -z "${findings}" ]]; then continue; fi
     while read -r finding; do info "Database ${database}: ${finding}"; done <<<"${findings}"
-    if is_divergence_accepted "${database}"; then
-      report_accepted_divergence "${database}"
-    elif jq -e '.losses == null' "${directory}/progress.json" >/dev/null; then
+    if jq -e .losses "${directory}/progress.json" >/dev/null; then
+      preview_convergence "${database}"
+    elif ! is_divergence_accepted "${database}"; then
       unknown+="${unknown:+,}${database}"
-    else
-      info "Before the removal, each surviving node of ${database} gets the rows that it has missed"
     fi
   done
   if [[ -n "${unknown}" ]]; then
@@ -4357,20 +4139,22 @@ is_divergence_accepted() {
   is_listed "${database}" "${OPTIONS['--accept-divergence']:-}"
 }
 
-report_accepted_divergence() {
+# A dry run shows the plan that converge_survivors would apply, or the differences that the operator is accepting.
+preview_convergence() {
   local database="$1"
-  local directory nodes losses difference
+  local directory status=0
   directory=$(get_database_directory "${database}")
-  nodes=$(jq -c '[.spec.nodes[].name]' "${directory}/removal.json")
-  losses=$(jq -c '.losses // []' "${directory}/progress.json")
-  difference=$(compare_rows "${database}" "${nodes}" "${losses}" | describe_comparison differing)
-  if [[ -n "${difference}" ]]; then warn "database ${database}: ${difference}. You have accepted that"; fi
+  if is_dry_run && may_read_rows; then
+    run_repair_script "${database}" --also "$(<"${directory}/removed-hosts")," || status=$?
+  fi
+  if ((status == 78)) && ! is_divergence_accepted "${database}"; then die_diverged "${database}"; fi
 }
 
-# The lost node's name is needed to tell which rows were its own, so this comes before the removal.
+# The lost node's name is needed to tell which rows were its own, and its slot keeps the WAL that names what it has
+# deleted. So this comes before the removal.
 converge_survivors() {
   local database="$1"
-  local directory nodes findings losses recorded difference source
+  local directory nodes findings recorded status=0
   directory=$(get_database_directory "${database}")
   nodes=$(jq -c '[.spec.nodes[].name]' "${directory}/removal.json")
   # A node that is copied later would inherit a loss that nothing records for it.
@@ -4380,21 +4164,18 @@ converge_survivors() {
     forget_losses "${database}"
     return
   fi
-  losses=$(jq -c .losses "${directory}/progress.json")
   recorded=$(get_losses "${database}") || die_unreadable "${database}"
-  if [[ "${losses}" == '[]' && "${recorded}" == '[]' ]]; then return 0; fi
+  if [[ "${recorded}" == '[]' ]] && jq -e '.losses == []' "${directory}/progress.json" >/dev/null; then return 0; fi
   require_checked_promotions "${database}" "${nodes}"
-  # Rarely: ACE is installed or bundled
-  if has_ace; then insert_rows_with_ace "${database}" "${nodes}" "${losses}"; fi
   # When: a surviving node has missed commits
-  difference=$(repair_rows "${database}" "${nodes}" "${losses}" | describe_comparison differing)
-  if [[ -n "${difference}" ]]; then
-    source=$(jq -r .source_node "${directory}/progress.json")
-    die 78 "database ${database} has not been repaired: ${difference}" \
-      "run this script again. To rebuild those rows from the most complete node \
-(see Repairing a node in databases.md), add --source-of-truth ${database}=${source}. To leave them, \
-add --accept-divergence ${database}"
-  fi
+  run_repair_script "${database}" --apply --also "$(<"${directory}/removed-hosts")," || status=$?
+  if ((status != 0)); then die_diverged "${database}"; fi
+}
+
+die_diverged() {
+  local database="$1"
+  die 78 "database ${database} has not been repaired, so its lost nodes stay" \
+    "follow the advice above. To remove them and leave the rows as they are, add --accept-divergence ${database}"
 }
 
 # == updates.sh
@@ -4605,12 +4386,13 @@ jq_assign_new_repositories() {
 # == batch-statements.jq
 
 # Reads gaps, and prints those of $kinds that concern $node and are certain, as lines of a node and SQL in a JSON string.
-# Tables come many at a time. Anything else comes alone, because it may be slow or fail.
+# Tables come many at a time. Anything else comes alone, because it may be slow or fail. Filters and extensions
+# need the user's search path, and these statements call no function by its bare name.
 jq_batch_statements() {
   jq '
     map(select(.is_certain and any(.node, .provider; . == $node) and IN(.kind; $kinds / "," | .[])))
     | to_entries | group_by(if .value.kind == "table" then [1, (.key / 50 | floor)] else [0, .key] end)[]
-    | map(.value) | "\(.[0].node) \(map(.sql) | join(" ") | tojson)"' "$@"
+    | map(.value) | "\(.[0].node) \(["RESET search_path;", .[].sql] | join(" ") | tojson)"' "$@"
 }
 
 # == build-first-update.jq
@@ -4744,8 +4526,6 @@ jq_describe_uncopied_data() {
 # Writes: a temporary table, for the output of df
 sql_disk_usage() {
   cat <<'SQL'
-    SET TRANSACTION READ WRITE;
-    SET spock.enable_ddl_replication = off;
     CREATE TEMP TABLE disk (line text);
     COPY disk FROM PROGRAM 'df -Pk pg_wal/';
     SELECT jsonb_build_object('size', (SELECT sum(pg_database_size(oid)) FROM pg_database),
@@ -4928,11 +4708,11 @@ jq_record_removed_hosts() {
 
 # == remove-hosts.jq
 
-# Reads an update request, and removes $hosts from it. A service must not name a node that goes with them.
+# Reads an update request, and removes $hosts and the node $rebuilt from it. A service must not name a node that goes with them.
 jq_remove_hosts() {
   jq '
     (.spec | .nodes, .services | arrays) |= map(.host_ids -= $hosts / "," | select(.host_ids != []))
-    | [.spec.nodes[].name] as $nodes
+    | del(.spec.nodes[] | select(.name == $rebuilt)) | [.spec.nodes[].name] as $nodes
     | (.spec.services[]?.database_connection.target_nodes | arrays) |= map(select(IN($nodes[])))' "$@"
 }
 
@@ -4951,10 +4731,11 @@ sql_restart_table_copies() {
           AND NOT EXISTS (SELECT FROM pg_stat_activity WHERE backend_type LIKE 'spock sync %')
       LOOP
         EXECUTE format('LOCK %s IN EXCLUSIVE MODE', copy.name);
-        PERFORM spock.repair_mode(true), set_config('session_replication_role', 'replica', true);
+        PERFORM spock.repair_mode(true);
         -- Partitions are part of the copy, but tables that inherit are not. A row without an origin is a client's.
-        EXECUTE format('DELETE FROM %s %s WHERE (pg_xact_commit_timestamp_origin(xmin)).roident <> 0',
-          (SELECT 'ONLY' FROM pg_class WHERE oid = copy.name::regclass AND relkind <> 'p'), copy.name);
+        PERFORM FROM pg_temp.run_as_owner(copy.name::regclass, 'result int', format(
+          'WITH deleted AS (DELETE FROM %s %s WHERE (pg_xact_commit_timestamp_origin(xmin)).roident <> 0) SELECT 1',
+          (SELECT 'ONLY' FROM pg_class WHERE oid = copy.name::regclass AND relkind <> 'p'), copy.name)) AS (result int);
         UPDATE spock.local_sync_status SET sync_status = 'i'
         WHERE (sync_subid, sync_nspname, sync_relname) = (copy.sync_subid, copy.sync_nspname, copy.sync_relname);
         PERFORM pg_terminate_backend(pid) FROM pg_stat_activity
@@ -4975,7 +4756,6 @@ SQL
 # Writes: ALTER SEQUENCE and setval, on this node only
 sql_restore_sequence() {
   fill_sql "$@" <<'SQL'
-    SET spock.enable_ddl_replication = off;
     SET plan.sequence = :'sequence';
     DO $$ DECLARE s record; boundary numeric; last_step numeric; width numeric;
     BEGIN
@@ -4987,14 +4767,16 @@ sql_restore_sequence() {
       SELECT min(step) INTO boundary
       FROM (SELECT (other - s.next) / s.increment AS step FROM unnest(s.others) AS other) steps
       WHERE step > 0 AND step = trunc(step);
-      EXECUTE format('WITH steps AS (
-          SELECT (%1$s - $1) / $2 AS step FROM %2$s, pg_sequence
-          WHERE seqrelid = $4 AND %1$s BETWEEN seqmin AND seqmax AND %1$s %3$s $1::bigint AND (%1$s - $1) %% $2 = 0
+      SELECT * INTO last_step, width FROM pg_temp.run_as_owner(s."table", 'steps numeric, gap numeric', format('
+        WITH steps AS (
+          SELECT (%1$s - %4$L::numeric) / %5$L::numeric AS step FROM %2$s, pg_sequence
+          WHERE seqrelid = %7$s AND %1$s BETWEEN seqmin AND seqmax AND %1$s %3$s %4$L::bigint
+            AND (%1$s - %4$L::numeric) %% %5$L::numeric = 0
           UNION ALL SELECT -1)
-        SELECT step, coalesce(lead(step) OVER (ORDER BY step), $3) - step AS width FROM steps
-        WHERE $3 IS NULL OR step < $3 ORDER BY width DESC NULLS FIRST LIMIT 1',
-        s."column", s."table", CASE WHEN s.increment > 0 THEN '>=' ELSE '<=' END)
-      INTO last_step, width USING s.next, s.increment, boundary, s.name;
+        SELECT step, coalesce(lead(step) OVER (ORDER BY step), %6$L) - step AS width FROM steps
+        WHERE step < %6$L IS NOT FALSE ORDER BY width DESC NULLS FIRST LIMIT 1',
+        s."column", s."table", CASE WHEN s.increment > 0 THEN '>=' ELSE '<=' END, s.next, s.increment, boundary,
+        s.name::oid)) AS (steps numeric, gap numeric);
 
       IF s.is_called OR (last_step >= 0 AND coalesce(width, 1000) >= 1000) THEN
         PERFORM setval(s.name, (s.next + last_step * s.increment)::bigint);
@@ -5017,9 +4799,92 @@ SQL
 # ==== 14. Verification ================================================================================================
 # Asks every instance for evidence that its database is whole, and prints the final table.
 #
-# Sets: DATABASE_ROWS
+# Sets: DATABASE_ROWS, JUDGED_ROW
 # State in $RUN_DIR: failed-before, from-backup, started
-# State in plan-recovery/, on disk or in etcd: holds, log, promotions, repairs
+# State in plan-recovery/, on disk or in etcd: holds, log, promotions, repairs, schemas
+
+# == divergence.sh
+# Adds to the final table whether the nodes of a database have diverged, in their schemas or in their rows. Only a database
+# that replicates as it should can be judged.
+
+is_comparable() {
+  local row="$1"
+  jq -e '.replicating and .problems + .unknowns == []' <<<"${row}" >/dev/null
+}
+
+get_sampled_name() {
+  local database="$1"
+  jq -r .spec.database_name "${SCRATCH}/sampled-${database}.json"
+}
+
+# Prints the row with the differences that the operator has not accepted. Their id depends on their text.
+add_schema_differences() {
+  local database="$1" row="$2"
+  local name primaries accepted differences id
+  if ! is_comparable "${row}"; then
+    echo "${row}"
+    return
+  fi
+  name=$(get_sampled_name "${database}")
+  primaries=$(jq -c .replicating <<<"${row}")
+  if ! differences=$(compare_schemas "${database}" "${name}" "${primaries}") \
+    || ! accepted=$(read_etcd get --print-value-only "plan-recovery/schemas/${database}"); then
+    jq -c '.unknowns += ["the schemas of its nodes could not be read: plan-recovery/log says why"]' <<<"${row}"
+    return
+  fi
+  id=$(sha256sum <<<"${database} ${differences}")
+  jq_add_schema_differences -c --rawfile differences <(printf '%s' "${differences}") --arg id "${id:0:8}" \
+    --rawfile accepted <(printf '%s' "${accepted}") --arg approved "${OPTIONS[--approve]:-}" <<<"${row}"
+}
+
+save_approved_schemas() {
+  local databases database differences
+  databases=$(jq -r 'select(.approved_schema).id' <<<"${DATABASE_ROWS}")
+  for database in ${databases}; do
+    differences=$(jq -r --arg id "${database}" 'select(.id == $id).approved_schema' <<<"${DATABASE_ROWS}")
+    # Change: etcdctl put plan-recovery/schemas/<database>
+    run etcdctl_timed put "plan-recovery/schemas/${database}" <<<"${differences}"
+  done
+}
+
+# Adds the verdict on the rows to DATABASE_ROWS. Where there is something to compare, the mode says whether to `apply` the
+# repair script first, to `preview` it, or to `skip` it.
+judge_rows() {
+  local mode="$1"
+  local row judged=''
+  if [[ -z "${DATABASE_ROWS}" ]]; then return 0; fi
+  while read -r row; do
+    JUDGED_ROW="${row}"
+    if is_comparable "${row}"; then judge_database_rows "${mode}" </dev/null; fi
+    judged+="${judged:+$'\n'}${JUDGED_ROW}"
+  done <<<"${DATABASE_ROWS}"
+  DATABASE_ROWS="${judged}"
+}
+
+judge_database_rows() {
+  local mode="$1"
+  local database name primaries observation reasons verdict status='null'
+  local -a arguments=()
+  database=$(jq -r .id <<<"${JUDGED_ROW}")
+  name=$(get_sampled_name "${database}")
+  primaries=$(jq -c .replicating <<<"${JUDGED_ROW}")
+  if ! observation=$(observe_rows "${database}" "${name}" "${primaries}"); then
+    JUDGED_ROW=$(jq -c '.unknowns += ["could not tell whether its nodes have missed anything"]' <<<"${JUDGED_ROW}")
+    return
+  fi
+  reasons=$(jq_list_reasons -r <<<"${observation}")
+  if is_comparison_requested "${database}"; then reasons+="${reasons:+$'\n'}you have asked for a comparison"; fi
+  if [[ "${mode}" != 'skip' ]] && { [[ -n "${reasons}" ]] || jq -e '.verdict.findings[0]' <<<"${observation}" >/dev/null; }; then
+    if [[ "${mode}" == 'apply' ]]; then arguments=(--apply); fi
+    status=0
+    # When: a node may have missed something
+    run_repair_script "${database}" "${arguments[@]}" || status=$?
+    if ((status == 64)); then exit "${status}"; fi
+  fi
+  verdict=$(get_verdict "${database}") || die_etcd_unreadable
+  JUDGED_ROW=$(jq_add_verdict -nc --arg reasons "${reasons}" --arg mode "${mode}" --argjson status "${status}" \
+    --argjson may_compare "$(may_read_rows && echo true || echo false)" <<<"${JUDGED_ROW} ${verdict}")
+}
 
 # == leases.sh
 # Postgres looks healthy for a while after its Patroni has lost etcd, and in failsafe mode for good. The sign is that
@@ -5217,8 +5082,9 @@ build_database_report() {
         <<<"${row} ${remote_notes}")
       row=$(add_closed_nodes "${database}" "${row}") || die_etcd_unreadable
       repairs=$(list_repairs "${row}")
-      jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
-        '.notes = .excuses + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"
+      row=$(jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
+        '.notes = .excuses + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}")
+      add_schema_differences "${database}" "${row}" </dev/null
     done <<<"${rows}"
   fi
   has_marker from-backup || return 0
@@ -5227,29 +5093,6 @@ build_database_report() {
     advice=$(describe_created_database "${database}")
     jq -nc --arg id "${database}" --arg advice "${advice}" '{$id, problems: [$advice]}'
   done
-}
-
-# Prints each database that replicates as it should, with its nodes. Only then can its rows be compared.
-list_comparable_databases() {
-  jq -r 'select(.replicating and .problems + .unknowns == []) | "\(.id) \(.replicating | tojson)"' <<<"${DATABASE_ROWS}"
-}
-
-repair_databases() {
-  local databases database nodes result
-  databases=$(list_comparable_databases)
-  if [[ -z "${databases}" ]]; then return 0; fi
-  while read -r database nodes; do
-    result=$(repair_rows "${database}" "${nodes}" '[]' </dev/null)
-    add_comparison "${database}" "${result}"
-  done <<<"${databases}"
-}
-
-add_comparison() {
-  local database="$1" result="$2"
-  local description
-  description=$(jq_describe_comparison -c <<<"${result}")
-  DATABASE_ROWS=$(jq_add_comparison -c --arg database "${database}" --argjson result "${result}" \
-    --argjson description "${description}" <<<"${DATABASE_ROWS}")
 }
 
 # Prints the final table from DATABASE_ROWS.
@@ -5269,6 +5112,7 @@ report_databases() {
   fi
   table=$(jq_format_database_table -sr <<<"${DATABASE_ROWS}")
   while IFS= read -r line; do info "${line}"; done <<<"${table}"
+  jq_list_remarks -sr <<<"${DATABASE_ROWS}" | while read -r line; do info "${line}"; done
   line=$(jq_summarize_databases -sr <<<"${DATABASE_ROWS}")
   add_to_summary "Databases: ${line}"
 }
@@ -5314,11 +5158,12 @@ require_healthy_databases() {
 
 verify_databases() {
   DATABASE_ROWS=$(build_database_report)
-  # When: a database has several nodes
-  repair_databases
-  report_databases
   # Rarely: rows may be missing
   save_repair_notes
+  # Rarely: --approve is given
+  save_approved_schemas
+  judge_rows apply
+  report_databases
   require_healthy_databases
 }
 
@@ -5417,21 +5262,17 @@ die_unreadable_databases() {
   die 75 "could not read the databases from ${RECOVERY_API}" 'check the Control Plane log, then run this script again'
 }
 
-# == add-comparison.jq
+# == add-schema-differences.jq
 
-# Reads the rows of the final table. Adds the $result of comparing the nodes of $database, in the words of $description.
-jq_add_comparison() {
+# Reads a row of the final table, and adds the $differences between the schemas that are neither $accepted nor $approved.
+jq_add_schema_differences() {
   jq '
-    def add_note($text; $remedy): .needs_repair = true | .notes += ["\($text): " + if .is_repairable then "run bash recover.sh"
-      else "see Repairing a node in databases.md\($remedy)" end];
-
-    if .id != $database then .
-    elif $result == null then .unknowns += ["\($description.differing): see the warning above"]
-    else .is_repairable = ($result.pending != [] and $result.errors == [])
-      | reduce ($description.differing | values) as $text (.;
-        add_note($text; ", then run bash recover.sh --source-of-truth \($database)=NODE"))
-      | reduce ($description.skipped | values) as $text (.; add_note($text; ""))
-    end' "$@"
+    ($differences / "\n" - $accepted / "\n") as $new
+    | if $new == [] then .
+      elif IN($id; $approved / "," | .[]) then .approved_schema = $differences
+      else .needs_repair = true | .notes += $new[:10] + [$new[10:] | select(. != []) | "and \(length) more differences"]
+        + ["make the schemas equal (see Schemas differ in databases.md). If they differ on purpose, run bash recover.sh --approve \($id)"]
+      end' "$@"
 }
 
 # == add-unfinished-promotions.jq
@@ -5442,6 +5283,24 @@ jq_add_unfinished_promotions() {
     input as $records | inputs | .id as $id
     | .unknowns += [$records | keys[] | . / ":" | select(.[0] == $id)
       | "\(.[1]) has been promoted, and not yet compared with all other nodes: run bash recover.sh when they are up"]' "$@"
+}
+
+# == add-verdict.jq
+
+# Reads a row of the final table and the verdict on its rows, and adds that. $reasons say why rows may differ. $status is
+# that of the repair script in this $mode, or null if it has not run. The row `is_pending` if --apply has work to do.
+jq_add_verdict() {
+  jq '
+    input as $row | input as $verdict | $row | ($verdict.findings // []) as $findings
+    | ($mode == "apply" and ($status == 0 or $status == 78)) as $is_fresh
+    | .is_pending = if $status == null then $reasons != "" or ($findings != [] and $may_compare) else $status != 0 end
+    | if $verdict.is_unfinished then .unknowns += $findings
+      elif $mode == "apply" and $status != null and ($is_fresh | not) then
+        .unknowns += ["its rows could not be compared: see the error above"]
+      elif $findings != [] then .needs_repair = true | .notes += $findings
+      elif $reasons != "" and ($is_fresh | not) then .unknowns += [$reasons / "\n" | .[] | "\(.): run bash recover.sh"]
+      elif $is_fresh then .is_compared = true
+      else .remarks = $verdict.remarks[1:] end' "$@"
 }
 
 # == assess-database.jq
@@ -5573,7 +5432,8 @@ jq_assess_database() {
       primaries: ($primaries | length | ratio($nodes)),
       replicas: ($replicas | map(select(. == [])) | length | ratio([$database.spec.nodes[].host_ids[1:][]] | length)),
       replication: ($subscriptions | map(select(.kind == "proven")) | length | ratio($nodes * ($nodes - 1))),
-      replicating: (if $nodes > 1 and ($primaries | length) == $nodes then [$database.spec.nodes[].name] else null end),
+      replicating: (if $nodes > 1 and ($primaries | length) == $nodes then $primaries | map({(.node_name): .id}) | add
+        else null end),
       down: ($instances != [] and all($instances[]; .state | not) and any($findings[]; .kind == "problem")),
       problems: ($findings | texts("problem")),
       unknowns: ($findings | texts("unknown")),
@@ -5619,6 +5479,21 @@ sql_is_archived() {
     SELECT to_jsonb(NOT EXISTS (
       SELECT FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready' AND name <= :'segment' || '.ready'))
 SQL
+}
+
+# == list-remarks.jq
+
+# Reads the rows of the final table as an array, and prints what its `ok` does not say.
+jq_list_remarks() {
+  jq '
+    # The status of a row of the final table.
+    def status: if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
+      elif .needs_repair then "REPAIR" else "ok" end;
+
+
+    (.[] | "Database \(.id): \(.remarks[]?)"),
+    (map(select(.replicating and status == "ok" and (.is_compared | not)).id) | select(. != [])
+      | "No node is missing a commit, so no rows were compared. To compare them, run: bash recover.sh --compare \(join(","))")' "$@"
 }
 
 # == merge-evidence.jq
@@ -5727,7 +5602,8 @@ clean_up() {
 enter_data_dir() {
   local directory
   directory=$(get_existing_parent "${DATA_DIR}")
-  exec {LOCK_FD}<"${directory}"
+  LOCK_FD="${PLAN_LOCK_FD:-}" # a script that starts this one shares its lock
+  if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
   if ! flock --timeout 10 "${LOCK_FD}"; then
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
       "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
@@ -5754,6 +5630,7 @@ start_log() {
 
 main() {
   parse_options "$@"
+  if [[ -n "${OPTIONS[--json]:-}" ]]; then exec 3>&2; fi
   printf -v COMMAND_LINE ' %q' "${SELF}" "$@"
   COMMAND_LINE="${COMMAND_LINE# }"
   if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${COMMAND_LINE}"; fi

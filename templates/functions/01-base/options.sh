@@ -32,6 +32,7 @@ set_option() {
       value="${OPTIONS["${flag}"]:+${OPTIONS["${flag}"]},}${value}"
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
+    REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac

@@ -26,7 +26,10 @@ WITH relations AS (
   memberships AS (
     SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name, 'columns', set_att_list,
       'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
-    FROM spock.replication_set_table JOIN spock.replication_set USING (set_id) GROUP BY 1),
+    FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
+    -- Baselines spell a filter for the user's search path. This query has been parsed by the time that it is set.
+    WHERE (SELECT set_config(name, reset_val, true) FROM pg_settings WHERE name = 'search_path') IS NOT NULL
+    GROUP BY 1),
   consumers AS (
     SELECT refobjid AS sequence, adrelid AS relation, adnum AS number, pg_get_expr(adbin, adrelid) AS expression
     FROM pg_depend JOIN pg_attrdef d ON classid = 'pg_attrdef'::regclass AND d.oid = objid

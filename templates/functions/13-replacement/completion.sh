@@ -136,7 +136,9 @@ restart_table_copies() {
   local database="$1" node="$2" database_name="$3"
   local instance sql tables
   instance=$(read_profiles "${node}" '.profiles[.rebuilt].instance')
-  sql=$(sql_restart_table_copies)
+  # Rarely: Spock has failed to copy a table
+  # Change: psql CREATE SCHEMA plan_sandbox ... ALTER ROLE (to run a statement as the table's owner; never committed)
+  sql=$(sql_run_as_owner && sql_restart_table_copies)
   # Rarely: Spock has failed to copy a table
   # Change: psql DELETE FROM ... (on the rebuilt node only: the rows of that copy, which starts over)
   tables=$(query_seconds="${DEADLINE_TRANSFER}" ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
@@ -162,7 +164,8 @@ restore_sequences() {
   sequences=$(jq_plan_sequences -c "${SCRATCH}/profiles-${node}.json")
   if [[ -z "${sequences}" ]]; then return 0; fi
   while read -r sequence; do
-    sql=$(sql_restore_sequence sequence="${sequence}")
+    # Change: psql CREATE SCHEMA plan_sandbox ... ALTER ROLE (to run a statement as the table's owner; never committed)
+    sql=$(sql_run_as_owner && sql_restore_sequence sequence="${sequence}")
     # Change: psql ALTER SEQUENCE ... (on the rebuilt node only: its old range, after its last key)
     query_seconds="${DEADLINE_TRANSFER}" change_node "${database}" "${node}" "${node}" "${sql}" \
       || warn_failed_statement "${database}" "${node}"
@@ -191,13 +194,13 @@ report_uncopied_data() {
 }
 
 # Under load, the Control Plane's copy overlaps with the first changes from a third node, and an update can lose against a
-# row that has just been copied. Verification reports whatever still differs afterwards.
+# row that has just been copied. So a copy is compared with its source while it is still closed.
 repair_copies() {
   local database="$1" copied="$2"
-  local node nodes losses
-  nodes=$(jq -c '[.spec.nodes[].name]' "${SCRATCH}/completion.json")
-  losses=$(for node in ${copied}; do
-    read_profiles "${node}" 'select(.profiles[.rebuilt].source) | {node: .rebuilt}'
-  done | jq -sc .)
-  if [[ "${losses}" != '[]' ]]; then repair_rows "${database}" "${nodes}" "${losses}" >/dev/null; fi
+  local node sources
+  sources=$(for node in ${copied}; do read_profiles "${node}" '.profiles[.rebuilt].source | values'; done)
+  if [[ -n "${sources}" ]] && ! run_repair_script "${database}" --apply; then
+    die 75 "node ${copied//$'\n'/, } of database ${database} has not been shown to have the rows of its source" \
+      "follow the advice above. To open it as it is, add --skip-verification ${database}"
+  fi
 }

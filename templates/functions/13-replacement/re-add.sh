@@ -15,7 +15,7 @@ list_hosts_up() { jq -r '.[] | select(.status.state | IN("unreachable", "unknown
 # The Control Plane still lists the instances that were on this host's previous disk, and only rebuilds them after they
 # have been removed. Sets REMOVALS to their databases, and DELETIONS to those that have nothing else.
 plan_lost_instance_removals() {
-  local database directory lost
+  local database directory lost rebuilt
   REMOVALS=() DELETIONS=()
   for database in "${DATABASES[@]}"; do
     directory=$(get_database_directory "${database}")
@@ -25,7 +25,10 @@ plan_lost_instance_removals() {
       || { is_deletion_confirmed "${database}" && is_deleted_since_backup "${database}"; }; then
       DELETIONS+=("${database}")
     elif [[ -z "${lost}" ]]; then
-      continue
+      rebuilt=$(get_node_to_rebuild "${database}")
+      if [[ -z "${rebuilt}" ]]; then continue; fi
+      plan_removal "${database}" '' 'run recover.sh --gone'
+      REMOVALS+=("${database}")
     elif jq -e --arg host "${HOST}" 'all(.instances[]; .host_id == $host or .state == "stopped")' \
       "${directory}/database.json" >/dev/null; then
       warn "skipping database ${database}: no other host has a running instance to copy from"
@@ -194,7 +197,7 @@ rebuild_database() {
   local database="$1"
   local directory
   directory=$(get_database_directory "${database}")
-  # Rarely: the recovery host is a new machine
+  # Rarely: the recovery host is a new machine, or a node is rebuilt
   if [[ -e "${directory}/removal.json" ]]; then remove_database_hosts "${database}"; fi
   # Rarely: an earlier attempt has failed
   if [[ -e "${directory}/withdrawal.json" ]]; then

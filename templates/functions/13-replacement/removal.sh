@@ -130,14 +130,17 @@ require_all_instances_lost() {
 # update, because an update for one would wait forever for the others.
 plan_removal() {
   local database="$1" hosts="$2" fix_for_lost_host="$3"
-  local directory
+  local directory rebuilt
   directory=$(get_database_directory "${database}")
   if ! jq -e 'any(has("etcd_mode"))' <<<"${HOST_ENTRIES}" >/dev/null; then
     die 78 "removing a host from database ${database} requires Control Plane 0.7 or later" \
       'upgrade the Control Plane first'
   fi
   echo "${hosts}" >"${directory}/removed-hosts"
-  build_removal_request "${hosts}" <"${directory}/request.json" >"${directory}/removal.json"
+  rebuilt=$(get_node_to_rebuild "${database}")
+  build_removal_request "${hosts}" "${rebuilt}" <"${directory}/request.json" >"${directory}/removal.json"
+  # Rarely: --rebuild is given
+  if [[ -n "${rebuilt}" ]]; then require_rebuildable_node "${database}" "${rebuilt}"; fi
   require_valid_update "${database}" "${directory}/removal.json" "${hosts}" "${fix_for_lost_host}"
 }
 
@@ -186,16 +189,17 @@ require_removable_host() {
 
 # Removes the hosts from the request on standard input, along with the nodes and services that have no other host.
 build_removal_request() {
-  local hosts="$1"
-  jq_remove_hosts -c --arg hosts "${hosts}"
+  local hosts="$1" rebuilt="${2:-}"
+  jq_remove_hosts -c --arg hosts "${hosts}" --arg rebuilt "${rebuilt}"
 }
 
 # Adds an entry to record.json for each host that is leaving.
 plan_removal_record() {
   local database="$1"
-  local directory hosts voters size record
+  local directory rebuilt hosts voters size record
   directory=$(get_database_directory "${database}")
-  hosts=$(<"${directory}/removed-hosts")
+  rebuilt=$(get_node_to_rebuild "${database}")
+  hosts="$(<"${directory}/removed-hosts"),$(get_node_hosts "${database}" "${rebuilt}")"
   voters=$(get_voters)
   get_request_with_ports "${database}" >"${directory}/with-ports.json" || die_unreadable "${database}"
   size=$(get_disk_usage "${database}" | jq 'map(.size) | max')
@@ -237,12 +241,16 @@ describe_removal() {
   directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/removed-hosts")
   nodes=$(get_dropped_nodes "${directory}")
-  echo "Remove ${hosts//,/, } from database ${database}${nodes:+, dropping ${nodes//,/, }}"
+  if [[ -z "${hosts}" ]]; then
+    echo "Drop ${nodes:-the old node} of database ${database}"
+  else
+    echo "Remove ${hosts//,/, } from database ${database}${nodes:+, dropping ${nodes//,/, }}"
+  fi
 }
 
 remove_database_hosts() {
   local database="$1"
-  local directory hosts others nodes
+  local directory hosts others nodes rebuilt
   directory=$(get_database_directory "${database}")
   hosts=$(<"${directory}/removed-hosts")
   if [[ ! -e "${directory}/progress.json" ]]; then
@@ -253,10 +261,14 @@ remove_database_hosts() {
   require_hosts_down "${others}"
   # Rarely: a host has moved
   repoint_subscriptions "${database}"
+  rebuilt=$(get_node_to_rebuild "${database}")
+  # Rarely: --rebuild is given
+  if [[ -n "${rebuilt}" ]]; then set_node_aside "${database}" "${rebuilt}"; fi
   converge_survivors "${database}"
   plan_removal_record "${database}"
   # Irreversible: POST ${RECOVERY_API}/v1/databases/${database}?remove_host=... (drops the nodes on the lost hosts)
-  update_database "${database}" removal "remove_host=${hosts//,/'&remove_host='}"
+  update_database "${database}" removal "${hosts:+remove_host=}${hosts//,/'&remove_host='}"
+  if [[ -n "${rebuilt}" ]]; then run touch -- "${RUN_DIR}/dropped.${database}.${rebuilt}"; fi
   edit_removal_record "${database}" 'del(.update)'
   nodes=$(get_dropped_nodes "${directory}")
   # When: a dropped node had replicas

@@ -9,10 +9,11 @@ BEGIN
       AND NOT EXISTS (SELECT FROM pg_stat_activity WHERE backend_type LIKE 'spock sync %')
   LOOP
     EXECUTE format('LOCK %s IN EXCLUSIVE MODE', copy.name);
-    PERFORM spock.repair_mode(true), set_config('session_replication_role', 'replica', true);
+    PERFORM spock.repair_mode(true);
     -- Partitions are part of the copy, but tables that inherit are not. A row without an origin is a client's.
-    EXECUTE format('DELETE FROM %s %s WHERE (pg_xact_commit_timestamp_origin(xmin)).roident <> 0',
-      (SELECT 'ONLY' FROM pg_class WHERE oid = copy.name::regclass AND relkind <> 'p'), copy.name);
+    PERFORM FROM pg_temp.run_as_owner(copy.name::regclass, 'result int', format(
+      'WITH deleted AS (DELETE FROM %s %s WHERE (pg_xact_commit_timestamp_origin(xmin)).roident <> 0) SELECT 1',
+      (SELECT 'ONLY' FROM pg_class WHERE oid = copy.name::regclass AND relkind <> 'p'), copy.name)) AS (result int);
     UPDATE spock.local_sync_status SET sync_status = 'i'
     WHERE (sync_subid, sync_nspname, sync_relname) = (copy.sync_subid, copy.sync_nspname, copy.sync_relname);
     PERFORM pg_terminate_backend(pid) FROM pg_stat_activity

@@ -2,7 +2,6 @@
 -- Its keys are those a whole number of steps beyond its recorded position. If another node's position is among them,
 -- the widest gap before it separates the two ranges. A sequence that was unused stays so unless that gap is wide.
 -- Writes: ALTER SEQUENCE and setval, on this node only
-SET spock.enable_ddl_replication = off;
 SET plan.sequence = :'sequence';
 DO $$ DECLARE s record; boundary numeric; last_step numeric; width numeric;
 BEGIN
@@ -14,14 +13,16 @@ BEGIN
   SELECT min(step) INTO boundary
   FROM (SELECT (other - s.next) / s.increment AS step FROM unnest(s.others) AS other) steps
   WHERE step > 0 AND step = trunc(step);
-  EXECUTE format('WITH steps AS (
-      SELECT (%1$s - $1) / $2 AS step FROM %2$s, pg_sequence
-      WHERE seqrelid = $4 AND %1$s BETWEEN seqmin AND seqmax AND %1$s %3$s $1::bigint AND (%1$s - $1) %% $2 = 0
+  SELECT * INTO last_step, width FROM pg_temp.run_as_owner(s."table", 'steps numeric, gap numeric', format('
+    WITH steps AS (
+      SELECT (%1$s - %4$L::numeric) / %5$L::numeric AS step FROM %2$s, pg_sequence
+      WHERE seqrelid = %7$s AND %1$s BETWEEN seqmin AND seqmax AND %1$s %3$s %4$L::bigint
+        AND (%1$s - %4$L::numeric) %% %5$L::numeric = 0
       UNION ALL SELECT -1)
-    SELECT step, coalesce(lead(step) OVER (ORDER BY step), $3) - step AS width FROM steps
-    WHERE $3 IS NULL OR step < $3 ORDER BY width DESC NULLS FIRST LIMIT 1',
-    s."column", s."table", CASE WHEN s.increment > 0 THEN '>=' ELSE '<=' END)
-  INTO last_step, width USING s.next, s.increment, boundary, s.name;
+    SELECT step, coalesce(lead(step) OVER (ORDER BY step), %6$L) - step AS width FROM steps
+    WHERE step < %6$L IS NOT FALSE ORDER BY width DESC NULLS FIRST LIMIT 1',
+    s."column", s."table", CASE WHEN s.increment > 0 THEN '>=' ELSE '<=' END, s.next, s.increment, boundary,
+    s.name::oid)) AS (steps numeric, gap numeric);
 
   IF s.is_called OR (last_step >= 0 AND coalesce(width, 1000) >= 1000) THEN
     PERFORM setval(s.name, (s.next + last_step * s.increment)::bigint);

@@ -57,7 +57,7 @@ compare_survivors() {
   directory=$(get_database_directory "${database}")
   get_database "${database}" >"${directory}/status.json"
   mapfile -t survivors < <(jq -r '.spec.nodes[].name' "${directory}/removal.json")
-  lost_nodes=$(get_dropped_nodes "${directory}")
+  lost_nodes=$(get_lost_nodes "${database}" "${directory}"/{request,removal}.json)
   if is_divergence_accepted "${database}"; then will_repair=false; fi
 
   if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)); then
@@ -80,12 +80,10 @@ require_comparable_survivors() {
     findings=$(jq -r '.findings[]' "${directory}/progress.json")
     if [[ -z "${findings}" ]]; then continue; fi
     while read -r finding; do info "Database ${database}: ${finding}"; done <<<"${findings}"
-    if is_divergence_accepted "${database}"; then
-      report_accepted_divergence "${database}"
-    elif jq -e '.losses == null' "${directory}/progress.json" >/dev/null; then
+    if jq -e .losses "${directory}/progress.json" >/dev/null; then
+      preview_convergence "${database}"
+    elif ! is_divergence_accepted "${database}"; then
       unknown+="${unknown:+,}${database}"
-    else
-      info "Before the removal, each surviving node of ${database} gets the rows that it has missed"
     fi
   done
   if [[ -n "${unknown}" ]]; then
@@ -99,20 +97,22 @@ is_divergence_accepted() {
   is_listed "${database}" "${OPTIONS['--accept-divergence']:-}"
 }
 
-report_accepted_divergence() {
+# A dry run shows the plan that converge_survivors would apply, or the differences that the operator is accepting.
+preview_convergence() {
   local database="$1"
-  local directory nodes losses difference
+  local directory status=0
   directory=$(get_database_directory "${database}")
-  nodes=$(jq -c '[.spec.nodes[].name]' "${directory}/removal.json")
-  losses=$(jq -c '.losses // []' "${directory}/progress.json")
-  difference=$(compare_rows "${database}" "${nodes}" "${losses}" | describe_comparison differing)
-  if [[ -n "${difference}" ]]; then warn "database ${database}: ${difference}. You have accepted that"; fi
+  if is_dry_run && may_read_rows; then
+    run_repair_script "${database}" --also "$(<"${directory}/removed-hosts")," || status=$?
+  fi
+  if ((status == 78)) && ! is_divergence_accepted "${database}"; then die_diverged "${database}"; fi
 }
 
-# The lost node's name is needed to tell which rows were its own, so this comes before the removal.
+# The lost node's name is needed to tell which rows were its own, and its slot keeps the WAL that names what it has
+# deleted. So this comes before the removal.
 converge_survivors() {
   local database="$1"
-  local directory nodes findings losses recorded difference source
+  local directory nodes findings recorded status=0
   directory=$(get_database_directory "${database}")
   nodes=$(jq -c '[.spec.nodes[].name]' "${directory}/removal.json")
   # A node that is copied later would inherit a loss that nothing records for it.
@@ -122,19 +122,16 @@ converge_survivors() {
     forget_losses "${database}"
     return
   fi
-  losses=$(jq -c .losses "${directory}/progress.json")
   recorded=$(get_losses "${database}") || die_unreadable "${database}"
-  if [[ "${losses}" == '[]' && "${recorded}" == '[]' ]]; then return 0; fi
+  if [[ "${recorded}" == '[]' ]] && jq -e '.losses == []' "${directory}/progress.json" >/dev/null; then return 0; fi
   require_checked_promotions "${database}" "${nodes}"
-  # Rarely: ACE is installed or bundled
-  if has_ace; then insert_rows_with_ace "${database}" "${nodes}" "${losses}"; fi
   # When: a surviving node has missed commits
-  difference=$(repair_rows "${database}" "${nodes}" "${losses}" | describe_comparison differing)
-  if [[ -n "${difference}" ]]; then
-    source=$(jq -r .source_node "${directory}/progress.json")
-    die 78 "database ${database} has not been repaired: ${difference}" \
-      "run this script again. To rebuild those rows from the most complete node \
-(see Repairing a node in databases.md), add --source-of-truth ${database}=${source}. To leave them, \
-add --accept-divergence ${database}"
-  fi
+  run_repair_script "${database}" --apply --also "$(<"${directory}/removed-hosts")," || status=$?
+  if ((status != 0)); then die_diverged "${database}"; fi
+}
+
+die_diverged() {
+  local database="$1"
+  die 78 "database ${database} has not been repaired, so its lost nodes stay" \
+    "follow the advice above. To remove them and leave the rows as they are, add --accept-divergence ${database}"
 }

@@ -44,7 +44,8 @@ input | . as $database | input as $evidence | input as $gaps
   primaries: ($primaries | length | ratio($nodes)),
   replicas: ($replicas | map(select(. == [])) | length | ratio([$database.spec.nodes[].host_ids[1:][]] | length)),
   replication: ($subscriptions | map(select(.kind == "proven")) | length | ratio($nodes * ($nodes - 1))),
-  replicating: (if $nodes > 1 and ($primaries | length) == $nodes then [$database.spec.nodes[].name] else null end),
+  replicating: (if $nodes > 1 and ($primaries | length) == $nodes then $primaries | map({(.node_name): .id}) | add
+    else null end),
   down: ($instances != [] and all($instances[]; .state | not) and any($findings[]; .kind == "problem")),
   problems: ($findings | texts("problem")),
   unknowns: ($findings | texts("unknown")),

@@ -42,8 +42,9 @@ build_database_report() {
         <<<"${row} ${remote_notes}")
       row=$(add_closed_nodes "${database}" "${row}") || die_etcd_unreadable
       repairs=$(list_repairs "${row}")
-      jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
-        '.notes = .excuses + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"
+      row=$(jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
+        '.notes = .excuses + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}")
+      add_schema_differences "${database}" "${row}" </dev/null
     done <<<"${rows}"
   fi
   has_marker from-backup || return 0
@@ -52,46 +53,6 @@ build_database_report() {
     advice=$(describe_created_database "${database}")
     jq -nc --arg id "${database}" --arg advice "${advice}" '{$id, problems: [$advice]}'
   done
-}
-
-# Prints each database that replicates as it should, with its nodes. Only then can its rows be compared.
-list_comparable_databases() {
-  jq -r 'select(.replicating and .problems + .unknowns == []) | "\(.id) \(.replicating | tojson)"' <<<"${DATABASE_ROWS}"
-}
-
-compare_databases() {
-  local databases database nodes result
-  databases=$(list_comparable_databases)
-  if [[ -z "${databases}" ]]; then return 0; fi
-  while read -r database nodes; do
-    result=$(compare_rows "${database}" "${nodes}" '[]' </dev/null)
-    add_comparison "${database}" "${result}"
-  done <<<"${databases}"
-}
-
-repair_databases() {
-  local databases database nodes result
-  databases=$(list_comparable_databases)
-  if [[ -z "${databases}" ]]; then return 0; fi
-  while read -r database nodes; do
-    result=$(repair_rows "${database}" "${nodes}" '[]' </dev/null)
-    add_comparison "${database}" "${result}"
-  done <<<"${databases}"
-}
-
-add_comparison() {
-  local database="$1" result="$2"
-  local description
-  description=$(jq_describe_comparison -c <<<"${result}")
-  DATABASE_ROWS=$(jq_add_comparison -c --arg database "${database}" --argjson result "${result}" \
-    --argjson description "${description}" <<<"${DATABASE_ROWS}")
-}
-
-# Succeeds if --apply would repair rows or write a repair note.
-has_pending_repairs() {
-  local notes
-  notes=$(list_new_repair_notes)
-  [[ -n "${notes}" ]] || jq -se 'any(.is_repairable)' <<<"${DATABASE_ROWS}" >/dev/null
 }
 
 # Prints the final table from DATABASE_ROWS.
@@ -111,6 +72,7 @@ report_databases() {
   fi
   table=$(jq_format_database_table -sr <<<"${DATABASE_ROWS}")
   while IFS= read -r line; do info "${line}"; done <<<"${table}"
+  jq_list_remarks -sr <<<"${DATABASE_ROWS}" | while read -r line; do info "${line}"; done
   line=$(jq_summarize_databases -sr <<<"${DATABASE_ROWS}")
   add_to_summary "Databases: ${line}"
 }
@@ -154,12 +116,21 @@ require_healthy_databases() {
   if [[ -n "${unfinished}" ]]; then advise "WARNING: the table above lists work that is left for ${unfinished}"; fi
 }
 
+# Succeeds if --apply would record something, or start the repair script. A dry run starts that too, to show its plan.
+has_pending_work() {
+  local notes
+  notes=$(list_new_repair_notes)
+  if is_dry_run && may_read_rows; then judge_rows preview; else judge_rows skip; fi
+  [[ -n "${notes}" ]] || jq -se 'any(.is_pending or .approved_schema)' <<<"${DATABASE_ROWS}" >/dev/null
+}
+
 verify_databases() {
   DATABASE_ROWS=$(build_database_report)
-  # When: a database has several nodes
-  repair_databases
-  report_databases
   # Rarely: rows may be missing
   save_repair_notes
+  # Rarely: --approve is given
+  save_approved_schemas
+  judge_rows apply
+  report_databases
   require_healthy_databases
 }

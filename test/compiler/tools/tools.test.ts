@@ -58,10 +58,10 @@ describe('finding tools', () => {
     expect(tools.at(-1)).toMatchObject({ name: 'jq', version: '1.8.1' });
   });
 
-  test('ACE is found in its release directory', () => {
+  test('a directory that has ACE is accepted, and ACE is left out', () => {
     const ace = program('build\t-ldflags="-s -w -X main.version=2.1.0"\n');
     const { tools } = unwrap(inspectTools(directoryOf({ ...release, 'ace-2.1.0/ace': ace })));
-    expect(tools[0]).toMatchObject({ name: 'ace', version: '2.1.0' });
+    expect(tools).toEqual(expect.not.arrayContaining([expect.objectContaining({ name: 'ace' })]));
   });
 
   test('the same file twice counts once', () => {
@@ -95,7 +95,6 @@ describe('rejected tools', () => {
     ['TOOL006', 'etcd 3.7', { ...release, etcd: program('\tgo.etcd.io/etcd/api/v3\tv3.7.0\n') }],
     ['TOOL006', 'etcd 3.5', { ...release, etcdutl: program('\tgo.etcd.io/etcd/api/v3\tv3.5.9\n') }],
     ['TOOL006', 'jq 1.5', { ...release, jq: program('\x001.5\0') }],
-    ['TOOL006', 'ACE 1.9', { ...release, ace: program('main.version=1.9.0') }],
     ['TOOL007', 'no version', { ...release, etcd: program('nothing') }],
     ['TOOL007', 'two versions', { ...release, jq: program('\x001.6\x00\x001.7\0') }],
     ['TOOL007', 'it runs here and says nothing', { ...release, etcdctl: commandHere('true') }],

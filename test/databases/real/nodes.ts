@@ -1,11 +1,12 @@
 // Real Postgres instances as the nodes of database db1, which the emitted scripts query instead of canned answers.
 // POSTGRES_BIN names a Postgres that has Spock. Otherwise Debian's runs, with a stand-in for Spock's catalogs.
 
-import { execFileSync, spawn } from 'node:child_process';
+import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, chmodSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { expect, onTestFinished } from 'vitest';
 import { installPostgres } from '../../lab/databases/install.ts';
 import { startHost } from '../host.ts';
@@ -14,6 +15,7 @@ import { describeResources } from '../postgres.ts';
 export const hasSpock = process.env.POSTGRES_BIN !== undefined;
 export const programs = process.env.POSTGRES_BIN ?? (await installPostgres());
 export const asPostgresUser = process.getuid?.() === 0 ? ['runuser', '--user', 'nobody', '--'] : [];
+const runAsync = promisify(execFile);
 const standIn = readFileSync(new URL('stand-in.sql', import.meta.url), 'utf8');
 
 const spockSettings = `shared_preload_libraries = spock
@@ -44,7 +46,7 @@ export async function startNodes(...nodes: readonly Instance[]) {
   });
 
   function run(program: string, args: readonly string[], input = ''): string {
-    const argv = [...asPostgresUser, join(programs, program), ...args];
+    const argv = [...(program === 'psql' ? [] : asPostgresUser), join(programs, program), ...args];
     return execFileSync('env', argv, {
       cwd: directory,
       input,
@@ -60,7 +62,7 @@ export async function startNodes(...nodes: readonly Instance[]) {
   const sql = (instance: Instance, statements: string, database = 'app') =>
     run('psql', ['-XAtq', '-v', 'ON_ERROR_STOP=1', connectTo(instance, database)], statements);
   const waitUntil = (instance: Instance, query: string, answer: string) =>
-    expect.poll(() => sql(instance, query), { timeout: 40_000, interval: 200 }).toBe(answer);
+    expect.poll(() => sql(instance, query), { timeout: 40_000, interval: 100 }).toBe(answer);
 
   function start(instance: Instance): void {
     const options = ['-l', `${instance}.log`, '-o', `-p ${portOf(instance)}`];
@@ -130,7 +132,8 @@ export async function startNodes(...nodes: readonly Instance[]) {
     );
     if (!isCopy) return;
     const dump = run('pg_dump', ['--no-blobs', '--exclude-schema', 'spock', connectTo(provider)]);
-    sql(node, dump.replace(/^(SELECT pg_catalog.setval|REFRESH).*/gmu, ''));
+    const origin = `SELECT pg_replication_origin_session_setup('${slot}');\n`;
+    sql(node, origin + dump.replace(/^(SELECT pg_catalog.setval|REFRESH).*/gmu, ''));
     addToDefaultSet(node);
   }
 
@@ -239,18 +242,32 @@ export async function startNodes(...nodes: readonly Instance[]) {
     }
   }
 
-  host.cluster.forwardQuery = (args) => {
-    const [, database, instance] =
+  // As with docker exec, psql goes on if the script is interrupted.
+  host.cluster.forwardQuery = async (args) => {
+    const [, database, instance = ''] =
       /PGDATABASE=(\w+).* host=postgres-db1-n\d-(\w+)/u.exec(args.join(' ')) ?? [];
     const query = args.at(-1) ?? '';
     try {
-      const answer = run('psql', ['-XAt', connectTo(instance ?? '', database), '-c', query]);
-      if (!hasSpock && query.includes('sync_event() -')) deliver(instance as Instance, answer);
-      return answer;
+      const settings = args.at(-3) ?? '';
+      const standInPath = hasSpock || !query.includes("'spock_output'") ? '' : 'RESET search_path';
+      const psql = [
+        '-XAtq',
+        connectTo(instance, database),
+        '-c',
+        settings + standInPath,
+        '-c',
+        query,
+      ];
+      const { stdout } = await runAsync(join(programs, 'psql'), psql, { maxBuffer: 2 ** 28 });
+      if (!hasSpock && query.includes('sync_event() -'))
+        deliver(instance as Instance, stdout.trim());
+      return [200, stdout];
     } catch (error) {
-      if (running.has(instance as Instance))
-        failures.push(String((error as { stderr: string }).stderr));
-      return undefined;
+      const { stderr } = error as { stderr: string };
+      appendFileSync('/tmp/fail.log', stderr); //TMP
+      const isStopped = stderr.includes('due to administrator command');
+      if (running.has(instance as Instance) && !isStopped) failures.push(stderr);
+      return [500, stderr];
     }
   };
   const failures: string[] = [];
@@ -271,13 +288,16 @@ export async function startNodes(...nodes: readonly Instance[]) {
   }
 
   for (const node of nodes) create(node);
-  for (const node of nodes) {
-    for (const provider of nodes) if (provider !== node) await subscribe(node, provider);
-  }
+  await Promise.all(
+    nodes.map(async (node) => {
+      for (const provider of nodes) if (provider !== node) await subscribe(node, provider);
+    }),
+  );
   describe(...nodes);
   const verify = () => call('verify', 'verify_databases');
   return {
     ...host,
+    runScript: host.run,
     call,
     verify,
     followAdvice,

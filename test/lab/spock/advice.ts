@@ -23,7 +23,7 @@ const maxRepeats = 2;
 
 /** The options that the operator adds when an error or the final table suggests them. */
 const acceptedOption =
-  /--(?:accept-divergence|restore-database|release|promote) [a-z][\w,-]*\w|--writes-paused|--source-of-truth [\w-]+=n\d/gu;
+  /--(?:accept-divergence|restore-database|release|promote) [a-z][\w,-]*\w|--writes-paused|--rebuild [\w-]+=n\d/gu;
 
 /** Runs recover.sh wherever it says, and brings back the hosts that it asks for, until it has finished. Returns all output. */
 export async function followAdvice(
@@ -107,6 +107,7 @@ async function readAdvice(
     return { ...step, command: `${step.command} --swarm-token-file ${tokenFile}` };
   }
   const remedies = [...(output.match(/Fix: .*/gu) ?? []), ...findTable(output)].join('\n');
+  // Rebuilding is offered before accepting the loss.
   const option = remedies.match(acceptedOption)?.find((one) => !step.command.includes(one));
   return option === undefined ? null : { ...step, command: `${step.command} ${option}` };
 }

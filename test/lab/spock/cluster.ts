@@ -96,7 +96,7 @@ async function startServer(network: Network, argv: readonly string[]): Promise<v
 async function addVersionManifest({ network, controlPlane }: Stage): Promise<string> {
   const { directory } = network.state;
   const postgres = {
-    postgres_version: process.env.PLAN_LAB_POSTGRES_VERSION ?? '17.10',
+    postgres_version: process.env.PLAN_LAB_POSTGRES_VERSION ?? '18.4',
     spock_version: '5',
     image: imageName,
     stability: 'stable',

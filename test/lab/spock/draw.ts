@@ -9,6 +9,8 @@ export type Draw = {
   readonly isIdle: boolean;
   /** Whether the backup script runs before the loss. */
   readonly hasBackup: boolean;
+  /** Whether n3 has had rows of its own since before the loss. */
+  readonly hasDrift: boolean;
   /** The hosts in the order in which they are considered as the survivor. */
   readonly survivors: readonly string[];
 };
@@ -24,13 +26,13 @@ function shuffle<T>(items: readonly T[], key: string): readonly [T, ...T[]] {
   return ranked.sort((a, b) => a.rank.localeCompare(b.rank)).map(({ item }) => item) as [T, ...T[]];
 }
 
-/** Parses `SHAPE[:idle][:no-backup][:HOST]`. Without a host, `key` chooses the survivor. */
+/** Parses `SHAPE[:idle][:no-backup][:drift][:HOST]`. Without a host, `key` chooses the survivor. */
 export function parseDraw(text: string, key: string): Draw {
   const [name, ...words] = text.split(':');
   const shape = [...shapeNames, 'finish' as const].find((one) => one === name);
   if (
     shape === undefined ||
-    words.some((word) => !['idle', 'no-backup', ...hosts].includes(word))
+    words.some((word) => !['idle', 'no-backup', 'drift', ...hosts].includes(word))
   ) {
     throw new Error(`no incident ${text}`);
   }
@@ -41,6 +43,7 @@ export function parseDraw(text: string, key: string): Draw {
     shape,
     isIdle: words.includes('idle'),
     hasBackup: !words.includes('no-backup'),
+    hasDrift: words.includes('drift'),
     survivors: named.length > 0 ? named : usual,
   };
 }
@@ -56,10 +59,13 @@ export function drawAtRandom(key: string): Draw {
     shape: shuffle(basicShapes, `${key} shape`)[0],
     isIdle: shuffle([true, false], `${key} load`)[0],
     hasBackup: shuffle([true, true, true, false], `${key} backup`)[0],
+    hasDrift: false,
     survivors: shuffle(hosts, key),
   };
 }
 
 /** The name that {@link parseDraw} accepts for the same incident. */
-export const nameDraw = ({ shape, isIdle, hasBackup }: Draw, survivor?: string): string =>
-  [shape, isIdle && 'idle', !hasBackup && 'no-backup', survivor].filter(Boolean).join(':');
+export const nameDraw = ({ shape, isIdle, hasBackup, hasDrift }: Draw, survivor?: string): string =>
+  [shape, isIdle && 'idle', !hasBackup && 'no-backup', hasDrift && 'drift', survivor]
+    .filter(Boolean)
+    .join(':');

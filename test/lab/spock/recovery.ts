@@ -16,6 +16,7 @@ import { type Bundle, carry, compileHealthyBundle, readRecoveryLog } from '../op
 import type { Stage } from '../stage.ts';
 import { followAdvice } from './advice.ts';
 import type { Draw } from './draw.ts';
+import { plantDrift, settleDrift } from './drift.ts';
 import { describeOutages, findGaps, type Incident, startIncident } from './incident.ts';
 import type { Veteran } from './kept.ts';
 import { examineDatabase } from './oracle.ts';
@@ -66,9 +67,14 @@ export async function playRecovery(
     await incident.record(`recovering on ${survivor}; replicas: ${roles.join(', ')}`);
     if (shape !== undefined && draw.hasBackup && draw.shape !== 'site')
       await takeBackup(incident, survivor);
+    if (draw.hasDrift) await plantDrift(incident);
     recoveryHosts.push(survivor);
     const loss = (await shape?.strike(incident, survivor)) ?? { options: '', destroyed: [] };
-    await recover(incident, { ...loss, survivor, replicas, shape }, result);
+    await recover(
+      incident,
+      { ...loss, survivor, replicas, shape, hasDrift: draw.hasDrift },
+      result,
+    );
     await repair(incident, survivor, result);
   } finally {
     await incident.pauseWrites();
@@ -118,6 +124,7 @@ type Aftermath = Loss & {
   /** As they were before the loss. */
   readonly replicas: readonly Replica[];
   readonly shape: Shape | undefined;
+  readonly hasDrift: boolean;
 };
 
 async function recover(incident: Incident, aftermath: Aftermath, result: Result): Promise<void> {
@@ -125,17 +132,25 @@ async function recover(incident: Incident, aftermath: Aftermath, result: Result)
   const { survivor, options, shape } = aftermath;
   const readLog = (): Promise<string> => readRecoveryLog(hostOf(cluster, survivor));
   const earlierLog = await readLog();
-  const onVerdict = async (output: string): Promise<void> => {
+  const isLocalLoss = new RegExp(`^${aftermath.rebuilt} lacks .* of shop.sessions$`, 'u');
+  const onVerdict = async (printed: string): Promise<void> => {
     // The oracle stops the load, so the gaps end with its first visit.
     result.gaps ??= await measureGaps(incident, survivor, aftermath.destroyed);
-    if (output.includes('The recovery is finished')) await incident.pauseWrites();
+    const isFinished = printed.includes('The recovery is finished');
+    const output =
+      isFinished && aftermath.hasDrift ? await settleDrift(incident, survivor) : printed;
+    if (isFinished) await incident.pauseWrites();
     await incident.withoutWrites(async () => {
       const findings = await examineDatabase(
         cluster,
         database,
         listSafeCommits(incident, aftermath),
       );
-      const verdict = compareVerdicts(database.id, output, findings);
+      const verdict = compareVerdicts(
+        database.id,
+        output,
+        findings.filter((text) => !isLocalLoss.test(text)),
+      );
       result.verdicts.push(verdict);
       for (const line of verdict.lines) await record(line);
     });
@@ -257,7 +272,7 @@ async function repair(incident: Incident, survivor: string, { verdicts }: Result
   const last = verdicts.at(-1);
   if (last?.status === 'ok' && last.agrees) return;
   if (last?.findings.some((finding) => !finding.includes('acknowledged rows')) === true) {
-    await record('The lab makes the nodes equal, in place of a repair with ACE.');
+    await record('The lab makes the nodes equal.');
     await makeNodesEqual(cluster, database);
   }
   const table = findTable(commands.at(-1)?.output ?? '').join('\n');

@@ -27,7 +27,7 @@ import { takeBackup } from './situations.ts';
 /** The instance ids sort as their hosts do, so n1 starts with its replica first, and n2 with its primary. */
 const n1 = { name: 'n1', port: 5432, host_ids: ['host-3', 'host-2'] };
 const n2 = { name: 'n2', port: 5433, host_ids: ['host-1', 'host-3'] };
-const n3 = { name: 'n3', port: 5434, host_ids: ['host-2'] };
+export const n3 = { name: 'n3', port: 5434, host_ids: ['host-2'] };
 export const database: Database = { id: 'db1', nodes: [n1, n2, n3], spec: withBackups };
 
 /** What a shape has done to the cluster. */
@@ -38,6 +38,8 @@ export type Loss = {
   readonly destroyed: readonly string[];
   /** The node that will come from the repository, instead of being copied from another. */
   readonly restored?: string;
+  /** The surviving node that will be dumped and copied again, which costs it its local rows. */
+  readonly rebuilt?: string;
 };
 
 export type Shape = {
@@ -58,6 +60,7 @@ export const shapes: Readonly<Record<ShapeName, Shape>> = {
   site: { strike: destroySite },
   second: { strike: cutPower },
   diverged: { strike: destroyAheadOfSubscriber },
+  migrated: { strike: destroyAfterMigration },
   interrupted: { strike: destroyOthers, isInterrupted: true },
   cancelled: { strike: destroyOthers, fault: cancelCopy },
   crashed: { strike: destroyOthers, fault: crashCopy },
@@ -67,7 +70,14 @@ export const shapes: Readonly<Record<ShapeName, Shape>> = {
 /** `--all` and `--random` take these. The others are variations of `destroyed`. */
 export const basicShapes = ['return', 'destroyed', 'lagging', 'young', 'site', 'second'] as const;
 
-export const variations = ['diverged', 'interrupted', 'cancelled', 'crashed', 'large'] as const;
+export const variations = [
+  'diverged',
+  'migrated',
+  'interrupted',
+  'cancelled',
+  'crashed',
+  'large',
+] as const;
 
 export type ShapeName = (typeof basicShapes | typeof variations)[number];
 
@@ -97,15 +107,25 @@ async function destroyOthers(incident: Incident, survivor: string): Promise<Loss
 }
 
 /** n3 misses the last 150 commits of n2, which n1 has. Only host-2 survives that with both of them. */
-async function destroyAheadOfSubscriber(incident: Incident, survivor: string): Promise<Loss> {
+async function destroyAheadOfSubscriber(
+  incident: Incident,
+  survivor: string,
+  change = "UPDATE shop.customers SET note = 'changed' WHERE id % 100 = 7 AND note <> 'drift'",
+): Promise<Loss> {
   const { cluster, record } = incident;
   await query(cluster, n3, "SELECT spock.sub_disable('sub_n2_n3', true)");
-  await query(cluster, n2, "UPDATE shop.customers SET note = 'changed' WHERE id % 100 = 7");
+  await query(cluster, n2, change);
   await commitMany(incident, n2, 150);
   await record('n3 lacks at least 150 commits of n2');
   const loss = await destroyOthers(incident, survivor);
   await query(cluster, n3, "SELECT spock.sub_enable('sub_n2_n3', true)");
   return loss;
+}
+
+/** The commits that n3 misses begin with a migration. */
+async function destroyAfterMigration(incident: Incident, survivor: string): Promise<Loss> {
+  const migration = `ALTER TABLE shop.documents ADD added_${Date.now()} int`;
+  return { ...(await destroyAheadOfSubscriber(incident, survivor, migration)), rebuilt: n3.name };
 }
 
 async function destroyWithLargeTable(incident: Incident, survivor: string): Promise<Loss> {

@@ -46,12 +46,11 @@ find_database_container() {
 # network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local connection container
+  local connection settings container
   local -a psql_command
-  connection=$(get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
-    + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert)"') || return
-  psql_command=(env "PGDATABASE=${database_name}"
-    psql -XAtw -d "${connection} user=pgedge connect_timeout=10" -c "${sql}")
+  connection=$(get_connection "${database}" "${instance}") || return
+  settings=$(sql_configure_session)
+  psql_command=(env "PGDATABASE=${database_name}" psql -XAtwq -d "${connection}" -c "${settings}" -c "${sql}")
   container=$(find_database_container "${database}") || return
   if [[ -n "${container}" ]]; then
     with_timeout "${query_seconds:-30}" 'docker' exec "${container}" "${psql_command[@]}"
@@ -59,6 +58,27 @@ query_instance() {
     # Rarely: the database has no instance on this host
     run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
   fi
+}
+
+get_connection() {
+  local database="$1" instance="$2"
+  get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
+    + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert) user=pgedge connect_timeout=10"'
+}
+
+# Writes a dump in pg_dump's custom format. The log of a temporary service could not carry one.
+dump_instance() {
+  local database="$1" instance="$2" database_name="$3" file="$4"
+  local connection container
+  connection=$(get_connection "${database}" "${instance}") || return
+  container=$(find_database_container "${database}") || return
+  if [[ -z "${container}" ]]; then
+    echo "this needs an instance of database ${database} on ${HOST}"
+    return 1
+  fi
+  # Change: docker exec ... pg_dump ... (of the node that is rebuilt, to $RUN_DIR)
+  with_timeout "${query_seconds}" 'docker' exec "${container}" env "PGDATABASE=${database_name}" \
+    pg_dump -wFc -d "${connection}" >"${file}"
 }
 
 # Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks

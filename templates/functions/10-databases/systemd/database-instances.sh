@@ -24,21 +24,36 @@ can_query_database() {
   jq -e --arg host "${HOST}" 'any(.spec.nodes[].host_ids[]; . == $host)' "${database_file}" >/dev/null
 }
 
-# Prints the result of a query on any host's instance. The certificate comes from etcd, because this host may be a
-# new machine. A caller may raise query_seconds.
+# Prints the result of a query on any host's instance. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
-  local access connection directory search_path="${PATH}" status=0
+  local settings
+  settings=$(sql_configure_session)
+  run_client "${database}" "${instance}" "${database_name}" psql -XAtwq -c "${settings}" -c "${sql}"
+}
+
+# Writes a dump in pg_dump's custom format.
+dump_instance() {
+  local database="$1" instance="$2" database_name="$3" file="$4"
+  # Change: pg_dump ... (of the node that is rebuilt, to $RUN_DIR)
+  run_client "${database}" "${instance}" "${database_name}" pg_dump -wFc -f "${file}"
+}
+
+# Runs one of Postgres's clients as the superuser. The certificate comes from etcd, because this host may be a new machine.
+run_client() {
+  local database="$1" instance="$2" database_name="$3" program="$4" flags="$5" arguments=("${@:6}")
+  local access connection directory search_path='' status=0
   local certificates="${SCRATCH}/query.${BASHPID}" # several queries of one instance can run at once
   access=$(get_instance_access "${database}" "${instance}") || return
   connection=$(jq -r '"host=\(.PeerHost) port=\(.PeerPort)"' <<<"${access}")
   if has_moves; then connection=$(replace_former_addresses . <<<"${connection}"); fi
   write_certificates "${access}" "${certificates}" || return
-  for directory in /usr/pgsql-*/bin /usr/lib/postgresql/*/bin; do search_path+=":${directory}"; done
-  PATH="${search_path}" PGDATABASE="${database_name}" PGSSLROOTCERT="${certificates}.ca_cert" \
+  # The newest comes first, because pg_dump refuses a newer server.
+  for directory in /usr/pgsql-*/bin /usr/lib/postgresql/*/bin; do search_path=":${directory}${search_path}"; done
+  PATH="${PATH}${search_path}" PGDATABASE="${database_name}" PGSSLROOTCERT="${certificates}.ca_cert" \
     PGSSLCERT="${certificates}.superuser_cert" PGSSLKEY="${certificates}.superuser_key" \
-    with_timeout "${query_seconds:-30}" psql -XAtw \
-    -d "${connection} user=pgedge sslmode=verify-ca connect_timeout=10" -c "${sql}" || status=$?
+    with_timeout "${query_seconds:-30}" "${program}" "${flags}" \
+    -d "${connection} user=pgedge sslmode=verify-ca connect_timeout=10" "${arguments[@]}" || status=$?
   rm -f -- "${certificates}".*
   return "${status}"
 }

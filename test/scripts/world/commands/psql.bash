@@ -25,7 +25,11 @@ respond() {
   fi
   case "${sql}" in
     *'SELECT max(at)'*) echo '2026-11-03 02:00:00+00' ;;
-    *pg_temp.compare*) echo '{"repaired":[],"pending":[],"differing":{},"errors":[],"skipped":[]}' ;;
+    *pg_temp.advance*) echo '{"is_planned":true,"tables":0,"compared":0,"changes":[],"questions":[],"doubts":[]}' ;;
+    *plan_comparison\ CASCADE*) echo true ;;
+    *local_host*) jq -nc '[range(1; 10) | {"n\(.)": {id: ., dsn: "host=node"}}] | add' ;;
+    *has_discards*) echo '{}' ;;
+    *of_extensions*) echo '{"schema":{},"local":[]}' ;;
     *'df -Pk'*) echo '{"size":50331648,"free":1073741824,"wal_rate":1000}' ;;
     *is_replaying*) print_state ;;
     *jsonb_each_text*) compare_commits "${sql}" ;;

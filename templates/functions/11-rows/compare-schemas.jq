@@ -1,0 +1,11 @@
+# Reads an array of {node, schema, local}, and prints a sentence for each difference. A table that is local on some node
+# is a matter of replication sets, which find-gaps.jq judges.
+def describe($subject): group_by(.value) | select(length > 1)
+  | "\($subject) is " + (map("\(.[0].value // "missing") on \(map(.node) | join(" and "))") | join(", but "));
+
+(([.[].schema | keys[]] | unique) - [.[].local[]])[] as $object
+| map({node, value: .schema[$object]})
+| if map(.value) | unique | length == 1 then empty
+  elif any(.value == null) then map(.value |= if . then "present" else null end) | describe($object)
+  else ([.[].value | keys[]] | unique[]) as $part | map(.value |= .[$part])
+    | describe(if $part == "" then $object else "the \($part) of \($object)" end) end

@@ -1,0 +1,126 @@
+# Runs a comparison. A session in the database `postgres` of one primary reads from all nodes, so no row passes through
+# this script, and no application's VACUUM waits for it. Each call takes seconds, and the next one goes on from there.
+#
+# A database's request, in request.json, has:
+#   nodes                        [{node, instance, id, dsn, replayed, copy_of}]. The first runs the session
+#   losses, tables, is_total     what the nodes have missed, further tables to compare, and whether to compare all
+#   checked, accepted            from the last verdict
+#   approved, source, is_accepting   the operator's decisions
+
+get_comparison_file() {
+  local database="$1" name="$2"
+  echo "${SCRATCH}/comparison.${database}.${name}.json"
+}
+
+# Prints the SQL that prepares a session on each node.
+get_node_prelude() {
+  sql_prepare_session
+  # Change: psql CREATE TEMP TABLE ... (in sessions of its own on each primary, even in a dry run)
+  sql_describe_tables
+  # Change: psql CREATE FUNCTION pg_temp.run_query ... ALTER ROLE (reads as a table's owner, and is rolled back)
+  sql_read_rows
+  # Change: psql CREATE TEMP VIEW ...
+  sql_read_discards
+  # Change: psql CREATE FUNCTION pg_temp. ...
+  sql_describe_keys
+  sql_read_wal
+}
+
+# Runs SQL in a session that is connected to all nodes, and writes its result to a file. Only the first line of an error is
+# shown, because its details may quote a row.
+call_comparison() {
+  local database="$1" prelude="$2" sql="$3" response_file="$4" query_seconds="$5"
+  local request_file request error status=0
+  request_file=$(get_comparison_file "${database}" request)
+  request=$(<"${request_file}")
+  COMPARISON=("${database}" "$(jq -r '.nodes[0].instance' <<<"${request}")")
+  # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data, even in a dry run)
+  sql=$(sql_prepare_session && sql_connect_nodes session='plan-recovery comparison' \
+    settings="$(sql_configure_session)" prelude="${prelude}" request="${request}" && echo "${sql}")
+  query_instance "${COMPARISON[@]}" postgres "${sql}" >"${SCRATCH}/response" 2>"${SCRATCH}/error" </dev/null &
+  wait "$!" || status=$?
+  if ((status == 0)); then
+    COMPARISON=()
+    tail -n 1 -- "${SCRATCH}/response" >"${response_file}"
+    return
+  fi
+  stop_comparison
+  if error=$(grep -hm 1 -E '^(ERROR|FATAL|psql):' "${SCRATCH}"/{error,response}); then
+    warn "could not compare the rows of database ${database}: ${error#*:  }"
+  fi
+  return "${status}"
+}
+
+# Stops the work on the server, which would outlive its client. It is an exit hook too.
+stop_comparison() {
+  local sql stopped
+  if ((${#COMPARISON[@]} == 0)); then return 0; fi
+  sql=$(sql_stop_comparison session='plan-recovery comparison')
+  # Change: psql SELECT pg_terminate_backend(...) (its own session, when it is interrupted or runs out of time)
+  stopped=$(ask_instance "${COMPARISON[@]}" postgres "${sql}")
+  if [[ "${stopped}" != 'true' ]]; then
+    warn "could not stop the session 'plan-recovery comparison' on ${COMPARISON[1]}: check pg_stat_activity there"
+  fi
+  COMPARISON=()
+}
+
+# Compares until there is a plan, or until the deadline, and writes plan.json: see sql_advance_comparison. Fails if the
+# nodes could not be compared. A range that has been started may take until DEADLINE_FRESH later.
+plan_repair() {
+  local database="$1" deadline="$2"
+  local plan_file prelude sql seconds progress status=0
+  plan_file=$(get_comparison_file "${database}" plan)
+  echo '{"is_planned": false, "waiting": []}' >"${plan_file}"
+  prelude=$(get_node_prelude)
+  # Change: psql CREATE SCHEMA plan_comparison (in the database postgres, until the comparison ends; even in a dry run)
+  # Change: psql ... plan_comparison ... (keeps the keys that differ there)
+  sql=$(sql_start_comparison && sql_scan_tables && sql_read_candidates && sql_prove_changes && sql_offer_choices \
+    && sql_advance_comparison)
+  while ((status == 0)); do
+    seconds=$((deadline - $(get_uptime)))
+    call_comparison "${database}" "${prelude}" "${sql}" "${plan_file}" \
+      "$(((seconds > 0 ? seconds : 0) + DEADLINE_FRESH))" || status=$?
+    if jq -e .is_planned "${plan_file}" >/dev/null || ! is_before "${deadline}"; then return 0; fi
+    progress=$(jq -r '"\(.percent // 0)%, at \(.waiting[0] // "the rows that differ")"' "${plan_file}")
+    if ((status == 0)); then info "Comparing the rows of database ${database}: ${progress}"; fi
+  done
+  return 1
+}
+
+# Drops what the comparison has kept, so that the next one starts afresh.
+end_comparison() {
+  local database="$1"
+  local request_file instance sql
+  request_file=$(get_comparison_file "${database}" request)
+  instance=$(jq -r '.nodes[0].instance' "${request_file}")
+  # Change: psql DROP SCHEMA IF EXISTS plan_comparison
+  sql=$(sql_prepare_session && sql_end_comparison)
+  ask_instance "${database}" "${instance}" postgres "${sql}" >/dev/null
+}
+
+show_plan() {
+  local database="$1" is_final="$2"
+  local plan_file lines line
+  plan_file=$(get_comparison_file "${database}" plan)
+  lines=$(jq_format_plan -r --argjson is_final "${is_final}" "${plan_file}")
+  if [[ -z "${lines}" ]]; then return 0; fi
+  info "Repair plan for database ${database}:"
+  while IFS= read -r line; do info "${line}"; done <<<"${lines}"
+}
+
+# Applies the plan as this repair, or undoes the repair on some nodes. Writes outcome.json: see jq_describe_outcome.
+change_nodes() {
+  local database="$1" repair="$2" nodes_to_undo="${3:-null}"
+  local prelude sql
+  # Change: psql CREATE SCHEMA IF NOT EXISTS plan_recovery (on each changed node, with the table that --undo reads)
+  # Change: psql SELECT pg_replication_origin_create('plan_recovery') (until the commit, so that it does not replicate)
+  # Change: psql CREATE SCHEMA plan_sandbox ... ALTER ROLE (to run a statement as the table's owner; never committed)
+  prelude=$(get_node_prelude && sql_run_as_owner && sql_write_rows)
+  # Change: psql INSERT ... UPDATE ... DELETE ... (application rows, as the plan shows them; --undo reverses that)
+  sql=$(sql_change_nodes repair="${repair}" nodes_to_undo="${nodes_to_undo}")
+  if ! call_comparison "${database}" "${prelude}" "${sql}" "${SCRATCH}/changed.json" "${DEADLINE_TRANSFER}"; then
+    die 75 "could not tell whether the rows of database ${database} have been changed" \
+      'run this script again. Each node has all of its changes, or none, in its table plan_recovery.changes'
+  fi
+  jq_describe_outcome -c "${SCRATCH}/changed.json" >"${SCRATCH}/outcome.json"
+}

@@ -1,0 +1,51 @@
+-- Scans for a few seconds, or plans the repair once all is scanned. A table that fails is tried again by the next call,
+-- which sees whether it has been dropped or altered. After three failures it is left out. Returns the plan so far:
+--   is_planned          false while there is more to do
+--   compared, waiting   the number of tables that have been compared, and the names of the rest, with `percent` of their rows
+--   tables              the number of replicated tables
+--   checked             {NODE: TIME} up to which the plan covers what the node has discarded
+--   changes             [{node, table, evidence, inserts, updates, deletes}] that are proved or approved
+--   questions           [{table, rows, obstacle, is_blocking, is_expected, answer, choices: [{id, source, counts}]}]
+--   doubts              [{node, origin, text}] why the missed commits may have done more than is proved
+-- Writes: plan_comparison
+CREATE FUNCTION pg_temp.advance() RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE deadline timestamptz := clock_timestamp() + seconds * interval '1 s' FROM request;
+BEGIN
+  PERFORM pg_temp.turn_to(NULL);
+  IF NOT pg_temp.scan_tables(deadline) THEN RETURN false; END IF;
+  PERFORM pg_temp.read_candidates();
+  PERFORM pg_temp.prove_changes();
+  PERFORM pg_temp.offer_choices();
+  RETURN true;
+EXCEPTION WHEN OTHERS THEN
+  UPDATE plan_comparison.scans SET failures = failures + 1, error = SQLERRM
+  WHERE name = (SELECT name FROM table_numbers WHERE number = currval('current_table')) AND SQLSTATE !~ '^(08|57)';
+  IF NOT FOUND THEN RAISE; END IF;
+  RETURN false;
+END $$;
+
+DELETE FROM plan_comparison.changes;
+UPDATE plan_comparison.state SET advanced_at = now();
+SELECT pg_temp.choose_tables();
+CREATE TEMP TABLE result AS SELECT pg_temp.advance() AS is_planned;
+
+SELECT jsonb_build_object(
+  'is_planned', is_planned,
+  'tables', (SELECT count(*) FROM tables),
+  'compared', (SELECT count(*) FROM scans WHERE is_done),
+  'waiting', ARRAY(SELECT name FROM scans WHERE NOT is_done ORDER BY size, name),
+  'percent', (SELECT floor(100 * sum(CASE WHEN is_done THEN size ELSE least(rows, size) END) / (sum(size) + 1))
+    FROM scans),
+  'checked', (SELECT jsonb_object_agg(node, at) FROM cutoffs),
+  'changes', ARRAY(
+    SELECT jsonb_build_object('node', node, 'table', name, 'evidence', reason) || pg_temp.count_changes(
+      sum(copies) FILTER (WHERE old_row IS NULL), sum(copies) FILTER (WHERE new_row IS NULL), sum(copies))
+    FROM plan_comparison.changes GROUP BY node, name, reason ORDER BY node, name, reason),
+  'questions', ARRAY(
+    SELECT to_jsonb(questions) - 'name' || jsonb_build_object('table', name, 'choices', ARRAY(
+      SELECT to_jsonb(choices) - 'name' FROM choices WHERE choices.name = questions.name ORDER BY source))
+    FROM questions ORDER BY name),
+  'doubts', ARRAY(
+    SELECT DISTINCT jsonb_build_object('node', node, 'origin', origin, 'text', detail)
+    FROM plan_comparison.evidence WHERE kind = 'doubt'))
+FROM result

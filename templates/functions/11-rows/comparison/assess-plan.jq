@@ -1,0 +1,4 @@
+# Reads a plan, and prints what to do about it: `wait` for more, `hold` it for a decision, `apply` it, or nothing, `done`.
+include "plan-words";
+
+if .is_planned | not then "wait" elif is_held then "hold" elif .changes != [] then "apply" else "done" end

@@ -1,0 +1,27 @@
+# Reads a request and its last plan, and prints the verdict. $obstacle says why the plan was not applied, if it was not.
+#   findings, remarks          sentences on what is left to do, and on what is left on purpose
+#   changes, questions         what is left of the plan
+#   is_unfinished, is_total    the comparison has run out of time, and was to cover all tables
+#   tables                     what to compare again
+#   checked, notes, accepted   the discarded transactions and the repair notes that it covers, and {TABLE: ROWS} to leave
+include "plan-words";
+
+input as $request | input
+| if .is_planned | not then
+    $request + {is_unfinished: true, findings: ["\(.waiting | if . == [] then "the rows that differ" else list end) "
+      + "could not be compared in time: run bash recover.sh to go on, with --compare-for SECONDS for more time"]}
+    | {database, checked, tables, accepted, is_total, is_unfinished, findings}
+  else {
+    database: $request.database, changes, questions: open_questions, notes: $request.notes,
+    checked: ($request.checked + if $obstacle == "" then .checked else {} end),
+    tables: ([.changes[].table, open_questions[].table] - ["the schema"] | unique),
+    accepted: ($request.accepted
+      + ([.questions[] | select(.answer == "leave it" and .rows > 0) | {(.table): .rows}] | add)),
+    findings: [
+      (select($obstacle != "" and .changes != []) | "changes are pending on \(.changes | describe_by_node): \($obstacle)"),
+      (open_questions[] | "\(describe_question): bash recover.sh shows the choices")],
+    remarks: ["compared \(.compared) of its \(.tables | count("replicated table"))",
+      (.questions[] | select(.answer == "leave it") | "\(describe_question), which you have accepted"),
+      (.questions[] | select(.answer == null and .is_expected) | describe_question
+        + if .obstacle then "" else ", which may be intended: it has no key, a row filter, or deletes that stay local" end)]
+  } end

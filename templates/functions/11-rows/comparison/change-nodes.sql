@@ -1,0 +1,53 @@
+-- Applies the plan, or undoes a repair. Each node gets all of its changes in one transaction, or none. This session sends
+-- the COMMIT, so nothing more is committed once it has been terminated. Returns an array of {node, error} and
+-- {node, table, inserts, updates, deletes}.
+-- Writes: INSERT, UPDATE and DELETE on the nodes: see write-rows.sql
+CREATE FUNCTION pg_temp.apply_plan(target text, repair text) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE wanted text;
+BEGIN
+  PERFORM pg_temp.perform(target, format('pg_temp.begin_repair(%L)', read_at)) FROM plan_comparison.state;
+  FOR wanted IN SELECT DISTINCT name FROM plan_comparison.changes WHERE node = target ORDER BY 1 LOOP
+    PERFORM pg_temp.stage(target, format('SELECT * FROM plan_comparison.changes WHERE (node, name) = (%L, %L)',
+      target, wanted));
+    PERFORM pg_temp.perform(target, format('pg_temp.write_rows(%L, %L)', repair, wanted));
+  END LOOP;
+  INSERT INTO plan_comparison.repairs
+  SELECT target, xid FROM pg_temp.query(target, 'SELECT pg_current_xact_id()::xid') AS (xid bigint);
+END $$;
+
+CREATE FUNCTION pg_temp.change_node(target text, repair text, is_undoing boolean) RETURNS SETOF jsonb
+LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM pg_temp.execute(target, 'BEGIN');
+  BEGIN
+    IF is_undoing THEN PERFORM pg_temp.perform(target, format('pg_temp.undo_repair(%L)', repair));
+    ELSE PERFORM pg_temp.apply_plan(target, repair);
+    END IF;
+    RETURN QUERY SELECT jsonb_build_object('node', target) || to_jsonb(counts) FROM pg_temp.query(target, $sql$
+      SELECT table_name, count(*) - count(old_row), count(old_row || new_row), count(*) - count(new_row)
+      FROM plan_recovery.changes WHERE xid = pg_current_xact_id() GROUP BY 1 ORDER BY 1 $sql$)
+      AS counts ("table" text, inserts bigint, updates bigint, deletes bigint);
+  EXCEPTION WHEN OTHERS THEN
+    PERFORM pg_temp.execute(target, 'ROLLBACK');
+    RETURN NEXT jsonb_build_object('node', target, 'error', SQLERRM);
+    RETURN;
+  END;
+  PERFORM pg_temp.execute(target, 'COMMIT');
+  -- An origin takes one of the node's few places for them.
+  PERFORM pg_temp.perform(target, 'pg_replication_origin_session_reset()');
+  PERFORM pg_temp.perform(target, $sql$ pg_replication_origin_drop('plan_recovery') $sql$);
+END $$;
+
+CREATE FUNCTION pg_temp.change_nodes(repair text, nodes_to_undo jsonb) RETURNS SETOF jsonb LANGUAGE plpgsql AS $$
+BEGIN
+  IF nodes_to_undo <> 'null' THEN
+    RETURN QUERY SELECT pg_temp.change_node(node, repair, true)
+    FROM jsonb_array_elements_text(nodes_to_undo) AS node;
+  ELSE
+    RETURN QUERY SELECT pg_temp.change_node(node, repair, false)
+    FROM (SELECT DISTINCT node FROM plan_comparison.changes ORDER BY 1) AS targets;
+    DELETE FROM plan_comparison.changes;
+  END IF;
+END $$;
+
+SELECT to_jsonb(ARRAY(SELECT pg_temp.change_nodes(:'repair', :'nodes_to_undo')))

@@ -1,0 +1,79 @@
+-- Connects this session to the primary of each node, as Spock does. It calls the library of dblink without creating the
+-- extension. `request` is described in comparison.sh, and `settings` and `prelude` prepare a node's session.
+-- Writes: temporary tables, and a sync event on each node
+SET application_name = :'session';
+CREATE FUNCTION pg_temp.connect(text, text) RETURNS text STRICT LANGUAGE c AS 'dblink', 'dblink_connect';
+CREATE FUNCTION pg_temp.query(text, text) RETURNS SETOF record STRICT LANGUAGE c AS 'dblink', 'dblink_record';
+CREATE FUNCTION pg_temp.send(text, text) RETURNS int STRICT LANGUAGE c AS 'dblink', 'dblink_send_query';
+CREATE FUNCTION pg_temp.receive(text) RETURNS SETOF record STRICT LANGUAGE c AS 'dblink', 'dblink_get_result';
+CREATE FUNCTION pg_temp.execute(text, text) RETURNS text STRICT LANGUAGE c AS 'dblink', 'dblink_exec';
+
+CREATE TEMP TABLE request AS
+SELECT :'settings'::text AS settings, :'prelude'::text AS prelude, *
+FROM jsonb_to_record(:'request') AS (database text, nodes jsonb, losses jsonb,
+  checked jsonb, tables text[], is_total boolean, has_other_schema boolean, accepted jsonb, approved text[],
+  source text, is_accepting boolean, patience int, seconds int);
+CREATE TEMP TABLE nodes AS
+SELECT node.*
+FROM request, jsonb_to_recordset(nodes) AS node (node text, id oid, dsn text, copy_of text, replayed jsonb);
+
+CREATE FUNCTION pg_temp.open_connection(connection text, n nodes) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE reason text;
+BEGIN
+  PERFORM pg_temp.connect(connection, n.dsn || ' tcp_user_timeout=10000 keepalives_idle=10 connect_timeout=10');
+  PERFORM pg_temp.execute(connection, settings) FROM request;
+EXCEPTION WHEN connection_exception THEN
+  GET STACKED DIAGNOSTICS reason = PG_EXCEPTION_DETAIL;
+  RAISE 'could not connect to node %: %', n.node, reason;
+END $$;
+
+-- dblink refuses a statement that returns rows.
+CREATE FUNCTION pg_temp.perform(connection text, call text) RETURNS void LANGUAGE sql AS $$
+  SELECT FROM pg_temp.query(connection, format('SELECT count(*) FROM %s', call)) AS (count bigint) $$;
+
+-- Returns once every node has applied all that the others have committed so far.
+CREATE FUNCTION pg_temp.catch_up() RETURNS void LANGUAGE plpgsql AS $$
+DECLARE events jsonb; behind text; deadline timestamptz := clock_timestamp() + patience * interval '1 s' FROM request;
+BEGIN
+  SELECT jsonb_object_agg(id, lsn) INTO events FROM nodes, pg_temp.query(node, 'SELECT spock.sync_event()') AS (lsn pg_lsn);
+  LOOP
+    SELECT format('%s does not catch up with %s', node, provider) INTO behind FROM nodes, pg_temp.query(node, $sql$
+      SELECT node_id, node_name, coalesce(remote_lsn, '0/0')
+      FROM spock.subscription JOIN spock.node ON node_id = sub_origin
+      LEFT JOIN pg_replication_origin_status ON external_id = sub_slot_name $sql$)
+      AS (origin text, provider text, lsn pg_lsn)
+    WHERE lsn < (events->>origin)::pg_lsn;
+    EXIT WHEN behind IS NULL;
+    IF clock_timestamp() > deadline THEN RAISE connection_exception USING MESSAGE = behind; END IF;
+    PERFORM pg_sleep(0.02);
+  END LOOP;
+END $$;
+
+SELECT pg_temp.open_connection(node, nodes) FROM nodes;
+SELECT pg_temp.catch_up();
+SELECT pg_temp.execute(node, prelude) FROM nodes, request;
+
+-- A filter sees only the key of a deleted row, so it may hold the delete back. Only in a table that `is_strict`
+-- must a row be on all nodes or on none. The node with the most rows divides it into ranges.
+CREATE TEMP TABLE tables AS
+SELECT name COLLATE "C", count(*) = (SELECT count(*) FROM nodes) AND min(shape) = max(shape) AS is_alike,
+  every(has_key) AS has_key, every(has_deletes AND NOT has_filter) AS is_strict, max(size) AS size,
+  (array_agg(node ORDER BY size DESC))[1] AS largest
+FROM nodes, pg_temp.query(node, 'SELECT name, shape, has_key, has_deletes, has_filter, size FROM tables')
+  AS (name text, shape text, has_key boolean, has_deletes boolean, has_filter boolean, size bigint)
+GROUP BY 1;
+
+-- Replaces what a node has staged with the rows of a query, a few megabytes at a time.
+CREATE FUNCTION pg_temp.stage(connection text, query text) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE batch text;
+BEGIN
+  PERFORM pg_temp.execute(connection, 'DELETE FROM staged');
+  FOR batch IN EXECUTE format($sql$
+    SELECT array_agg(line)::text FROM (
+      SELECT line, sum(length(line) + 200) OVER (ROWS UNBOUNDED PRECEDING) / 4000000 AS number FROM (
+        SELECT ROW(key, old_row, new_row, copies, NULL, NULL)::text AS line FROM (%s) AS s) AS lines) AS numbered
+    GROUP BY number $sql$, query)
+  LOOP
+    PERFORM pg_temp.execute(connection, format('INSERT INTO staged SELECT * FROM unnest(%L::staged[])', batch));
+  END LOOP;
+END $$;

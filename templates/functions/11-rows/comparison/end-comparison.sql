@@ -1,0 +1,3 @@
+-- Writes: DROP SCHEMA plan_comparison
+DROP SCHEMA IF EXISTS plan_comparison CASCADE;
+SELECT 'true'

@@ -1,0 +1,72 @@
+-- Defines `offer_choices`. Each table whose difference nothing proves is a question for the operator, who can leave it as
+-- it is, or name the node that is right. The id of a choice depends on its counts, so it approves only what was shown.
+-- Writes: plan_comparison, and temporary tables
+CREATE TEMP TABLE unexplained (name text COLLATE "C", key text COLLATE "C", rows bigint);
+CREATE TEMP TABLE questions (name text COLLATE "C", rows bigint, obstacle text, is_blocking boolean,
+  is_expected boolean, answer text);
+CREATE TEMP TABLE choices (name text COLLATE "C", source text, counts jsonb, id text);
+
+CREATE TEMP VIEW proposals AS
+SELECT source.node AS source, own.node, own.name, own.key, change.*
+FROM unexplained JOIN states AS own USING (name, key) JOIN states AS source USING (name, key),
+  pg_temp.follow(own, source) AS change
+WHERE source.copy_of IS NULL;
+
+CREATE FUNCTION pg_temp.count_changes(inserts numeric, deletes numeric, total numeric) RETURNS jsonb LANGUAGE sql
+RETURN jsonb_build_object('inserts', coalesce(inserts, 0), 'deletes', coalesce(deletes, 0),
+  'updates', total - coalesce(inserts, 0) - coalesce(deletes, 0));
+
+-- A question `is_blocking` if the missed commits may have touched its rows, because the proved changes are then
+-- only a part of those commits. It `is_expected` if replication does not keep these rows equal anyway.
+CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
+  INSERT INTO unexplained
+  SELECT name, key, greatest(max(copies) - min(copies), 1) FROM states
+  WHERE NOT EXISTS (SELECT FROM plan_comparison.changes AS c WHERE (c.name, c.key) = (states.name, states.key))
+  GROUP BY name, key HAVING every(is_unmoved) AND (min(copies) < max(copies) OR min(hash) <> max(hash));
+
+  WITH doubts AS (SELECT node FROM plan_comparison.evidence WHERE kind = 'doubt'),
+    suspects AS (
+      SELECT DISTINCT name
+      FROM unexplained JOIN states AS own USING (name, key) JOIN states AS other USING (name, key)
+      WHERE own.node IN (TABLE doubts) AND own.copies > other.copies)
+  INSERT INTO questions
+  SELECT name, sum(rows), NULL, name IN (TABLE suspects), NOT is_strict AND name NOT IN (TABLE suspects)
+  FROM unexplained JOIN tables USING (name) GROUP BY name, is_strict
+  UNION ALL
+  SELECT name, 0, CASE WHEN is_alike THEN error ELSE 'its columns or replication sets differ between the nodes' END,
+    is_touched OR is_alike AND EXISTS (SELECT FROM nodes WHERE copy_of IS NOT NULL),
+    NOT is_touched AND is_alike IS NOT TRUE
+  FROM plan_comparison.scans LEFT JOIN tables USING (name), CAST(EXISTS (TABLE doubts) OR name IN (
+    SELECT name FROM plan_comparison.evidence WHERE kind = 'written') AS boolean) AS is_touched
+  WHERE CASE WHEN is_alike IS NOT NULL THEN NOT is_alike OR failures >= 3
+    ELSE is_touched AND EXISTS (SELECT FROM nodes, pg_temp.query(node, format('SELECT to_regclass(%L)', name)) AS (found text)
+      WHERE found IS NOT NULL) END
+  UNION ALL
+  SELECT 'the schema', 0, 'it differs between the nodes', true, false FROM request
+  WHERE has_other_schema AND EXISTS (TABLE doubts) AND EXISTS (TABLE plan_comparison.changes) $$;
+
+CREATE FUNCTION pg_temp.offer_choices() RETURNS void LANGUAGE sql AS $$
+  SELECT pg_temp.list_questions();
+
+  INSERT INTO choices
+  SELECT name, source, jsonb_agg(jsonb_build_object('node', node) || counts ORDER BY node) FROM (
+    SELECT name, source, node, pg_temp.count_changes(sum(copies) FILTER (WHERE old_row IS NULL),
+      sum(copies) FILTER (WHERE new_row IS NULL), sum(copies)) AS counts
+    FROM proposals GROUP BY 1, 2, 3) AS counted GROUP BY 1, 2
+  UNION ALL SELECT name, NULL, '[]' FROM questions;
+  UPDATE choices SET id = left(encode(sha256(textsend(
+    ROW(database, choices.name, choices.source, counts, rows, obstacle)::text)), 'hex'), 8)
+  FROM request, questions WHERE questions.name = choices.name;
+
+  -- Two choices for one table contradict each other, so neither counts.
+  UPDATE questions SET answer = coalesce(
+    (SELECT min(coalesce(c.source, 'leave it')) FROM choices AS c WHERE c.name = questions.name AND id = ANY (approved)
+      HAVING count(*) = 1),
+    (SELECT c.source FROM choices AS c
+      WHERE (c.name, c.source) = (questions.name, request.source) AND NOT is_expected),
+    CASE WHEN is_accepting OR rows BETWEEN 1 AND (accepted->>name)::bigint THEN 'leave it' END)
+  FROM request;
+
+  INSERT INTO plan_comparison.changes
+  SELECT node, name, key, old_row, new_row, copies, format('approved: %s is right', source)
+  FROM questions JOIN proposals USING (name) WHERE source = answer $$;

@@ -1,0 +1,12 @@
+# The words for a plan: see advance-comparison.sql.
+def count($noun): "\(.) \($noun)\(if . == 1 then "" else "s" end)";
+def list: (.[:3] | join(", ")) + if length > 3 then " and \(length - 3) more" else "" end;
+def describe_counts: . as $all
+  | [("insert", "update", "delete") as $noun | [$all[]["\($noun)s"]] | add
+    | select(. > 0) | count($noun)] | join(", ");
+def describe_by_node: group_by(.node) | map("\(.[0].node) (\(describe_counts))") | join(" and ");
+def describe_question:
+  if .obstacle then "\(.table) cannot be compared, because \(.obstacle)"
+  else "the nodes differ in \(.rows | count("row")) of \(.table)" end;
+def open_questions: [.questions[] | select(.answer == null and (.is_expected | not))];
+def is_held: any(open_questions[]; .is_blocking);

@@ -1,0 +1,106 @@
+-- Defines `read_candidates`, which fills `readings` with every node's version of each candidate, twice: in one snapshot
+-- of the node, which holds only whole commits, and again after all nodes have caught up. A change that was merely on its
+-- way has arrived by then.
+-- Writes: temporary tables
+CREATE TEMP TABLE cutoffs (node text, id oid, at timestamptz);
+CREATE TEMP TABLE discards (node text, origin oid, at timestamptz);
+CREATE TEMP TABLE named_deletes (name text COLLATE "C", key text COLLATE "C", node text, at timestamptz,
+  reason text);
+CREATE TEMP TABLE readings (name text COLLATE "C", node text, is_later boolean, key text COLLATE "C", hash bigint,
+  xid bigint, origin oid, at timestamptz, is_shared boolean, copies bigint, row_json jsonb, stored_key text);
+
+CREATE FUNCTION pg_temp.take_snapshots() RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM pg_temp.open_connection(node || ' snapshot', nodes) FROM nodes;
+  PERFORM pg_temp.execute(node || ' snapshot', prelude) FROM nodes, request;
+  PERFORM pg_temp.execute(node || ' snapshot', 'BEGIN ISOLATION LEVEL REPEATABLE READ') FROM nodes;
+  INSERT INTO cutoffs
+  SELECT node, id, at FROM nodes, pg_temp.query(node || ' snapshot', 'SELECT clock_timestamp()') AS (at timestamptz);
+  PERFORM pg_temp.execute(nodes.node, format('INSERT INTO cutoffs VALUES (%s, %L)',
+    CASE cutoffs.id WHEN nodes.id THEN 0 ELSE cutoffs.id END, at)) FROM nodes, cutoffs;
+  UPDATE plan_comparison.state SET read_at = (SELECT min(at) FROM cutoffs);
+END $$;
+
+CREATE FUNCTION pg_temp.is_before_cutoff(origin oid, at timestamptz) RETURNS boolean LANGUAGE sql
+RETURN NOT EXISTS (SELECT FROM cutoffs WHERE id = $1 AND cutoffs.at < $2);
+
+-- A node that lacks a row discards every transaction that updates it. So what has been discarded since the first
+-- missed commit is part of the loss. An older entry of the log is not.
+CREATE FUNCTION pg_temp.read_discards() RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  since timestamptz := least((SELECT min(at) FROM plan_comparison.evidence WHERE kind = 'written'), (
+    SELECT min(after) FROM plan_comparison.losses JOIN plan_comparison.evidence USING (node, origin)
+    WHERE kind = 'doubt'));
+  recent text := format('FROM discards WHERE greatest(at, discarded_at) >= %L', since);
+  place record;
+BEGIN
+  INSERT INTO discards SELECT node, origin, at
+  FROM nodes, pg_temp.query(node, 'SELECT DISTINCT origin, at ' || recent) AS (origin oid, at timestamptz)
+  WHERE pg_temp.is_before_cutoff(origin, at);
+  FOR place IN
+    SELECT node, name, is_unreadable FROM nodes,
+      pg_temp.query(node, 'SELECT DISTINCT name, is_unreadable ' || recent) AS (name text, is_unreadable boolean)
+  LOOP
+    IF place.is_unreadable THEN
+      INSERT INTO plan_comparison.evidence (node, origin, kind, detail)
+      SELECT place.node, NULL, 'doubt', 'include a schema change or a TRUNCATE'
+      EXCEPT SELECT node, origin, kind, detail FROM plan_comparison.evidence;
+    END IF;
+    INSERT INTO plan_comparison.scans (name) SELECT name FROM tables WHERE name = place.name ON CONFLICT DO NOTHING;
+    CONTINUE WHEN NOT EXISTS (SELECT FROM scans WHERE name = place.name AND has_key);
+    PERFORM pg_temp.turn_to(place.name);
+    WITH keys AS (
+        SELECT * FROM pg_temp.query(place.node, format('SELECT key, origin, at, copies FROM pg_temp.list_discarded_keys(%L, %L)',
+          place.name, since)) AS (key text, origin oid, at timestamptz, copies int)
+        WHERE pg_temp.is_before_cutoff(origin, at)),
+      added AS (INSERT INTO plan_comparison.candidates SELECT place.name, key FROM keys ON CONFLICT DO NOTHING)
+    INSERT INTO named_deletes
+    SELECT place.name, key, place.node, at, 'discarded since the loss' FROM keys WHERE copies = 0;
+  END LOOP;
+END $$;
+
+CREATE FUNCTION pg_temp.read_table(wanted text, n nodes, connection text, is_later boolean) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE needs_stored_key boolean := NOT is_later AND EXISTS (
+  SELECT FROM plan_comparison.evidence WHERE (node, kind, name) = (n.node, 'deleted', wanted));
+BEGIN
+  PERFORM pg_temp.stage(connection, format('SELECT key, NULL AS old_row, NULL AS new_row, 1 AS copies
+    FROM plan_comparison.candidates WHERE name = %L', wanted));
+  INSERT INTO readings
+  SELECT wanted, n.node, is_later, key, hash, xid, CASE origin WHEN 0 THEN n.id ELSE origin END,
+    coalesce(at, '-infinity'), is_shared, copies, row_json, stored_key
+  FROM pg_temp.query(connection, format($sql$
+    SELECT key, v.hash, xid, origin, at, v.is_shared, copies, v.row_json,
+      CASE WHEN %L THEN pg_temp.describe_stored_key(t, tid) END
+    FROM pg_temp.get_table(%2$L) AS t, pg_temp.read_versions(%2$L, %3$L) AS v $sql$,
+    needs_stored_key, wanted, NOT is_later))
+    AS (key text, hash bigint, xid bigint, origin oid, at timestamptz, is_shared boolean, copies bigint,
+      row_json jsonb, stored_key text);
+END $$;
+
+-- The rows of a table without a key never change, so one reading up to the cutoffs is enough.
+CREATE FUNCTION pg_temp.read_candidates() RETURNS void LANGUAGE plpgsql AS $$
+DECLARE scan scans;
+BEGIN
+  PERFORM pg_temp.turn_to(NULL);
+  PERFORM pg_temp.take_snapshots();
+  PERFORM pg_temp.catch_up();
+  PERFORM pg_temp.read_discards();
+  FOR scan IN SELECT * FROM scans WHERE has_key AND name IN (SELECT name FROM plan_comparison.candidates) LOOP
+    PERFORM pg_temp.turn_to(scan.name);
+    PERFORM pg_temp.read_table(scan.name, nodes, node, true) FROM nodes;
+    PERFORM pg_temp.read_table(scan.name, nodes, node || ' snapshot', false) FROM nodes;
+    PERFORM pg_temp.perform(node || ' snapshot', format('pg_temp.require_same_storage(%L)', scan.name)) FROM nodes;
+  END LOOP;
+  PERFORM pg_temp.execute(node || ' snapshot', 'ROLLBACK') FROM nodes;
+  FOR scan IN SELECT * FROM scans WHERE NOT has_key LOOP
+    PERFORM pg_temp.turn_to(scan.name);
+    DELETE FROM plan_comparison.candidates WHERE name = scan.name;
+    PERFORM pg_temp.compare_range(scan.name, '{}', scan.size);
+    PERFORM pg_temp.read_table(scan.name, nodes, node, false) FROM nodes
+    WHERE EXISTS (SELECT FROM plan_comparison.candidates WHERE name = scan.name);
+    UPDATE plan_comparison.scans SET is_done = true WHERE name = scan.name;
+  END LOOP;
+  PERFORM pg_temp.turn_to(NULL);
+  ANALYZE readings (name, node, is_later, key, origin, at);
+END $$;

@@ -1,0 +1,70 @@
+-- Defines `scan_tables`, which finds the `candidates`. It compares one range of keys at a time, each in a transaction of
+-- about a second on every node: first by buckets, and then the rows of the buckets that differ.
+-- Writes: plan_comparison, and temporary tables
+CREATE TEMP VIEW scans AS
+SELECT scans.*, tables.has_key, tables.is_strict, tables.size, tables.largest
+FROM plan_comparison.scans JOIN tables USING (name) WHERE is_alike AND failures < 3;
+
+-- A table that has vanished may have been renamed, so all tables count from then on.
+CREATE FUNCTION pg_temp.choose_tables() RETURNS void LANGUAGE sql AS $$
+  INSERT INTO plan_comparison.scans (name)
+  SELECT name FROM plan_comparison.evidence WHERE name IS NOT NULL
+  UNION SELECT name FROM request, unnest(tables) AS name
+  UNION SELECT name FROM request, nodes, pg_temp.query(node, format(
+    'SELECT DISTINCT name FROM discards WHERE discarded_at > %L', coalesce(checked->>node, '-infinity'))) AS (name text)
+  WHERE name IN (SELECT name FROM pg_temp.tables) ON CONFLICT DO NOTHING;
+
+  INSERT INTO plan_comparison.scans (name) SELECT name FROM pg_temp.tables, request
+  WHERE is_total OR EXISTS (SELECT FROM pg_temp.nodes WHERE copy_of IS NOT NULL)
+    OR EXISTS (SELECT FROM plan_comparison.evidence WHERE kind IN ('doubt', 'anything'))
+    OR EXISTS (SELECT FROM plan_comparison.scans WHERE name NOT IN (SELECT name FROM pg_temp.tables))
+  ON CONFLICT DO NOTHING $$;
+
+-- Adds the keys of a range on which the nodes disagree. Changes that are on their way are among them.
+CREATE FUNCTION pg_temp.compare_range(wanted text, bounds text[], rows bigint) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE buckets int := least(rows / 50 + 100, 100000); differing bigint[];
+BEGIN
+  PERFORM pg_temp.send(node, format('SELECT * FROM pg_temp.sum_buckets(%L, %L, %s)', wanted, bounds, buckets)) FROM nodes;
+  SELECT array_agg(DISTINCT bucket) INTO differing FROM (
+    SELECT bucket FROM nodes, pg_temp.receive(node) AS (bucket bigint, sum bigint)
+    GROUP BY bucket, sum HAVING count(*) < (SELECT count(*) FROM nodes)) AS sums;
+  PERFORM FROM nodes, pg_temp.receive(node) AS (bucket bigint, sum bigint); -- the end of the results
+  IF differing IS NULL THEN RETURN; END IF;
+
+  INSERT INTO plan_comparison.candidates
+  SELECT wanted, key COLLATE "C" FROM nodes, pg_temp.query(node, format(
+    'SELECT * FROM pg_temp.list_hashes(%L, %L, %s, %L)', wanted, bounds, buckets, differing)) AS (key text, hash bigint)
+  GROUP BY 2 HAVING count(*) < (SELECT count(*) FROM nodes) OR min(hash) <> max(hash) ON CONFLICT DO NOTHING;
+  IF count(*) > 1000000 FROM plan_comparison.candidates WHERE name = wanted THEN
+    DELETE FROM plan_comparison.candidates WHERE name = wanted;
+    UPDATE plan_comparison.scans SET failures = 3, error = 'more than a million of its rows differ' WHERE name = wanted;
+  END IF;
+END $$;
+
+-- Notes which table is being read. Unlike a row or a setting, a sequence keeps that when an error rolls back.
+CREATE TEMP TABLE table_numbers AS SELECT name, row_number() OVER () AS number FROM tables;
+CREATE TEMP SEQUENCE current_table MINVALUE 0;
+CREATE FUNCTION pg_temp.turn_to(wanted text) RETURNS bigint LANGUAGE sql
+RETURN setval('current_table', coalesce((SELECT number FROM table_numbers WHERE name = wanted), 0));
+
+-- Works for about the given time, and returns whether every table with a key has been scanned.
+CREATE FUNCTION pg_temp.scan_tables(deadline timestamptz) RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE scan scans; started timestamptz; next text;
+BEGIN
+  FOR scan IN SELECT * FROM scans WHERE has_key AND NOT is_done ORDER BY size, name LOOP
+    PERFORM pg_temp.turn_to(scan.name);
+    WHILE NOT scan.is_done AND scan.failures < 3 LOOP
+      started := clock_timestamp();
+      SELECT key INTO next FROM pg_temp.query(scan.largest, format(
+        'SELECT pg_temp.find_bound(%L, %L, %s)', scan.name, scan.bound, scan.step)) AS (key text);
+      PERFORM pg_temp.compare_range(scan.name, ARRAY[scan.bound, next],
+        CASE WHEN next IS NULL THEN least(scan.step, scan.size) ELSE scan.step END);
+      UPDATE plan_comparison.scans SET bound = next, is_done = next IS NULL, rows = rows + step,
+        step = least(greatest(step / greatest(extract(epoch FROM clock_timestamp() - started), 0.25), 100), 500000)
+      WHERE name = scan.name
+      RETURNING bound, is_done, step, failures INTO scan.bound, scan.is_done, scan.step, scan.failures;
+      IF clock_timestamp() > deadline THEN RETURN false; END IF;
+    END LOOP;
+  END LOOP;
+  RETURN true;
+END $$;

@@ -1,0 +1,75 @@
+-- Starts a comparison: finds out what the nodes have missed, and which tables that concerns. One that was left unfinished
+-- less than a day ago, with the same request, goes on instead. Its state is kept in the database `postgres`:
+--   scans        the tables to compare, and how far each has got
+--   candidates   the keys whose rows seemed to differ
+--   evidence     what the missed commits have done: see read-wal.sql
+--   changes      the latest plan; `repairs` has the transactions that have applied one
+-- Writes: CREATE SCHEMA plan_comparison, which is dropped when the comparison ends
+CREATE TEMP VIEW subject AS
+SELECT ROW(losses, checked, tables, is_total,
+  ARRAY(SELECT ROW(node, copy_of, replayed IS NULL) FROM pg_temp.nodes))::text AS subject
+FROM request;
+
+CREATE FUNCTION pg_temp.create_state() RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  DROP SCHEMA IF EXISTS plan_comparison CASCADE;
+  CREATE SCHEMA plan_comparison;
+  SET LOCAL search_path = plan_comparison;
+  CREATE UNLOGGED TABLE state AS SELECT subject, now() AS advanced_at, NULL::timestamptz AS read_at FROM subject;
+  CREATE UNLOGGED TABLE losses (node text, origin text, origin_id oid, after timestamptz, before timestamptz);
+  CREATE UNLOGGED TABLE evidence (node text, origin text, kind text, name text COLLATE "C", detail text,
+    at timestamptz);
+  CREATE UNLOGGED TABLE scans (name text COLLATE "C" PRIMARY KEY, bound text, rows bigint DEFAULT 0,
+    step int DEFAULT 50000, is_done boolean DEFAULT false, failures int DEFAULT 0, error text);
+  CREATE UNLOGGED TABLE candidates (name text COLLATE "C", key text COLLATE "C", PRIMARY KEY (name, key));
+  CREATE UNLOGGED TABLE changes (node text, name text COLLATE "C", key text, old_row jsonb, new_row jsonb,
+    copies bigint, reason text);
+  CREATE UNLOGGED TABLE repairs (node text, xid bigint);
+  SET LOCAL search_path = pg_catalog, pg_temp;
+END $$;
+
+-- Asks a node what the commits have done that a call puts into its `commits`. To itself, a node is origin 0.
+CREATE FUNCTION pg_temp.examine(holder text, origin_id oid, call text)
+RETURNS TABLE (kind text, name text, detail text, at timestamptz) LANGUAGE sql AS $$
+  SELECT pg_temp.execute(holder, 'TRUNCATE commits, records');
+  SELECT 'doubt', NULL, 'are too far back to be found', now()
+  FROM pg_temp.query(holder, 'SELECT ' || call) AS (is_complete boolean) WHERE NOT is_complete
+  UNION ALL SELECT * FROM pg_temp.query(holder, format('SELECT * FROM pg_temp.examine_commits(%s)', origin_id))
+    AS (kind text, name text, detail text, at timestamptz) $$;
+
+CREATE FUNCTION pg_temp.collect_evidence() RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  INSERT INTO plan_comparison.losses
+  SELECT loss.node, origin, origin_id, to_timestamp(after),
+    to_timestamp(coalesce(before, max(reached) OVER (PARTITION BY origin)))
+  FROM request, jsonb_to_recordset(losses)
+    AS loss (node text, origin text, origin_id oid, after float8, before float8, reached float8);
+  DELETE FROM plan_comparison.losses WHERE after >= before OR node NOT IN (SELECT node FROM nodes);
+
+  INSERT INTO plan_comparison.evidence
+  SELECT DISTINCT loss.node, origin, found.*
+  FROM plan_comparison.losses AS loss JOIN nodes AS holder ON holder.node <> loss.node AND origin_id IS NOT NULL,
+    CAST(CASE origin_id WHEN holder.id THEN 0 ELSE origin_id END AS oid) AS local_id,
+    pg_temp.examine(holder.node, local_id, format('pg_temp.find_commits(%s, %L, %L)', local_id, after, before)) AS found;
+  INSERT INTO plan_comparison.evidence
+  SELECT node, origin, 'doubt', NULL, 'are of a node that has been removed' FROM plan_comparison.losses WHERE origin_id IS NULL
+  UNION SELECT loss.node, origin, 'doubt', NULL, format('may have made %s discard others, which it does not log', other.node)
+  FROM plan_comparison.losses AS loss, nodes AS other,
+    pg_temp.query(other.node, $sql$ SELECT current_setting('spock.exception_logging', true) $sql$) AS (logging text)
+  WHERE logging = 'none';
+
+  -- A commit that was applied twice proves nothing by itself, but says which tables to compare.
+  INSERT INTO plan_comparison.evidence (kind, name)
+  SELECT DISTINCT CASE kind WHEN 'doubt' THEN 'anything' ELSE 'replayed' END, name
+  FROM nodes, pg_temp.examine(node, 0, format('pg_temp.find_replays(%L, %L)', replayed->>0, replayed->>1))
+  WHERE replayed <> '[]';
+END $$;
+
+DO $$ BEGIN
+  IF to_regclass('plan_comparison.state') IS NOT NULL THEN
+    PERFORM FROM plan_comparison.state JOIN subject USING (subject) WHERE advanced_at > now() - interval '1 day';
+    IF FOUND THEN RETURN; END IF;
+  END IF;
+  PERFORM pg_temp.create_state();
+  PERFORM pg_temp.collect_evidence();
+END $$;

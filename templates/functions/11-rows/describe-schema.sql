@@ -1,0 +1,62 @@
+-- This node's `schema`, as {OBJECT: {PART: DEFINITION}}, and the `local` tables that it does not replicate. It reads only
+-- the catalogs. Materialized views and sequences belong to each node, and are left out. So are the objects of extensions.
+--
+-- A copied node has parsed its expressions twice, which moves casts and parentheses, and nodes may generate different
+-- names for constraints and indexes. So those go by their text, without the casts and parentheses.
+SET TimeZone = UTC;
+WITH schemas AS (
+    SELECT * FROM pg_namespace
+    WHERE nspname !~ '^(pg_.*|information_schema|spock|snowflake|plan_recovery|plan_comparison)$'),
+  of_extensions AS (SELECT classid, objid FROM pg_depend WHERE deptype = 'e'),
+  relations AS (
+    SELECT oid AS id, oid::regclass::text AS name, * FROM pg_class
+    WHERE relnamespace IN (SELECT oid FROM schemas) AND (tableoid, oid) NOT IN (TABLE of_extensions)
+      AND (relkind IN ('v', 'c')
+        OR relkind IN ('r', 'p') AND oid IN (SELECT set_reloid FROM spock.replication_set_table))),
+  routines AS (
+    SELECT oid::regprocedure::text AS name, * FROM pg_proc
+    WHERE pronamespace IN (SELECT oid FROM schemas) AND (tableoid, oid) NOT IN (TABLE of_extensions)),
+  types AS (
+    SELECT oid::regtype::text AS name, * FROM pg_type
+    WHERE typtype IN ('e', 'd') AND typnamespace IN (SELECT oid FROM schemas)
+      AND (tableoid, oid) NOT IN (TABLE of_extensions)),
+  lists AS (
+    SELECT name, coalesce(relacl, acldefault('r', relowner)) AS acl FROM relations
+    UNION ALL SELECT format('%s.%I', name, attname), attacl FROM relations JOIN pg_attribute ON attrelid = id
+    UNION ALL SELECT name, coalesce(proacl, acldefault('f', proowner)) FROM routines
+    UNION ALL SELECT format('schema %I', nspname), coalesce(nspacl, acldefault('n', nspowner)) FROM schemas),
+  objects (parent, part, definition) AS (
+    SELECT name, NULL, concat('owned by ', relowner::regrole, CASE WHEN relrowsecurity THEN ', with row security' END)
+    FROM relations
+    UNION ALL SELECT name, format('column %I', attname), concat_ws(' ', format_type(atttypid, atttypmod),
+      'COLLATE ' || nullif(nullif(attcollation, 0), 100)::regcollation, CASE WHEN attnotnull THEN 'NOT NULL' END,
+      CASE attgenerated WHEN '' THEN 'DEFAULT ' ELSE 'GENERATED AS ' END || translate(pg_get_expr(adbin, adrelid), '()', ''))
+    FROM relations JOIN pg_attribute ON attrelid = id AND attnum > 0 AND NOT attisdropped
+    LEFT JOIN pg_attrdef ON (adrelid, adnum) = (id, attnum) WHERE relkind <> 'v'
+    UNION ALL SELECT name, 'constraint ' || pg_get_constraintdef(c.oid), 'present'
+    FROM (SELECT id, name FROM relations UNION ALL SELECT oid, name FROM types) AS parents
+    JOIN pg_constraint AS c ON id = greatest(conrelid, contypid) WHERE contype NOT IN ('n', 't')
+    UNION ALL SELECT name, concat(CASE WHEN indisunique THEN 'unique ' END, 'index ',
+      substring(pg_get_indexdef(indexrelid) FROM ' USING (.*)')), 'present'
+    FROM relations JOIN pg_index ON indrelid = id
+    WHERE indisvalid AND indexrelid NOT IN (SELECT conindid FROM pg_constraint WHERE contype IN ('p', 'u', 'x'))
+    UNION ALL SELECT name, format('trigger %I', tgname), format('calling %s, mode %s%s', tgfoid::regproc, tgenabled, tgtype)
+    FROM relations JOIN pg_trigger ON tgrelid = id AND NOT tgisinternal
+    WHERE tgfoid NOT IN (SELECT oid FROM pg_proc WHERE pronamespace = 'spock'::regnamespace)
+    UNION ALL SELECT name, format('policy %I %s %s %s', polname, polcmd, pg_get_expr(polqual, id), pg_get_expr(polwithcheck, id)),
+      'for ' || array_to_string(ARRAY(SELECT role::regrole::text FROM unnest(polroles) AS role ORDER BY 1), ', ')
+    FROM relations JOIN pg_policy ON polrelid = id
+    UNION ALL SELECT name, NULL, 'version ' || to_hex(hashtext(prosrc)) FROM routines
+    UNION ALL SELECT name, NULL, coalesce((SELECT string_agg(quote_literal(enumlabel), ', ' ORDER BY enumsortorder)
+      FROM pg_enum WHERE enumtypid = types.oid), format_type(typbasetype, typtypmod)) FROM types
+    UNION ALL SELECT name, 'grant to ' || CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END,
+      string_agg(DISTINCT privilege_type, ', ')
+    FROM lists, aclexplode(nullif(acl, '{}')) WHERE privilege_type <> 'MAINTAIN' GROUP BY 1, 2),
+  parts AS (
+    SELECT parent, jsonb_object_agg(regexp_replace(coalesce(part, ''),
+      '::(character varying|double precision|[a-z_.]+)([[][]])?|[()]', '', 'g'), definition) AS parts
+    FROM objects GROUP BY 1)
+SELECT jsonb_build_object('schema', coalesce(jsonb_object_agg(parent, parts), '{}'), 'local', ARRAY(
+  SELECT oid::regclass::text FROM pg_class WHERE relkind IN ('r', 'p') AND oid NOT IN (SELECT id FROM relations)
+    AND relnamespace IN (SELECT oid FROM schemas)))
+FROM parts

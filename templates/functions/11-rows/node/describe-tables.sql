@@ -1,0 +1,79 @@
+-- Lists the tables that this node replicates, with the SQL for a row `t` and for an entry `s` of `staged`:
+--   shape       what has to be the same on all nodes to compare the table
+--   key_text    the row's key as an array of text. Without a key, it is the row's hash
+--   hash        of what replication keeps equal
+--   is_shared   whether the row has been sent or received
+--   path        the search path that finds the operators of the key
+-- Writes: temporary tables
+CREATE TEMP TABLE members AS
+SELECT set_reloid::oid AS id, set_att_list, pg_get_expr(set_row_filter, set_reloid) AS filter,
+  replicate_update, replicate_delete
+FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
+JOIN pg_class ON oid = set_reloid AND relkind = 'r'
+WHERE set_name::text IN (SELECT unnest(sub_replication_sets) FROM spock.subscription)
+  AND relnamespace::regnamespace::text NOT IN ('spock', 'plan_recovery');
+CREATE INDEX ON members (id);
+
+-- The stored form of an enum, an array or a composite holds ids, which differ between nodes.
+CREATE TEMP TABLE columns AS
+SELECT attrelid AS id, attnum AS number, attname::text AS name, format_type(atttypid, atttypmod) AS type, place,
+  attgenerated = '' AS is_writable, base.typtype = 'b' AND base.typcategory <> 'A' AS is_portable,
+  attgenerated = '' AND EXISTS (
+    SELECT FROM members WHERE id = attrelid AND coalesce(attname = ANY (set_att_list), true)) AS is_replicated,
+  (SELECT opcnamespace::regnamespace::text FROM pg_opclass WHERE oid = indclass[place]) AS operator_schema,
+  format('CASE num_nulls(t.%1$I) WHEN 0 THEN concat(t.%1$I) COLLATE "C" END', attname) AS text
+FROM pg_attribute JOIN pg_class ON pg_class.oid = attrelid
+JOIN pg_type own ON own.oid = atttypid
+JOIN pg_type base ON base.oid = coalesce(nullif(own.typbasetype, 0), own.oid)
+LEFT JOIN pg_index ON indrelid = attrelid AND CASE relreplident WHEN 'i' THEN indisreplident ELSE indisprimary END,
+LATERAL (SELECT array_position(indkey[:indnkeyatts - 1], attnum) - 1 AS place) AS key
+WHERE attrelid IN (SELECT id FROM members) AND attnum > 0 AND NOT attisdropped;
+
+CREATE TEMP TABLE tables AS
+WITH sets AS (
+    SELECT id, bool_or(replicate_update) AS has_updates, bool_or(replicate_delete) AS has_deletes,
+      CASE WHEN every(filter IS NOT NULL) THEN string_agg(filter, ' OR ') END AS filter
+    FROM members GROUP BY id),
+  keys AS (
+    SELECT id, string_agg(format('t.%I', name), ', ' ORDER BY place) AS key_list,
+      string_agg(format('%I %s', name, type), ', ' ORDER BY place) AS key_definition,
+      string_agg(format('(s.key[%s])::%s', place + 1, type), ', ' ORDER BY place) AS key_values,
+      format('ARRAY[%s]', string_agg(text, ', ' ORDER BY place)) AS key_text,
+      array_agg(name ORDER BY place) AS key_names, array_agg(number ORDER BY place) AS key_numbers,
+      every(is_portable) AS has_portable_key, string_agg(DISTINCT operator_schema, ', ') AS operator_schemas
+    FROM columns WHERE place IS NOT NULL GROUP BY id),
+  rows AS (
+    SELECT id, string_agg(format('t.%I', name), ', ' ORDER BY name) FILTER (WHERE is_replicated) AS list,
+      string_agg(format('%I %s', name, type), ', ' ORDER BY name) FILTER (WHERE is_replicated) AS definition,
+      format('jsonb_object(%L::text[], ARRAY[%s]::text[])',
+        array_agg(name) FILTER (WHERE is_replicated),
+        string_agg(text, ', ') FILTER (WHERE is_replicated)) AS row_json,
+      format('jsonb_object(%L::text[], ARRAY[%s]::text[])', array_agg(name), string_agg(text, ', ')) AS whole_json
+    FROM columns WHERE is_writable GROUP BY id)
+SELECT id, id::regclass::text COLLATE "C" AS name, relowner::regrole AS owner,
+  relforcerowsecurity AS has_forced_policy,
+  greatest(reltuples, relpages * 20)::bigint AS size, key_list IS NOT NULL AS has_key,
+  has_deletes AND key_list IS NOT NULL AS has_deletes, filter IS NOT NULL AS has_filter,
+  ROW(key_definition, definition, has_updates, has_deletes)::text AS shape,
+  key_list, key_definition, key_values, key_names, key_numbers, has_portable_key, row_json, whole_json, hash,
+  coalesce(key_text, format('ARRAY[%s::text]', hash)) AS key_text,
+  coalesce('(' || filter || ' OR (pg_xact_commit_timestamp_origin(t.xmin)).roident <> 0) IS TRUE', 'true') AS is_shared,
+  concat_ws(', ', 'pg_catalog', operator_schemas) AS path
+FROM sets JOIN rows USING (id) LEFT JOIN keys USING (id) JOIN pg_class ON oid = id,
+  format('hashtextextended(ROW(%s)::text, 0)', CASE WHEN has_updates OR key_list IS NULL THEN list ELSE key_list END) AS hash;
+CREATE UNIQUE INDEX ON tables (name);
+
+-- The keys or rows of one table, for the statement that runs next. Only this session can see them.
+CREATE TEMP TABLE staged (key text[], old_row jsonb, new_row jsonb, copies bigint, origin oid, at timestamptz);
+GRANT SELECT ON staged TO PUBLIC;
+
+CREATE FUNCTION pg_temp.get_table(wanted text) RETURNS tables LANGUAGE plpgsql AS $$ DECLARE t tables;
+BEGIN
+  SELECT * INTO t FROM tables WHERE name = wanted;
+  IF NOT FOUND THEN RAISE 'the table % is no longer replicated', wanted; END IF;
+  RETURN t;
+END $$;
+
+-- The index finds the row. Its text has to match too, because keys such as 1.0 and 1.00 are equal.
+CREATE FUNCTION pg_temp.match_key(t tables) RETURNS text LANGUAGE sql
+RETURN concat('(' || t.key_list || ') = (' || t.key_values || ') AND ', t.key_text, ' = s.key');

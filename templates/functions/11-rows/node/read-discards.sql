@@ -1,0 +1,27 @@
+-- Defines how a node reads Spock's log of the transactions that it has discarded, for example for lack of a row.
+-- Writes: temporary tables
+CREATE TEMP VIEW discards AS
+SELECT remote_origin AS origin, remote_commit_ts AS at, retry_errored_at AS discarded_at,
+  to_regclass(quote_ident(table_schema) || '.' || quote_ident(table_name))::text AS name,
+  operation NOT IN ('INSERT', 'UPDATE', 'DELETE') OR coalesce(table_name, '') = '' AS is_unreadable,
+  remote_old_tup, remote_new_tup
+FROM spock.exception_log;
+
+CREATE FUNCTION pg_temp.pick_key(t tables, tuple jsonb) RETURNS jsonb LANGUAGE sql
+RETURN (SELECT jsonb_object_agg(attname, value) FROM jsonb_to_recordset(tuple) AS (attname text, value jsonb)
+  WHERE attname = ANY (t.key_names) HAVING count(value) = cardinality(t.key_names));
+
+-- The keys that these transactions have written in a table, with one copy, or have deleted, with none.
+CREATE FUNCTION pg_temp.list_discarded_keys(wanted text, since timestamptz) RETURNS SETOF version
+LANGUAGE plpgsql AS $$ DECLARE t tables := pg_temp.get_table(wanted);
+BEGIN
+  DELETE FROM staged;
+  INSERT INTO staged (new_row, copies, origin, at)
+  SELECT DISTINCT key, copies, origin, at
+  FROM discards, pg_temp.pick_key(t, remote_new_tup) AS new_key, pg_temp.pick_key(t, remote_old_tup) AS old_key,
+    LATERAL (VALUES (new_key, 1), (nullif(old_key, new_key), 0)) AS keys (key, copies)
+  WHERE name = wanted AND greatest(at, discarded_at) >= since AND key IS NOT NULL;
+  RETURN QUERY SELECT * FROM pg_temp.read_as_owner(NULL::version, t, format(
+    'SELECT %s::text, NULL::bigint, NULL::bigint, s.origin, s.at, true, s.copies, NULL::tid, NULL::jsonb
+    FROM pg_temp.staged AS s, jsonb_to_record(s.new_row) AS t (%s)', t.key_text, t.key_definition));
+END $$;

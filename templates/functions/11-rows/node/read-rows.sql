@@ -1,0 +1,83 @@
+-- Defines how a node reads an application's table. `bounds` are two keys or nulls: after the first, up to the second.
+-- Writes: temporary functions
+CREATE TYPE pg_temp.checksum AS (key text, hash bigint);
+CREATE TYPE pg_temp.version AS (key text, hash bigint, xid bigint, origin oid, at timestamptz, is_shared boolean,
+  copies bigint, tid tid, row_json jsonb);
+
+-- Even planning a query can call the owner's functions, so it runs as the owner. Unlike SET ROLE, SECURITY DEFINER
+-- cannot be reset by them. Whatever they have done is then rolled back, and only the result is kept.
+CREATE FUNCTION pg_temp.read_as_owner(shape anyelement, t tables, query text) RETURNS SETOF anyelement
+LANGUAGE plpgsql AS $$
+BEGIN
+  CREATE FUNCTION pg_temp.run_query(anyelement, text) RETURNS SETOF anyelement SECURITY DEFINER
+    LANGUAGE plpgsql AS 'BEGIN RETURN QUERY EXECUTE $2; END';
+  EXECUTE format('ALTER FUNCTION pg_temp.run_query(anyelement, text) OWNER TO %s', t.owner);
+  IF t.has_forced_policy THEN EXECUTE format('ALTER ROLE %s BYPASSRLS', t.owner); END IF;
+  PERFORM set_config('search_path', t.path, true), set_config('transaction_read_only', 'on', true);
+  -- Without statistics, Postgres might read the whole table for each range.
+  IF t.has_key THEN PERFORM set_config('enable_seqscan', 'off', true); END IF;
+  RETURN QUERY SELECT * FROM pg_temp.run_query(shape, query);
+  RAISE SQLSTATE 'PR000';
+EXCEPTION WHEN SQLSTATE 'PR000' THEN RETURN;
+END $$;
+
+CREATE FUNCTION pg_temp.select_range(t tables, bounds text[]) RETURNS text LANGUAGE sql
+RETURN format('ONLY %s AS t WHERE ', t.name) || (
+  SELECT coalesce(string_agg(format('(%s) %s (%s)', t.key_list, operator, (
+    SELECT string_agg(format('%L::text::%s', (bound::text[])[place + 1], type), ', ' ORDER BY place)
+    FROM columns WHERE id = t.id AND place IS NOT NULL)), ' AND '), 'true')
+  FROM unnest(bounds, '{>,<=}'::text[]) AS side (bound, operator) WHERE bound IS NOT NULL);
+
+-- Rows without a key can only be counted, which needs an end. `cutoffs` has one for each origin, by its own clock.
+CREATE TEMP TABLE cutoffs (origin oid, at timestamptz);
+CREATE FUNCTION pg_temp.is_counted(t tables) RETURNS text LANGUAGE sql
+RETURN CASE WHEN t.has_key THEN 'true' ELSE (
+  SELECT format($$CASE WHEN pg_xact_commit_timestamp(t.xmin) > %L THEN pg_xact_commit_timestamp(t.xmin)
+    <= CASE (pg_xact_commit_timestamp_origin(t.xmin)).roident %s ELSE 'infinity' END ELSE true END$$,
+    min(at), string_agg(format('WHEN %s THEN %L::timestamptz', origin, at), ' ')) FROM cutoffs) END;
+
+-- The key that is this many rows after another, or null.
+CREATE FUNCTION pg_temp.find_bound(name text, after text, rows int) RETURNS text LANGUAGE sql AS $$
+  SELECT key FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::checksum, t, format(
+    'SELECT %s::text, 0::bigint FROM (SELECT %s FROM %s ORDER BY %2$s OFFSET %4$s LIMIT 1) AS t',
+    t.key_text, t.key_list, pg_temp.select_range(t, ARRAY[after]), rows)) $$;
+
+-- The sum of the hashes in each bucket. OFFSET 0 keeps Postgres from sorting whole rows, and from hashing them
+-- twice.
+CREATE FUNCTION pg_temp.sum_buckets(name text, bounds text[], buckets int) RETURNS SETOF checksum LANGUAGE sql AS $$
+  SELECT sums.* FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::checksum, t, format(
+    'SELECT mod(hash, %s)::text, mod(sum(hash), 9223372036854775807)::bigint
+    FROM (SELECT %s AS hash FROM %s AND %s AND %s OFFSET 0) AS hashes GROUP BY mod(hash, %1$s)',
+    buckets, t.hash, pg_temp.select_range(t, bounds), t.is_shared, pg_temp.is_counted(t))) AS sums $$;
+
+-- The rows of some buckets: each key with its hash, or in a table without a key with its number of rows.
+CREATE FUNCTION pg_temp.list_hashes(name text, bounds text[], buckets int, wanted bigint[]) RETURNS SETOF checksum
+LANGUAGE sql AS $$
+  SELECT hashes.* FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::checksum, t, format(
+    'SELECT %s::text, %s FROM %s AND %s AND %s AND mod(%s, %s) = ANY (%L::bigint[]) %s',
+    t.key_text, CASE WHEN t.has_key THEN t.hash ELSE 'count(*)' END, pg_temp.select_range(t, bounds), t.is_shared,
+    pg_temp.is_counted(t), t.hash, buckets, wanted, CASE WHEN NOT t.has_key THEN 'GROUP BY 1' END)) AS hashes $$;
+
+-- The rows with the staged keys. Identical rows of one transaction are counted.
+CREATE FUNCTION pg_temp.read_versions(name text, needs_values boolean) RETURNS SETOF version LANGUAGE sql AS $$
+  SELECT versions.* FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::version, t, format(
+    CASE WHEN t.has_key THEN $sql$
+      SELECT s.key::text, hash, xid::text::bigint, roident, timestamp, is_shared, 1::bigint, tid, row_json
+      FROM pg_temp.staged AS s, LATERAL (
+        SELECT %1$s AS hash, t.xmin AS xid, %2$s AS is_shared, t.ctid AS tid, %3$s AS row_json
+        FROM ONLY %4$s AS t WHERE %5$s OFFSET 0) AS found, pg_xact_commit_timestamp_origin(xid) $sql$
+    ELSE $sql$
+      SELECT ARRAY[hash]::text, hash, xid::text::bigint, roident, timestamp, true, copies, NULL::tid, row_json
+      FROM (SELECT %1$s AS hash, t.xmin AS xid, count(*) AS copies, min(%3$s::text)::jsonb AS row_json
+        FROM ONLY %4$s AS t WHERE %2$s AND %6$s AND %1$s IN (SELECT key[1]::bigint FROM pg_temp.staged)
+        GROUP BY 1, 2) AS found, pg_xact_commit_timestamp_origin(xid) $sql$ END,
+    t.hash, t.is_shared, CASE WHEN needs_values THEN t.row_json ELSE 'NULL::jsonb' END, t.name,
+    pg_temp.match_key(t), pg_temp.is_counted(t))) AS versions $$;
+
+-- To a snapshot from before it was rewritten, a table looks empty, or all its rows look new.
+CREATE FUNCTION pg_temp.require_same_storage(name text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  IF NOT EXISTS (SELECT FROM pg_class WHERE oid = name::regclass AND relfilenode = pg_relation_filenode(oid)) THEN
+    RAISE 'the table % was rewritten while it was being read', name;
+  END IF;
+END $$;

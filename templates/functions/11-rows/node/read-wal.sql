@@ -1,0 +1,128 @@
+-- Defines `examine_commits`, which reads from this node's WAL what some of its commits have done. It calls the library
+-- of pg_walinspect without creating the extension.
+-- Writes: temporary tables
+CREATE FUNCTION pg_temp.list_records(pg_lsn, pg_lsn, OUT start_lsn pg_lsn, OUT end_lsn pg_lsn, OUT prev_lsn pg_lsn,
+  OUT xid xid, OUT resource_manager text, OUT record_type text, OUT record_length int, OUT main_data_length int,
+  OUT fpi_length int, OUT description text, OUT block_ref text)
+RETURNS SETOF record STRICT LANGUAGE c AS 'pg_walinspect', 'pg_get_wal_records_info';
+
+CREATE TEMP TABLE commits (xid xid, at timestamptz);
+CREATE TEMP TABLE records AS SELECT *, now() AS at FROM pg_temp.list_records(NULL, NULL) WITH NO DATA;
+
+-- After a promotion, the file of the latest timeline has the whole segment.
+CREATE TEMP TABLE segments AS
+SELECT DISTINCT ON (first) first, first + bytes AS next, 'pg_wal/' || name AS path
+FROM pg_ls_waldir(), pg_size_bytes(current_setting('wal_segment_size')) AS bytes,
+  LATERAL (SELECT CASE WHEN name ~ '^[0-9A-F]{24}$' THEN
+    (substr(name, 9, 8) || '/0')::pg_lsn + ('x' || substr(name, 17))::bit(32)::bigint * bytes END AS first) AS start
+WHERE first < pg_current_wal_flush_lsn() ORDER BY first, name DESC;
+
+-- Fills `commits` with those of an origin between two times, and returns whether it has looked back far enough.
+CREATE FUNCTION pg_temp.find_commits(origin oid, after timestamptz, before timestamptz) RETURNS boolean
+LANGUAGE plpgsql AS $$
+DECLARE
+  last bigint := pg_snapshot_xmax(pg_current_snapshot())::text;
+  oldest bigint := greatest(3, last - age(oldest_commit_ts_xid)) FROM pg_control_checkpoint();
+  is_past boolean;
+BEGIN
+  FOR block IN 1..200 LOOP
+    WITH own AS (
+        SELECT xid, timestamp FROM generate_series(last - 99999, last) AS id,
+          CAST(greatest(id, 3)::text::xid8 AS xid) AS xid, pg_xact_commit_timestamp_origin(xid)
+        WHERE id >= 3 AND roident = origin),
+      kept AS (INSERT INTO commits SELECT * FROM own WHERE timestamp > after AND timestamp <= before)
+    SELECT max(timestamp) <= after INTO is_past FROM own;
+    last := last - 100000;
+    IF is_past OR last < oldest THEN RETURN true; END IF;
+  END LOOP;
+  RETURN false;
+END $$;
+
+-- Fills `commits` with those of other nodes in a range of transactions.
+CREATE FUNCTION pg_temp.find_replays(first bigint, last bigint) RETURNS boolean LANGUAGE sql AS $$
+  INSERT INTO commits SELECT xid, timestamp
+  FROM generate_series(first, last) AS id, CAST(id::text::xid8 AS xid) AS xid, pg_xact_commit_timestamp_origin(xid)
+  WHERE roident <> 0;
+  SELECT true $$;
+
+-- Fills `records` with those of the `commits`, and returns whether that is all of them. It starts at about the
+-- right segment, and reads outward until it has every commit record, and a record from before the first transaction
+-- began.
+CREATE FUNCTION pg_temp.find_records(origin oid) RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE
+  first_age int := max(age(xid)) FROM commits;
+  deadline timestamptz := clock_timestamp() + interval '2 min';
+  near pg_lsn; segment segments; has_start boolean := false;
+BEGIN
+  FOR segment IN SELECT * FROM segments ORDER BY first LOOP
+    EXIT WHEN near IS NOT NULL AND EXISTS (
+      SELECT FROM pg_temp.list_records(segment.first, least(segment.first + 32768, pg_current_wal_flush_lsn()))
+      WHERE age(xid) <= first_age);
+    near := segment.first;
+  END LOOP;
+  FOR segment IN SELECT * FROM segments ORDER BY abs(first - near), first DESC LOOP
+    WITH all_records AS (
+        SELECT * FROM pg_temp.list_records(segment.first, least(segment.next + 65536, pg_current_wal_flush_lsn()))
+        WHERE start_lsn < segment.next AND resource_manager ~ '^(Heap2?|Transaction|Standby|LogicalMessage)$'),
+      kept AS (INSERT INTO records SELECT all_records.*, at FROM all_records JOIN commits USING (xid))
+    SELECT has_start OR EXISTS (SELECT FROM all_records WHERE CASE record_type
+      WHEN 'RUNNING_XACTS' THEN age(substring(description FROM 'nextXid ([0-9]+)')::xid) >= first_age
+      -- Spock applies one origin's transactions one after the other.
+      WHEN 'COMMIT' THEN origin <> 0 AND age(xid) > first_age AND (pg_xact_commit_timestamp_origin(xid)).roident = origin
+    END) INTO has_start;
+    IF has_start AND NOT EXISTS (
+      SELECT at FROM commits EXCEPT SELECT at FROM records WHERE record_type IN ('COMMIT', 'COMMIT_PREPARED')
+    ) THEN RETURN true; END IF;
+    EXIT WHEN clock_timestamp() > deadline;
+  END LOOP;
+  RETURN false;
+END $$;
+
+-- The record of a delete, or of an update that changes the key, ends with the old key. pg_walinspect does not show
+-- that part, so it is read from the file, without the headers of the pages that the record crosses.
+CREATE FUNCTION pg_temp.read_old_key(r records) RETURNS bytea LANGUAGE sql AS $$
+  SELECT substr(string_agg(pg_read_binary_file(path, (low - first)::bigint, (high - low)::bigint),
+      '' ORDER BY page), r.record_length - length + 1, length)
+  FROM CAST(r.main_data_length - CASE r.record_type WHEN 'DELETE' THEN 8 ELSE 14 END AS int) AS length,
+    CAST(current_setting('wal_block_size') AS int) AS size,
+    generate_series(div(r.start_lsn - '0/0', size), div(r.end_lsn - '0/1', size)) AS number,
+    CAST('0/0'::pg_lsn + number * size AS pg_lsn) AS page JOIN segments ON page >= first AND page < next,
+    greatest(r.start_lsn, page + CASE page WHEN first THEN 40 ELSE 24 END) AS low,
+    least(r.end_lsn, page + size) AS high
+  GROUP BY length HAVING length > 0 $$;
+
+-- Returns what the `commits` have done, and when: each table that they have `written`, the stored form of each key
+-- that they have `deleted`, and each `doubt` that this is all.
+CREATE FUNCTION pg_temp.examine_commits(origin oid)
+RETURNS TABLE (kind text, name text, detail text, at timestamptz)
+LANGUAGE plpgsql AS $$
+BEGIN
+  IF NOT EXISTS (TABLE commits) THEN RETURN; END IF;
+  IF NOT pg_temp.find_records(origin) THEN RETURN QUERY SELECT 'doubt', NULL, 'are no longer all in the WAL', now(); END IF;
+  RETURN QUERY
+  WITH changes AS (
+      SELECT r, pg_filenode_relation(place[1]::oid, place[3]::oid) AS relation
+      FROM records AS r, string_to_array(substring(block_ref FROM 'rel ([0-9/]+)'), '/') AS place
+      WHERE record_type ~ 'INSERT|UPDATE|DELETE'
+        AND place[2]::oid = (SELECT oid FROM pg_database WHERE datname = current_database())),
+    -- A node's own commits include its local tables, and what it has written in Spock's repair mode.
+    deletes AS (
+      SELECT t, (r).at, pg_temp.read_old_key(r) AS tuple FROM changes JOIN tables AS t ON id = relation
+      WHERE (r).main_data_length > CASE (r).record_type WHEN 'DELETE' THEN 8 ELSE 14 END AND (r).record_type !~ 'INSERT'
+        AND (origin <> 0 OR t.has_deletes AND NOT t.has_filter
+          AND (r).xid NOT IN (SELECT xid FROM records WHERE resource_manager = 'LogicalMessage')))
+  SELECT 'written', relation::text, NULL, min((r).at) FROM changes JOIN pg_class ON oid = relation
+  WHERE relation IN (SELECT id FROM tables) OR origin <> 0 AND relkind = 'r'
+    AND relnamespace::regnamespace::text NOT IN ('pg_catalog', 'spock') GROUP BY relation
+  UNION ALL SELECT 'deleted', (t).name, pg_temp.describe_logged_key(t, tuple), deletes.at FROM deletes
+  WHERE (t).has_portable_key
+  UNION ALL (
+    SELECT 'doubt', NULL, format('have deleted rows of %s, whose type of key cannot be read from the WAL', (t).name), now()
+    FROM deletes WHERE NOT (t).has_portable_key
+    UNION SELECT 'doubt', NULL, 'have changed a table that has since been rewritten or dropped', now()
+    FROM changes WHERE relation IS NULL
+    UNION SELECT 'doubt', NULL, 'include a schema change', now() FROM changes WHERE relation = to_regclass('spock.queue')
+    UNION SELECT 'doubt', NULL, 'include a TRUNCATE', now() FROM records WHERE record_type = 'TRUNCATE');
+EXCEPTION WHEN OTHERS THEN
+  RETURN QUERY SELECT 'doubt', NULL, format('could not be read from the WAL (%s)', SQLERRM), now();
+END $$;

@@ -1,0 +1,102 @@
+-- Defines how a node writes the `staged` changes of a table. Each one has a key, and the row as it was read and as it
+-- should be, or null for none. A row that has changed since is left alone.
+-- Writes: INSERT, UPDATE and DELETE in the application's tables, and CREATE SCHEMA plan_recovery for the record of them
+
+-- With an origin, Spock does not replicate the transaction. Its commit time lets every later change win against it.
+CREATE FUNCTION pg_temp.begin_repair(at timestamptz) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  PERFORM pg_replication_origin_create('plan_recovery') WHERE pg_replication_origin_oid('plan_recovery') IS NULL;
+  PERFORM pg_replication_origin_session_setup('plan_recovery');
+  PERFORM pg_replication_origin_xact_setup('0/0', at);
+  CREATE SCHEMA IF NOT EXISTS plan_recovery;
+  CREATE TABLE IF NOT EXISTS plan_recovery.changes (repair text, xid xid8, at timestamptz, table_name text,
+    key text[], old_row jsonb, new_row jsonb, is_undone boolean);
+  REVOKE ALL ON SCHEMA plan_recovery FROM PUBLIC;
+END $$;
+
+-- Runs a statement that returns each key with its old and its new row, and records those.
+CREATE FUNCTION pg_temp.write_as_owner(repair text, t tables, statement text) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  INSERT INTO plan_recovery.changes SELECT repair, pg_current_xact_id(), now(), t.name, written.*, false
+  FROM pg_temp.run_as_owner(t.id, 'key text[], old_row jsonb, new_row jsonb', statement, t.path)
+    AS written (key text[], old_row jsonb, new_row jsonb);
+END $$;
+
+-- The SQL for the columns that a row has, and for their values in s.new_row.
+CREATE FUNCTION pg_temp.list_columns(t tables, sample jsonb, OUT names text, OUT new_values text) LANGUAGE sql AS $$
+  SELECT string_agg(quote_ident(name), ', '), string_agg(format('(s.new_row ->> %L)::%s', name, type), ', ')
+  FROM columns WHERE id = t.id AND is_writable AND sample ? name $$;
+
+CREATE FUNCTION pg_temp.delete_rows(repair text, t tables) RETURNS void LANGUAGE sql AS $$
+  SELECT pg_temp.write_as_owner(repair, t, format(CASE WHEN t.has_key THEN $sql$
+      DELETE FROM ONLY %1$s AS t USING pg_temp.staged AS s WHERE s.new_row IS NULL AND %2$s AND %3$s @> s.old_row
+      RETURNING s.key, %3$s, NULL::jsonb $sql$
+    ELSE $sql$
+      DELETE FROM ONLY %1$s AS t WHERE ctid = ANY (ARRAY(SELECT tid FROM (
+        SELECT t.ctid AS tid, s.copies, row_number() OVER (PARTITION BY s.key ORDER BY age(t.xmin)) AS number
+        FROM ONLY %1$s AS t, pg_temp.staged AS s WHERE s.new_row IS NULL AND %2$s AND %3$s @> s.old_row
+      ) AS rows WHERE number <= copies)) RETURNING %4$s, %3$s, NULL::jsonb $sql$ END,
+    t.name, pg_temp.match_key(t), t.whole_json, t.key_text))
+  WHERE EXISTS (SELECT FROM staged WHERE new_row IS NULL) $$;
+
+-- UPDATE cannot swap the values of a unique column, or set an identity column. Such rows are deleted and inserted
+-- again, under a lock, so that no other writer finds them missing. The sort makes all deletes come first.
+CREATE FUNCTION pg_temp.update_rows(repair text, t tables) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  sample jsonb := new_row FROM staged WHERE old_row IS NOT NULL AND new_row IS NOT NULL LIMIT 1;
+  changed record := pg_temp.list_columns(t, sample - t.key_names);
+  whole record := pg_temp.list_columns(t, (SELECT jsonb_object_agg(name, true) FROM columns WHERE id = t.id));
+  condition text := format('s.new_row IS NOT NULL AND %s AND %s @> s.old_row', pg_temp.match_key(t), t.whole_json);
+BEGIN
+  IF sample IS NULL THEN RETURN; END IF;
+  PERFORM pg_temp.write_as_owner(repair, t, format(
+    'UPDATE ONLY %s AS t SET (%s) = ROW(%s) FROM pg_temp.staged AS s WHERE %s RETURNING s.key, s.old_row, %s',
+    t.name, changed.names, changed.new_values, condition, t.row_json));
+EXCEPTION WHEN unique_violation OR exclusion_violation OR generated_always THEN
+  EXECUTE format('LOCK ONLY %s IN EXCLUSIVE MODE', t.name);
+  PERFORM pg_temp.write_as_owner(repair, t, format($sql$
+    WITH deleted AS (DELETE FROM ONLY %1$s AS t USING pg_temp.staged AS s WHERE %2$s
+        RETURNING s.key, s.old_row, s.new_row AS wanted, %3$s || s.new_row AS new_row),
+      inserted AS (INSERT INTO %1$s (%4$s) OVERRIDING SYSTEM VALUE
+        SELECT %5$s FROM (SELECT * FROM deleted ORDER BY key) AS s)
+    SELECT key, old_row, wanted FROM deleted $sql$,
+    t.name, condition, t.whole_json, whole.names, whole.new_values));
+END $$;
+
+CREATE FUNCTION pg_temp.insert_rows(repair text, t tables) RETURNS void LANGUAGE sql AS $$
+  SELECT pg_temp.write_as_owner(repair, t, format($sql$
+      INSERT INTO %1$s AS t (%2$s) OVERRIDING SYSTEM VALUE
+      SELECT %3$s FROM pg_temp.staged AS s, generate_series(1, s.copies)
+      WHERE s.old_row IS NULL AND NOT EXISTS (SELECT FROM ONLY %1$s AS t WHERE %4$s)
+      RETURNING %5$s, NULL::jsonb, %6$s $sql$,
+    t.name, names, new_values, CASE WHEN t.has_key THEN pg_temp.match_key(t) ELSE 'false' END, t.key_text, t.row_json))
+  FROM (SELECT new_row FROM staged WHERE old_row IS NULL LIMIT 1) AS sample, pg_temp.list_columns(t, new_row) $$;
+
+-- Deletes come first, because they may free a unique value. As for Spock, foreign keys and ordinary triggers are
+-- off.
+CREATE FUNCTION pg_temp.write_rows(repair text, name text) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE t tables := pg_temp.get_table(name);
+BEGIN
+  ANALYZE staged (key, copies);
+  PERFORM pg_temp.delete_rows(repair, t);
+  PERFORM pg_temp.update_rows(repair, t);
+  PERFORM pg_temp.insert_rows(repair, t);
+END $$;
+
+-- Reverses a repair's transactions, the last one first. The reversal is recorded too.
+CREATE FUNCTION pg_temp.undo_repair(undone text) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE part record;
+BEGIN
+  PERFORM pg_temp.begin_repair('2000-01-02'); -- older than any change that is on its way
+  FOR part IN
+    SELECT DISTINCT xid, table_name FROM plan_recovery.changes WHERE repair = undone AND NOT is_undone
+      AND table_name IN (SELECT name FROM tables) ORDER BY xid DESC
+  LOOP
+    DELETE FROM staged;
+    INSERT INTO staged (key, old_row, new_row, copies)
+    SELECT key, new_row, old_row, count(*) FROM plan_recovery.changes
+    WHERE (repair, xid, table_name) = (undone, part.xid, part.table_name) GROUP BY 1, 2, 3;
+    PERFORM pg_temp.write_rows('undo ' || undone, part.table_name);
+  END LOOP;
+  UPDATE plan_recovery.changes SET is_undone = true WHERE repair = undone;
+END $$;

@@ -1,0 +1,20 @@
+# A schema change can be missed like any other commit. Rows do not show that, but replication stops at the next write.
+
+# Prints the differences between the schemas of these primaries, given as {NODE: INSTANCE}, or fails.
+compare_schemas() {
+  local differences
+  differences=$(read_schema_differences "$@") || return
+  if [[ -z "${differences}" ]]; then return 0; fi
+  sleep 2 # a migration may be on its way
+  read_schema_differences "$@"
+}
+
+read_schema_differences() {
+  local database="$1" database_name="$2" primaries="$3"
+  local sql node instance
+  sql=$(sql_describe_schema)
+  jq -r 'to_entries[] | "\(.key) \(.value)"' <<<"${primaries}" | while read -r node instance; do
+    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
+      | jq -ce --arg node "${node}" 'values | {$node} + .' || exit
+  done | jq_compare_schemas -sr
+}

@@ -1,0 +1,29 @@
+# The repair script leaves its verdict on a database in etcd, so that verification need not read any row.
+
+# Prints the latest verdict, or {}. See jq_build_verdict.
+get_verdict() {
+  local database="$1"
+  read_etcd get --print-value-only "plan-recovery/verdicts/${database}" | jq -sc 'add // {}'
+}
+
+save_verdict() {
+  local database="$1" verdict="$2"
+  # Change: etcdctl put plan-recovery/verdicts/${database}
+  run etcdctl_timed put "plan-recovery/verdicts/${database}" <<<"${verdict}"
+}
+
+# Prints {verdict, losses, notes, nodes} for these primaries, given as {NODE: INSTANCE}, or fails. Each of the nodes has
+# its `node`, its `instance`, and the result of sql_find_irregularities.
+observe_rows() {
+  local database="$1" database_name="$2" primaries="$3"
+  local verdict losses notes='' nodes node instance checked sql
+  verdict=$(get_verdict "${database}") && losses=$(get_losses "${database}") || return
+  if [[ -e "plan-recovery/repairs/${database}" ]]; then notes=$(sort -u -- "plan-recovery/repairs/${database}"); fi
+  nodes=$(jq -r 'to_entries[] | "\(.key) \(.value)"' <<<"${primaries}" | while read -r node instance; do
+    checked=$(jq -r --arg node "${node}" '.checked[$node] // ""' <<<"${verdict}")
+    sql=$(sql_find_irregularities checked="${checked}")
+    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
+      | jq -ce --arg node "${node}" --arg instance "${instance}" 'values | {$node, $instance} + .' || exit
+  done) || return
+  jq -nc --arg notes "${notes}" '{verdict: input, losses: input, $notes, nodes: [inputs]}' <<<"${verdict} ${losses} ${nodes}"
+}

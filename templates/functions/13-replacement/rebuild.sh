@@ -1,0 +1,84 @@
+# Rows cannot express all that a node may have missed, such as a schema change. --rebuild then dumps the node, and drops it
+# like a lost one. The removal record has it added again as a copy.
+
+# Prints the node that --rebuild names for a database, unless this recovery has dropped it already.
+get_node_to_rebuild() {
+  local database="$1"
+  local node
+  node=$(get_named_node --rebuild "${database}")
+  if [[ -n "${node}" ]] && ! has_marker "dropped.${database}.${node}"; then echo "${node}"; fi
+}
+
+# The spec lacks the node from the moment that its removal is sent.
+require_rebuildable_node() {
+  local database="$1" node="$2"
+  local directory choices
+  directory=$(get_database_directory "${database}")
+  if has_marker "dumped.${database}.${node}"; then return 0; fi
+  if ! jq -se --arg node "${node}" 'any(.[0].spec.nodes[]; .name == $node) and .[1].spec.nodes != []' \
+    "${directory}"/{request,removal}.json >/dev/null; then
+    choices=$(jq -r '[.spec.nodes[].name] | join(", ")' "${directory}/request.json")
+    die 64 "${node} is not a node of database ${database} that another one can replace" "its nodes are: ${choices}"
+  fi
+  require_room_for_dump "${database}"
+  warn "node ${node} of database ${database} will refuse writes, and is then dropped. What only it has stays in \
+${DATA_DIR}/${RUN_DIR}/${database}.${node}.dump"
+}
+
+# The dump shares its disk with etcd.
+require_room_for_dump() {
+  local database="$1"
+  local needed free
+  needed=$(get_disk_usage "${database}" | jq 'map(.size) | max // 0 | . * 2 / 1048576 | ceil')
+  free=$(df --output=avail --block-size=1M -- "${DATA_DIR}" | tail -n 1)
+  if ((needed == 0 || needed > free)); then
+    die 78 "a dump of database ${database} may not fit into the ${free// /} MB that are free in ${DATA_DIR}" \
+      "check that its nodes answer, and make room for twice their size, ${needed} MB"
+  fi
+}
+
+# Stops the writes on a node, lets the others receive its last commits, and dumps it.
+set_node_aside() {
+  local database="$1" node="$2"
+  local directory dump_file="${RUN_DIR}/${database}.${node}.dump" name primaries instance others other
+  directory=$(get_database_directory "${database}")
+  if has_marker "dumped.${database}.${node}"; then return 0; fi
+  name=$(jq -r .spec.database_name "${directory}/database.json")
+  primaries=$(get_database "${database}" | jq -c '[.instances[] | select(.postgres.role == "primary")]')
+  instance=$(jq -r --arg node "${node}" 'first(.[] | select(.node_name == $node).id)' <<<"${primaries}")
+  others=$(jq -r 'input.spec.nodes as $nodes | .[] | select(IN(.node_name; $nodes[].name)).id' \
+    - "${directory}/removal.json" <<<"${primaries}")
+  if [[ -z "${instance}" ]] || ! set_read_only "${database}" "${instance}" on; then
+    die 75 "node ${node} of database ${database} has no primary that answers" 'start it, then run this script again'
+  fi
+  for other in ${others}; do
+    if catch_up "${database}" "${name}" "${node}" "${instance}" "${other}"; then continue; fi
+    add_repair_note "${database}" "${other} did not catch up with the old ${node}, whose rows are in ${DATA_DIR}/${dump_file}"
+  done
+  info "Dumping node ${node} of database ${database} to ${DATA_DIR}/${dump_file}"
+  if ! query_seconds=86400 run dump_instance "${database}" "${instance}" "${name}" "${dump_file}"; then
+    info "$(tail -n 3 -- "${SCRATCH}/output")"
+    set_read_only "${database}" "${instance}" off
+    die 75 "could not dump node ${node} of database ${database}, so it accepts writes again" \
+      'correct the error above, then run this script again'
+  fi
+  run sync -- "${dump_file}"
+  run touch -- "${RUN_DIR}/dumped.${database}.${node}"
+}
+
+# Prints the hosts that a node is on, separated by commas.
+get_node_hosts() {
+  local database="$1" node="$2"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -r --arg node "${node}" '[.spec.nodes[] | select(.name == $node).host_ids[]] | join(",")' "${directory}/request.json"
+}
+
+# Prints the nodes that one spec has and the next lacks, separated by commas, except for one that is being rebuilt.
+get_lost_nodes() {
+  local database="$1" before_file="$2" after_file="$3"
+  local rebuilt
+  rebuilt=$(get_node_to_rebuild "${database}")
+  jq -sr --arg rebuilt "${rebuilt}" 'map([.spec.nodes[].name]) | .[0] - .[1] - [$rebuilt] | join(",")' \
+    "${before_file}" "${after_file}"
+}

@@ -1,0 +1,140 @@
+// @module-tag slow
+// Repairs histories that nobody chose. PLAN_SEEDS=1-300 runs those seeds instead of the usual few.
+
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import { expect, test } from 'vitest';
+import { expectExit } from '../host.ts';
+import { hasSpock, programs } from '../real/nodes.ts';
+import {
+  applyWrites,
+  type Contents,
+  createTable,
+  drawHistory,
+  firstConcurrent,
+  type Row,
+  type Transaction,
+} from './history.ts';
+import { type Site, type Survivor, startSurvivors } from './survivors.ts';
+
+const [first = 1, last = first] = (process.env.PLAN_SEEDS ?? '1-3').split('-').map(Number);
+const seeds = Array.from({ length: last - first + 1 }, (_, index) => first + index);
+
+const toSql = (writes: Transaction) => writes.map(({ sql }) => sql).join('; ');
+const formatRows = (rows: readonly Row[]) =>
+  rows.map(({ number, value, place }) => `${number}|${value}|${place}`).sort();
+const format = (contents: Contents, isWanted = (_: Row) => true) =>
+  Object.fromEntries(
+    [...contents].map(([table, rows]) => [table, formatRows(rows.filter(isWanted))]),
+  );
+const isOld = ({ number }: Row) => number < firstConcurrent;
+
+function read({ sql }: Site, node: Survivor, tables: readonly { name: string }[]): Contents {
+  const query = (name: string) =>
+    `SELECT coalesce(json_agg(t), '[]') FROM (SELECT number, value, place FROM ${name}) AS t`;
+  return new Map(tables.map(({ name }) => [name, JSON.parse(sql(node, query(name)))]));
+}
+
+/** Runs statements beside the scripts. */
+function runAside({ connectTo }: Site, node: Survivor, statements: readonly string[]) {
+  const psql = [
+    '-Xq',
+    '-v',
+    'ON_ERROR_STOP=1',
+    connectTo(node),
+    ...statements.flatMap((sql) => ['-c', sql]),
+  ];
+  return statements.length === 0 ? null : promisify(execFile)(join(programs, 'psql'), psql);
+}
+
+/** The choices that give each undecided table the rows of n1, by table. */
+const listApprovals = (output: string) =>
+  [...output.matchAll(/Undecided: .* of public\.(\w+),.*\n.*--approve (\w+) +n1 is right/gu)].map(
+    ([, table = '', id = '']) => ({ table, id }),
+  );
+
+test.each(seeds)('history %i', async (seed) => {
+  const history = drawHistory(seed, hasSpock);
+  const { tables, start, drift, missed, migration, load, maintenance, interruptionSeconds } =
+    history;
+  const site = await startSurvivors(
+    `CREATE TYPE public.mood AS ENUM ('calm'); ${tables.map(createTable).join('; ')}`,
+  );
+  await site.commit('n3', toSql(start));
+  for (const node of ['n1', 'n2'] as const) site.onlyOn(node, toSql(drift[node]));
+  await site.loseN3(...missed.map(toSql), ...(migration === null ? [] : [migration]));
+  if (migration !== null) site.onlyOn('n2', migration);
+
+  const lagging = applyWrites(new Map(), [...start, ...drift.n2]);
+  const later = [...missed, ...load.n1, ...load.n2].flat();
+  const expected = {
+    n1: applyWrites(new Map(), [...start, ...drift.n1, ...later]),
+    n2: applyWrites(lagging, later),
+  };
+  const background = Promise.all([
+    ...(['n1', 'n2'] as const).map((node) =>
+      runAside(
+        site,
+        node,
+        load[node].flatMap((writes) => [toSql(writes), 'SELECT pg_sleep(0.07)']),
+      ),
+    ),
+    runAside(site, maintenance.node, [
+      `SET spock.enable_ddl_replication = off; SELECT pg_sleep(${maintenance.afterSeconds})`,
+      maintenance.sql,
+    ]),
+  ]);
+
+  // The repair is whole or absent, whenever it is interrupted.
+  let transcript = '';
+  if (interruptionSeconds !== null) {
+    const run = site.launch('repair', '--apply', '--also', 'host-3');
+    if ((await Promise.race([run.result, sleep(interruptionSeconds * 1000)])) === undefined)
+      run.interrupt();
+    transcript += (await run.result).output;
+    expect([format(lagging, isOld), format(expected.n2, isOld)], transcript).toContainEqual(
+      format(read(site, 'n2', tables), isOld),
+    );
+  }
+
+  // Without approval, n2 gets all that it has missed or nothing, and keeps its drift.
+  let removal = await site.removeN3();
+  transcript += removal.output;
+  if (removal.status !== 0) {
+    expectExit(removal, 75, 'nothing was changed');
+    expect([format(lagging, isOld), format(expected.n2, isOld)], transcript).toContainEqual(
+      format(read(site, 'n2', tables), isOld),
+    );
+    await background;
+    const approvals = listApprovals((await site.runScript('remove-host-3')).output);
+    for (const { table } of approvals) expected.n2.set(table, expected.n1.get(table) ?? []);
+    removal = await site.removeN3(...approvals.flatMap(({ id }) => ['--approve', id]));
+    transcript += removal.output;
+  }
+  expectExit(removal, 0);
+  await background;
+  for (const node of ['n1', 'n2'] as const) await site.commit(node, 'SELECT 1');
+  for (const node of ['n1', 'n2'] as const)
+    expect(format(read(site, node, tables)), transcript).toEqual(format(expected[node]));
+
+  // `ok` is true, and no difference goes unnamed.
+  const { output } = await site.verifyWith('--compare db1');
+  const differing = tables.filter(
+    ({ name }) => format(expected.n1)[name]?.join() !== format(expected.n2)[name]?.join(),
+  );
+  expect(/db1 +(\w+)/u.exec(output.slice(output.indexOf('DATABASE')))?.[1], output).toBe(
+    differing.some(({ key }) => key !== null) ? 'REPAIR' : 'ok',
+  );
+  expect([...new Set(output.match(/(?<=rows? of public\.)\w+/gu))].sort(), output).toEqual(
+    differing.map(({ name }) => name),
+  );
+
+  // Undoing restores every row that the applications have not written since.
+  const repairs = [...transcript.matchAll(/--undo ([\d-]+)/gu)].map(([, id = '']) => id);
+  for (const id of repairs.reverse())
+    transcript += (await site.repair('--apply', '--undo', id)).output;
+  expect(format(read(site, 'n2', tables), isOld), transcript).toEqual(format(lagging, isOld));
+  expect(format(read(site, 'n1', tables)), transcript).toEqual(format(expected.n1));
+});

@@ -1,0 +1,169 @@
+// Two real nodes that have survived a third. With Spock, n3 really commits and replicates. Without it, its transactions
+// are applied as Spock would apply them.
+
+import { spawn } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFinished } from 'vitest';
+import { setHostState } from '../cluster.ts';
+import { hasSpock, programs, startNodes } from '../real/nodes.ts';
+import { measureCpu, measureMemory } from './usage.ts';
+
+export type Survivor = 'n1' | 'n2';
+export type Site = Awaited<ReturnType<typeof startSurvivors>>;
+
+/** The database has a table `heartbeat`, and those of the schema. */
+export async function startSurvivors(schema: string) {
+  const nodes = await startNodes('n1', 'n2', 'n3');
+  const { sql, cluster, waitUntil } = nodes;
+  let isLost = false;
+  const others = (origin: string) =>
+    (isLost ? (['n1', 'n2'] as const) : (['n1', 'n2', 'n3'] as const)).filter(
+      (node) => node !== origin,
+    );
+
+  /** Commits on a node without replicating, which is how nodes drift apart. */
+  const onlyOn = (node: Survivor | 'n3', statements: string) =>
+    sql(
+      node,
+      `BEGIN; SELECT spock.repair_mode(true); SET LOCAL spock.enable_ddl_replication = off; ${statements}; COMMIT`,
+    );
+
+  /** Commits one transaction, and returns once the receivers have it too. */
+  async function commit(origin: Survivor | 'n3', statements: string, receivers = others(origin)) {
+    if (hasSpock) {
+      sql(origin, `BEGIN; ${statements}; COMMIT`);
+      const event = sql(origin, 'SELECT spock.sync_event()');
+      const query = `SELECT remote_lsn >= '${event}' FROM pg_replication_origin_status WHERE external_id LIKE 'spk_app_${origin}%'`;
+      for (const node of receivers) await waitUntil(node, query, 't');
+      return;
+    }
+    const second = sql(
+      origin,
+      `BEGIN; ${statements}; SELECT pg_current_xact_id()::xid AS id \\gset
+      COMMIT; SELECT extract(epoch FROM pg_xact_commit_timestamp(:'id'))`,
+    ).split('\n');
+    const queued = /\b(ALTER|CREATE|DROP) /u.test(statements)
+      ? "; INSERT INTO spock.queue VALUES ('DDL')"
+      : '';
+    for (const node of receivers)
+      nodes.applyFrom(
+        origin,
+        node,
+        Number(second.at(-1)),
+        `SET LOCAL session_replication_role = replica; ${statements}${queued}`,
+      );
+  }
+
+  /** n3 commits these transactions, which reach n1 but not n2. Then its host is destroyed. */
+  async function loseN3(...transactions: readonly string[]) {
+    if (hasSpock) {
+      sql('n2', "SELECT spock.sub_disable('sub_n3_n2', true)");
+      await waitUntil(
+        'n3',
+        "SELECT active FROM pg_replication_slots WHERE slot_name LIKE '%sub_n3_n2'",
+        'f',
+      );
+    }
+    for (const transaction of transactions) await commit('n3', transaction, ['n1']);
+    if (!hasSpock && transactions.length > 0)
+      sql('n1', "SELECT pg_replication_origin_advance('spk_app_n3_sub_n3_n1', '1/0')");
+    nodes.stop('n3', 'immediate');
+    isLost = true;
+    setHostState(cluster, 'host-3', 'unreachable');
+    for (const each of cluster.database.instances)
+      if (each.node_name !== 'n3') each.postgres = { role: 'primary' };
+  }
+
+  /** Deletes an order in a transaction that the receiver discards, because it also updates a row that is missing there. */
+  async function discard(origin: Survivor, receiver: Survivor, id: number) {
+    onlyOn(origin, 'INSERT INTO heartbeat VALUES (-1)');
+    const transaction = `DELETE FROM orders WHERE id = ${id}; UPDATE heartbeat SET id = id WHERE id = -1`;
+    await commit(origin, transaction, hasSpock ? others(origin) : []);
+    onlyOn(origin, 'DELETE FROM heartbeat WHERE id = -1');
+    if (hasSpock) return;
+    sql(
+      receiver,
+      `INSERT INTO exception_log (remote_origin, remote_commit_ts, table_schema, table_name, operation, remote_old_tup)
+      SELECT node_id, now(), 'public', 'orders', 'DELETE', '[{"attname": "id", "value": ${id}}]' FROM node WHERE node_name = '${origin}'`,
+    );
+  }
+
+  /** Runs the whole removal script. If that has removed n3, the survivors forget it, as the Control Plane makes them. */
+  async function removeN3(...options: readonly string[]) {
+    const result = await nodes.runScript('remove-host-3', '--apply', ...options);
+    if (result.status !== 0) return result;
+    for (const node of ['n1', 'n2'] as const)
+      sql(
+        node,
+        hasSpock
+          ? `SELECT spock.sub_drop('sub_n3_${node}')`
+          : "DELETE FROM subscription WHERE sub_name ~ 'n3'",
+      );
+    nodes.describe('n1', 'n2');
+    cluster.database.spec.nodes.pop();
+    return result;
+  }
+
+  /** Holds a lock on a table, which stands in for the time that a large one takes. */
+  async function lock(node: Survivor, table: string, mode = 'ACCESS EXCLUSIVE') {
+    const psql = spawn(join(programs, 'psql'), ['-Xq', nodes.connectTo(node)], {
+      stdio: ['pipe', 'ignore', 'ignore'],
+    });
+    onTestFinished(() => void psql.kill());
+    psql.stdin.write(
+      `SET spock.enable_ddl_replication = off; BEGIN; LOCK ${table} IN ${mode} MODE;\n`,
+    );
+    const isLocked = (granted: boolean) =>
+      waitUntil(
+        node,
+        `SELECT count(*) > 0 FROM pg_locks WHERE relation = '${table}'::regclass AND granted = ${granted}`,
+        't',
+      );
+    await isLocked(true);
+    return { untilAwaited: () => isLocked(false), release: () => void psql.stdin.end() };
+  }
+
+  const rowsOf = (node: Survivor, ...tables: readonly string[]) =>
+    sql(
+      node,
+      tables
+        .map((table) => `SELECT string_agg(t::text, ' ' ORDER BY t::text) FROM ${table} t`)
+        .join(';'),
+    );
+
+  await nodes.replicate('n1', `CREATE TABLE heartbeat (id int PRIMARY KEY); ${schema}`);
+  // Every node has then received a commit of n3, as it has in a database that is in use.
+  await commit('n3', 'INSERT INTO heartbeat VALUES (0)');
+  return {
+    ...nodes,
+    onlyOn,
+    commit,
+    loseN3,
+    removeN3,
+    discard,
+    readLog: (node: Survivor) => readFileSync(join(nodes.postgresDirectory, `${node}.log`), 'utf8'),
+    lock,
+    measureMemory: () => measureMemory(nodes.postgresDirectory),
+    measureCpu: () => measureCpu(nodes.postgresDirectory),
+    rowsOf,
+    expectEqual: (...tables: readonly string[]) =>
+      expect(rowsOf('n2', ...tables)).toBe(rowsOf('n1', ...tables)),
+    repair: (...options: readonly string[]) => nodes.runScript('repair', ...options),
+    verifyWith: (option: string) =>
+      nodes.call(
+        'verify',
+        `parse_options ${option}; require_valid_repair_options; verify_databases`,
+      ),
+  };
+}
+
+/** The id of the choice that a plan describes with this text. */
+export function findChoice(output: string, text: string): string {
+  const id = output
+    .split('\n')
+    .findLast((line) => line.includes(text))
+    ?.match(/--approve (\w+)/u)?.[1];
+  if (id === undefined) throw new Error(`no choice "${text}" in:\n${output}`);
+  return id;
+}
