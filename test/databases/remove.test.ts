@@ -339,7 +339,11 @@ test.each([undefined, 'systemd'] as const)(
     expect(cluster.bodies[0]?.spec.nodes).toMatchObject([{ name: 'n3' }]);
     expect(read('plan-recovery/run/dropped.db1.n1')).toBe('');
     // The same option does not drop the new n1.
-    expectExit(await run('re-add-host-1', '--rebuild', 'db1=n1'), 3, /Add host-1 .* n1 from n3/u);
+    expectExit(
+      await run('re-add-host-1', '--rebuild', 'db1=n1'),
+      3,
+      'Add host-1 to database db1: node n1, copied from n3',
+    );
   },
 );
 

@@ -2840,8 +2840,8 @@ SQL
 
 # What has gone wrong with this node's replication since its rows were last compared. It reads no application table.
 #   has_discards   Spock has discarded transactions
-#   replayed       after a crash, the range of transactions that may have applied commits for the second time, or null.
-#                  It is empty if the crash is recent, but too far back to tell
+#   replayed       after a crash or a promotion, the range of transactions that may have applied commits for the
+#                  second time, or null. It is empty if the crash is recent, but too far back to tell
 #
 # A commit's time then appears again after later ones. Spock also repeats the latest time whenever it saves its progress,
 # so for the last commit before the crash, only the WAL can tell.
@@ -2849,8 +2849,9 @@ sql_find_irregularities() {
   fill_sql "$@" <<'SQL'
     WITH since AS (SELECT coalesce(nullif(:'checked', '')::timestamptz, '-infinity') AS at),
       crash AS ( -- it resets the statistics
-        SELECT stats_reset AS at, stats_reset > now() - interval '1 day' AS is_recent
-        FROM pg_stat_bgwriter, since WHERE stats_reset > since.at),
+        SELECT ended AS at, ended > now() - interval '1 day' AS is_recent
+        FROM pg_stat_bgwriter, greatest(stats_reset, pg_last_xact_replay_timestamp()) AS ended, since
+        WHERE ended > since.at),
       commits AS (
         SELECT id, roident, timestamp, row_number() OVER (PARTITION BY roident ORDER BY id) AS place
         FROM crash, CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
@@ -2858,7 +2859,7 @@ sql_find_irregularities() {
           pg_xact_commit_timestamp_origin(id::text::xid8::xid)),
       times AS (
         SELECT (array_agg(id ORDER BY id))[2:] AS repeats, max(place) - min(place) >= count(*) AS has_come_back,
-          is_recent AND timestamp = max(timestamp) FILTER (WHERE timestamp < at) OVER (PARTITION BY roident) AS is_last
+          is_recent AND timestamp = max(timestamp) FILTER (WHERE timestamp <= at) OVER (PARTITION BY roident) AS is_last
         FROM commits, crash WHERE roident IN (SELECT node_id FROM spock.node)
         GROUP BY roident, timestamp, at, is_recent)
     SELECT jsonb_build_object(
@@ -2878,7 +2879,7 @@ jq_list_reasons() {
   jq '
     (.losses | map(select(.before == null or .after < .before) | "\(.node) may have missed commits of \(.origin)") | unique[]),
     (.nodes[] | select(.has_discards) | "\(.node) has discarded transactions"),
-    (.nodes[] | select(.replayed) | "\(.node) may have applied transactions twice after a crash"),
+    (.nodes[] | select(.replayed) | "\(.node) may have applied transactions twice"),
     (select(.notes != "" and .notes != .verdict.notes) | "a repair note says that rows may be missing"),
     (select(.verdict.is_unfinished) | "the last comparison is unfinished")' "$@"
 }

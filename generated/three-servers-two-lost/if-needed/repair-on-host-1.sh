@@ -236,7 +236,8 @@ add_gaps() {
     </dev/null | jq_compare_progress -sce --arg lost "${lost}" --argjson will_repair true | jq -ce .losses); then
     die 75 "could not tell what the nodes of database ${database} have received from ${lost}" 'run this script again'
   fi
-  jq -c --argjson losses "${losses}" '.losses += $losses'
+  # A lost node has made no later commit that a survivor could have received, so its gap has no end.
+  jq -c --argjson losses "${losses}" '.losses += ($losses | map(.before = 1e11))'
 }
 
 write_request() {
@@ -2316,6 +2317,7 @@ SQL
 sql_connect_nodes() {
   fill_sql "$@" <<'SQL'
     SET application_name = :'session';
+    SET enable_nestloop = off; -- a wrong estimate must not make a join take quadratic time
     CREATE FUNCTION pg_temp.connect(text, text) RETURNS text STRICT LANGUAGE c AS 'dblink', 'dblink_connect';
     CREATE FUNCTION pg_temp.query(text, text) RETURNS SETOF record STRICT LANGUAGE c AS 'dblink', 'dblink_record';
     CREATE FUNCTION pg_temp.send(text, text) RETURNS int STRICT LANGUAGE c AS 'dblink', 'dblink_send_query';
@@ -2485,10 +2487,12 @@ sql_offer_choices() {
     -- A question `is_blocking` if the missed commits may have touched its rows, because the proved changes are then
     -- only a part of those commits. It `is_expected` if replication does not keep these rows equal anyway.
     CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
+      ANALYZE plan_comparison.changes (name, key);
       INSERT INTO unexplained
       SELECT name, key, greatest(max(copies) - min(copies), 1) FROM states
       WHERE NOT EXISTS (SELECT FROM plan_comparison.changes AS c WHERE (c.name, c.key) = (states.name, states.key))
       GROUP BY name, key HAVING every(is_unmoved) AND (min(copies) < max(copies) OR min(hash) <> max(hash));
+      ANALYZE unexplained;
 
       WITH doubts AS (SELECT node FROM plan_comparison.evidence WHERE kind = 'doubt'),
         suspects AS (
@@ -2632,13 +2636,13 @@ sql_prove_changes() {
           GROUP BY 1, 2, 3),
         replayed AS (
           SELECT name, key, node, sum(copies - first_copies) AS copies FROM commits JOIN nodes USING (node)
-          WHERE origin <> id AND nodes.replayed IS NOT NULL GROUP BY 1, 2, 3),
+          WHERE origin <> id GROUP BY 1, 2, 3),
         totals AS (
           SELECT *, max(copies) OVER same_key - copies AS shortfall, copies - min(copies) OVER same_key AS surplus
           FROM states WHERE NOT has_key AND copy_of IS NULL WINDOW same_key AS (PARTITION BY name, key))
       INSERT INTO plan_comparison.changes
       SELECT node, name, key, CASE WHEN change < 0 THEN row_json END, CASE WHEN change > 0 THEN row_json END,
-        abs(change), CASE WHEN change > 0 THEN reason ELSE 'applied twice after a crash' END
+        abs(change), CASE WHEN change > 0 THEN reason ELSE 'applied twice' END
       FROM totals LEFT JOIN lacking USING (name, key, node) LEFT JOIN repaired USING (name, key, node)
       LEFT JOIN replayed USING (name, key, node),
         CAST(least(greatest(lacking.copies - coalesce(repaired.copies, 0), 0), shortfall)
@@ -2667,6 +2671,7 @@ sql_prove_changes() {
     CREATE FUNCTION pg_temp.prove_changes() RETURNS void LANGUAGE sql AS $$
       SELECT pg_temp.collect_states();
       SELECT pg_temp.prove_missed_writes();
+      ANALYZE plan_comparison.changes (name, key);
       SELECT pg_temp.prove_overtaken_inserts();
       SELECT pg_temp.prove_counts();
       SELECT pg_temp.prove_copies() $$;
@@ -2687,6 +2692,7 @@ sql_read_candidates() {
       reason text);
     CREATE TEMP TABLE readings (name text COLLATE "C", node text, is_later boolean, key text COLLATE "C", hash bigint,
       xid bigint, origin oid, at timestamptz, is_shared boolean, copies bigint, row_json jsonb, stored_key text);
+    CREATE INDEX ON readings (name);
 
     CREATE FUNCTION pg_temp.take_snapshots() RETURNS void LANGUAGE plpgsql AS $$
     BEGIN
@@ -2757,6 +2763,14 @@ sql_read_candidates() {
           row_json jsonb, stored_key text);
     END $$;
 
+    -- Most candidates of a busy table, and all that have been repaired, are equal by the later reading.
+    CREATE FUNCTION pg_temp.drop_equal_keys(wanted text) RETURNS void LANGUAGE sql AS $$
+      WITH equal AS (
+          SELECT key FROM readings WHERE name = wanted GROUP BY key
+          HAVING count(*) = (SELECT count(*) FROM nodes) AND min(hash) = max(hash)),
+        dropped AS (DELETE FROM plan_comparison.candidates WHERE name = wanted AND key IN (TABLE equal))
+      DELETE FROM readings WHERE name = wanted AND key IN (TABLE equal) $$;
+
     -- The rows of a table without a key never change, so one reading up to the cutoffs is enough.
     CREATE FUNCTION pg_temp.read_candidates() RETURNS void LANGUAGE plpgsql AS $$
     DECLARE scan scans;
@@ -2768,6 +2782,7 @@ sql_read_candidates() {
       FOR scan IN SELECT * FROM scans WHERE has_key AND name IN (SELECT name FROM plan_comparison.candidates) LOOP
         PERFORM pg_temp.turn_to(scan.name);
         PERFORM pg_temp.read_table(scan.name, nodes, node, true) FROM nodes;
+        PERFORM pg_temp.drop_equal_keys(scan.name);
         PERFORM pg_temp.read_table(scan.name, nodes, node || ' snapshot', false) FROM nodes;
         PERFORM pg_temp.perform(node || ' snapshot', format('pg_temp.require_same_storage(%L)', scan.name)) FROM nodes;
       END LOOP;
@@ -2814,7 +2829,11 @@ sql_scan_tables() {
 
     -- Adds the keys of a range on which the nodes disagree. Changes that are on their way are among them.
     CREATE FUNCTION pg_temp.compare_range(wanted text, bounds text[], rows bigint) RETURNS void LANGUAGE plpgsql AS $$
-    DECLARE buckets int := least(rows / 50 + 100, 100000); differing bigint[];
+    DECLARE
+      -- Small buckets cost more to compare, and pay off where many rows differ.
+      has_differed boolean := EXISTS (SELECT FROM plan_comparison.candidates WHERE name = wanted);
+      buckets int := least(rows / CASE WHEN has_differed THEN 15 ELSE 100 END + 100, 100000);
+      differing bigint[];
     BEGIN
       PERFORM pg_temp.send(node, format('SELECT * FROM pg_temp.sum_buckets(%L, %L, %s)', wanted, bounds, buckets)) FROM nodes;
       SELECT array_agg(DISTINCT bucket) INTO differing FROM (
@@ -3033,8 +3052,8 @@ SQL
 
 # What has gone wrong with this node's replication since its rows were last compared. It reads no application table.
 #   has_discards   Spock has discarded transactions
-#   replayed       after a crash, the range of transactions that may have applied commits for the second time, or null.
-#                  It is empty if the crash is recent, but too far back to tell
+#   replayed       after a crash or a promotion, the range of transactions that may have applied commits for the
+#                  second time, or null. It is empty if the crash is recent, but too far back to tell
 #
 # A commit's time then appears again after later ones. Spock also repeats the latest time whenever it saves its progress,
 # so for the last commit before the crash, only the WAL can tell.
@@ -3042,8 +3061,9 @@ sql_find_irregularities() {
   fill_sql "$@" <<'SQL'
     WITH since AS (SELECT coalesce(nullif(:'checked', '')::timestamptz, '-infinity') AS at),
       crash AS ( -- it resets the statistics
-        SELECT stats_reset AS at, stats_reset > now() - interval '1 day' AS is_recent
-        FROM pg_stat_bgwriter, since WHERE stats_reset > since.at),
+        SELECT ended AS at, ended > now() - interval '1 day' AS is_recent
+        FROM pg_stat_bgwriter, greatest(stats_reset, pg_last_xact_replay_timestamp()) AS ended, since
+        WHERE ended > since.at),
       commits AS (
         SELECT id, roident, timestamp, row_number() OVER (PARTITION BY roident ORDER BY id) AS place
         FROM crash, CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
@@ -3051,7 +3071,7 @@ sql_find_irregularities() {
           pg_xact_commit_timestamp_origin(id::text::xid8::xid)),
       times AS (
         SELECT (array_agg(id ORDER BY id))[2:] AS repeats, max(place) - min(place) >= count(*) AS has_come_back,
-          is_recent AND timestamp = max(timestamp) FILTER (WHERE timestamp < at) OVER (PARTITION BY roident) AS is_last
+          is_recent AND timestamp = max(timestamp) FILTER (WHERE timestamp <= at) OVER (PARTITION BY roident) AS is_last
         FROM commits, crash WHERE roident IN (SELECT node_id FROM spock.node)
         GROUP BY roident, timestamp, at, is_recent)
     SELECT jsonb_build_object(
@@ -3089,7 +3109,7 @@ jq_list_reasons() {
   jq '
     (.losses | map(select(.before == null or .after < .before) | "\(.node) may have missed commits of \(.origin)") | unique[]),
     (.nodes[] | select(.has_discards) | "\(.node) has discarded transactions"),
-    (.nodes[] | select(.replayed) | "\(.node) may have applied transactions twice after a crash"),
+    (.nodes[] | select(.replayed) | "\(.node) may have applied transactions twice"),
     (select(.notes != "" and .notes != .verdict.notes) | "a repair note says that rows may be missing"),
     (select(.verdict.is_unfinished) | "the last comparison is unfinished")' "$@"
 }
@@ -3158,12 +3178,18 @@ sql_describe_tables() {
       attgenerated = '' AND EXISTS (
         SELECT FROM members WHERE id = attrelid AND coalesce(attname = ANY (set_att_list), true)) AS is_replicated,
       (SELECT opcnamespace::regnamespace::text FROM pg_opclass WHERE oid = indclass[place]) AS operator_schema,
-      format('CASE num_nulls(t.%1$I) WHEN 0 THEN concat(t.%1$I) COLLATE "C" END', attname) AS text
+      text, CASE -- These are quicker to hash than their text, and as exact.
+        WHEN atttypid = ANY ('{int2,int4,bool,uuid,date,bytea}'::regtype[]) THEN format('t.%I', attname)
+        WHEN atttypid = ANY ('{text,varchar}'::regtype[]) THEN format('t.%I COLLATE "C"', attname)
+        WHEN atttypid = ANY ('{int8,numeric,timestamp,timestamptz}'::regtype[])
+          THEN format('%s(t.%I)', own.typsend, attname)
+        ELSE text END AS hashed
     FROM pg_attribute JOIN pg_class ON pg_class.oid = attrelid
     JOIN pg_type own ON own.oid = atttypid
     JOIN pg_type base ON base.oid = coalesce(nullif(own.typbasetype, 0), own.oid)
     LEFT JOIN pg_index ON indrelid = attrelid AND CASE relreplident WHEN 'i' THEN indisreplident ELSE indisprimary END,
-    LATERAL (SELECT array_position(indkey[:indnkeyatts - 1], attnum) - 1 AS place) AS key
+    LATERAL (SELECT array_position(indkey[:indnkeyatts - 1], attnum) - 1 AS place) AS key,
+    format('CASE num_nulls(t.%1$I) WHEN 0 THEN concat(t.%1$I) COLLATE "C" END', attname) AS text
     WHERE attrelid IN (SELECT id FROM members) AND attnum > 0 AND NOT attisdropped;
 
     CREATE TEMP TABLE tables AS
@@ -3173,6 +3199,7 @@ sql_describe_tables() {
         FROM members GROUP BY id),
       keys AS (
         SELECT id, string_agg(format('t.%I', name), ', ' ORDER BY place) AS key_list,
+          string_agg(hashed, ', ' ORDER BY place) AS hashed_key,
           string_agg(format('%I %s', name, type), ', ' ORDER BY place) AS key_definition,
           string_agg(format('(s.key[%s])::%s', place + 1, type), ', ' ORDER BY place) AS key_values,
           format('ARRAY[%s]', string_agg(text, ', ' ORDER BY place)) AS key_text,
@@ -3180,7 +3207,7 @@ sql_describe_tables() {
           every(is_portable) AS has_portable_key, string_agg(DISTINCT operator_schema, ', ') AS operator_schemas
         FROM columns WHERE place IS NOT NULL GROUP BY id),
       rows AS (
-        SELECT id, string_agg(format('t.%I', name), ', ' ORDER BY name) FILTER (WHERE is_replicated) AS list,
+        SELECT id, string_agg(hashed, ', ' ORDER BY name) FILTER (WHERE is_replicated) AS hashed_row,
           string_agg(format('%I %s', name, type), ', ' ORDER BY name) FILTER (WHERE is_replicated) AS definition,
           format('jsonb_object(%L::text[], ARRAY[%s]::text[])',
             array_agg(name) FILTER (WHERE is_replicated),
@@ -3197,7 +3224,9 @@ sql_describe_tables() {
       coalesce('(' || filter || ' OR (pg_xact_commit_timestamp_origin(t.xmin)).roident <> 0) IS TRUE', 'true') AS is_shared,
       concat_ws(', ', 'pg_catalog', operator_schemas) AS path
     FROM sets JOIN rows USING (id) LEFT JOIN keys USING (id) JOIN pg_class ON oid = id,
-      format('hashtextextended(ROW(%s)::text, 0)', CASE WHEN has_updates OR key_list IS NULL THEN list ELSE key_list END) AS hash;
+      -- A record's hash is a weighted sum. Mixed again, it shows even if two rows have swapped values.
+      format('hashint4extended(0, hash_record_extended(ROW(%s), 0))',
+        CASE WHEN has_updates OR key_list IS NULL THEN hashed_row ELSE hashed_key END) AS hash;
     CREATE UNIQUE INDEX ON tables (name);
 
     -- The keys or rows of one table, for the statement that runs next. Only this session can see them.

@@ -1,6 +1,6 @@
 # Reads an observation (see observe_rows), and prints each reason why the rows of the nodes may differ.
 (.losses | map(select(.before == null or .after < .before) | "\(.node) may have missed commits of \(.origin)") | unique[]),
 (.nodes[] | select(.has_discards) | "\(.node) has discarded transactions"),
-(.nodes[] | select(.replayed) | "\(.node) may have applied transactions twice after a crash"),
+(.nodes[] | select(.replayed) | "\(.node) may have applied transactions twice"),
 (select(.notes != "" and .notes != .verdict.notes) | "a repair note says that rows may be missing"),
 (select(.verdict.is_unfinished) | "the last comparison is unfinished")

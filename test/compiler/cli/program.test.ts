@@ -178,7 +178,7 @@ describe('--json', () => {
     const ran = plan(['compile', file, '--out', join(place, 'json'), '--json', '--no-lint']);
     const said = JSON.parse(ran.stdout);
     expect(said.ok).toBe(true);
-    expect(said.result).toMatchObject({ state: 'written', scripts: 29, linted: false });
+    expect(said.result).toMatchObject({ state: 'written', scripts: 30, linted: false });
     expect(said.result.files).toBe(Object.keys(contents(join(place, 'json'))).length);
     expect(said.result.lint).toEqual({ found: false, because: '--no-lint was given' });
     const sums = spawnSync('sha256sum', ['SHA256SUMS'], { cwd: join(place, 'json') });

@@ -14,7 +14,10 @@ import { describeResources } from '../postgres.ts';
 
 export const hasSpock = process.env.POSTGRES_BIN !== undefined;
 export const programs = process.env.POSTGRES_BIN ?? (await installPostgres());
-export const asPostgresUser = process.getuid?.() === 0 ? ['runuser', '--user', 'nobody', '--'] : [];
+export const asPostgresUser =
+  process.getuid?.() === 0
+    ? ['setpriv', '--reuid', 'nobody', '--regid', '65534', '--clear-groups']
+    : [];
 const runAsync = promisify(execFile);
 const standIn = readFileSync(new URL('stand-in.sql', import.meta.url), 'utf8');
 
@@ -34,6 +37,18 @@ const numberOf = (instance: string) => Number(instance[1]);
 /** Like Spock's, it is far from the ids that Postgres gives to origins. */
 const nodeIdOf = (instance: string) => 1000 + numberOf(instance);
 export const idOf = (instance: Instance) => `db1-${instance.slice(0, 2)}-${instance}`;
+
+let emptyCluster: string | undefined;
+
+function getEmptyCluster(initialize: (directory: string) => unknown): string {
+  if (emptyCluster === undefined) {
+    const parent = mkdtempSync(join(tmpdir(), 'postgres-'));
+    chmodSync(parent, 0o777);
+    emptyCluster = join(parent, 'empty');
+    initialize(emptyCluster);
+  }
+  return emptyCluster;
+}
 
 export async function startNodes(...nodes: readonly Instance[]) {
   const host = await startHost();
@@ -75,8 +90,12 @@ export async function startNodes(...nodes: readonly Instance[]) {
     running.delete(instance);
   }
 
-  function create(node: Instance): void {
-    run('initdb', ['--no-sync', '--no-locale', '-E', 'UTF8', '-U', 'pgedge', node]);
+  /** The first nodes are copies of one empty cluster, which is quicker. A rebuilt one needs an identity of its own. */
+  function create(node: Instance, isRebuilt = false): void {
+    const initialize = (target: string) =>
+      run('initdb', ['--no-sync', '--no-locale', '-E', 'UTF8', '-U', 'pgedge', target]);
+    if (isRebuilt) initialize(node);
+    else execFileSync('cp', ['-a', getEmptyCluster(initialize), join(directory, node)]);
     const hasAllowList = readFileSync(join(directory, node, 'postgresql.conf'), 'utf8').includes(
       'output_plugin_libraries',
     );
@@ -204,7 +223,7 @@ export async function startNodes(...nodes: readonly Instance[]) {
       );
       sql(other, `SELECT pg_drop_replication_slot('${slot}')`);
     }
-    create(node);
+    create(node, true);
     for (const other of others) await subscribe(node, other, other === others[0]);
     for (const other of others) await subscribe(other, node);
   }
@@ -264,7 +283,6 @@ export async function startNodes(...nodes: readonly Instance[]) {
       return [200, stdout];
     } catch (error) {
       const { stderr } = error as { stderr: string };
-      appendFileSync('/tmp/fail.log', stderr); //TMP
       const isStopped = stderr.includes('due to administrator command');
       if (running.has(instance as Instance) && !isStopped) failures.push(stderr);
       return [500, stderr];

@@ -271,7 +271,7 @@ test.runIf(hasSpock)(
     for (const node of nodes) start(node);
     await commit('n1', 'SELECT 1');
     expect(rowsOf('n2', 'log')).toBe('(once) (once)');
-    expectExit(await verify(), 0, 'applied twice after a crash', /db1 +ok/u);
+    expectExit(await verify(), 0, 'applied twice', /db1 +ok/u);
     expect(rowsOf('n2', 'log')).toBe('(once)');
   },
 );

@@ -99,21 +99,23 @@ test.each(seeds)('history %i', async (seed) => {
     );
   }
 
+  const repairN2 = (...options: string[]) => site.repair('--apply', '--also', 'host-3', ...options);
   // Without approval, n2 gets all that it has missed or nothing, and keeps its drift.
-  let removal = await site.removeN3();
-  transcript += removal.output;
-  if (removal.status !== 0) {
-    expectExit(removal, 75, 'nothing was changed');
+  let repair = await repairN2();
+  transcript += repair.output;
+  if (repair.status !== 0) {
+    expectExit(repair, 78, 'nothing was changed');
     expect([format(lagging, isOld), format(expected.n2, isOld)], transcript).toContainEqual(
       format(read(site, 'n2', tables), isOld),
     );
     await background;
-    const approvals = listApprovals((await site.runScript('remove-host-3')).output);
+    const approvals = listApprovals((await site.repair('--also', 'host-3')).output);
     for (const { table } of approvals) expected.n2.set(table, expected.n1.get(table) ?? []);
-    removal = await site.removeN3(...approvals.flatMap(({ id }) => ['--approve', id]));
-    transcript += removal.output;
+    repair = await repairN2(...approvals.flatMap(({ id }) => ['--approve', id]));
+    transcript += repair.output;
   }
-  expectExit(removal, 0);
+  expectExit(repair, 0);
+  site.forgetN3();
   await background;
   for (const node of ['n1', 'n2'] as const) await site.commit(node, 'SELECT 1');
   for (const node of ['n1', 'n2'] as const)

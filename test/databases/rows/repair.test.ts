@@ -312,7 +312,7 @@ test('rows that were applied twice are deleted, but not those that only look ali
       applyFrom(origin, node, 2, "INSERT INTO log VALUES ('a'), ('b')");
     }
   }
-  expectExit(await verify(), 0, 'on n2 (4 deletes)', 'applied twice after a crash', /db1 +ok/u);
+  expectExit(await verify(), 0, 'on n2 (4 deletes)', 'applied twice', /db1 +ok/u);
   expect(rowsOf('n2', 'log')).toBe('(a) (a) (a) (b)');
   expectExit(await verify(), 0, 'no rows were compared');
 });

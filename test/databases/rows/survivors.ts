@@ -89,19 +89,18 @@ export async function startSurvivors(schema: string) {
     );
   }
 
-  /** Runs the whole removal script. If that has removed n3, the survivors forget it, as the Control Plane makes them. */
-  async function removeN3(...options: readonly string[]) {
-    const result = await nodes.runScript('remove-host-3', '--apply', ...options);
-    if (result.status !== 0) return result;
+  /** As the Control Plane does once it has removed host-3. */
+  function forgetN3(): void {
+    const drop = hasSpock ? 'SELECT spock.sub_drop(sub_name)' : 'DELETE';
     for (const node of ['n1', 'n2'] as const)
-      sql(
-        node,
-        hasSpock
-          ? `SELECT spock.sub_drop('sub_n3_${node}')`
-          : "DELETE FROM subscription WHERE sub_name ~ 'n3'",
-      );
+      sql(node, `${drop} FROM spock.subscription WHERE sub_name ~ 'n3'`);
     nodes.describe('n1', 'n2');
     cluster.database.spec.nodes.pop();
+  }
+
+  async function removeN3(...options: readonly string[]) {
+    const result = await nodes.runScript('remove-host-3', '--apply', ...options);
+    if (result.status === 0) forgetN3();
     return result;
   }
 
@@ -141,6 +140,7 @@ export async function startSurvivors(schema: string) {
     commit,
     loseN3,
     removeN3,
+    forgetN3,
     discard,
     readLog: (node: Survivor) => readFileSync(join(nodes.postgresDirectory, `${node}.log`), 'utf8'),
     lock,

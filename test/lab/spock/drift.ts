@@ -7,13 +7,18 @@ import { n3 } from './shapes.ts';
 const rows = 500;
 
 export async function plantDrift({ cluster, record }: Incident): Promise<void> {
+  await query(cluster, n3, "DELETE FROM shop.customers WHERE note = 'drift'");
   const insert = `INSERT INTO shop.customers SELECT n, 'drift' FROM generate_series(1, ${rows}) AS n`;
   await query(cluster, n3, `BEGIN; SELECT spock.repair_mode(true); ${insert}; COMMIT`);
   await record(`only n3 has ${rows} old customers`);
 }
 
-/** The operator compares all rows, approves giving them to the other nodes, undoes that, and approves it again. */
-export async function settleDrift(incident: Incident, survivor: string): Promise<string> {
+/** The operator compares all rows, and approves giving these to the other nodes. They may undo and repeat that. */
+export async function settleDrift(
+  incident: Incident,
+  survivor: string,
+  triesUndo: boolean,
+): Promise<string> {
   const { cluster, databases, type } = incident;
   const countRows = () =>
     Promise.all(
@@ -34,6 +39,7 @@ export async function settleDrift(incident: Incident, survivor: string): Promise
   const approval = /--approve \w+(?= +n3 is right)/u.exec(plan)?.[0];
   if (approval === undefined) throw new Error('the comparison has not found the old customers');
   const repair = await type(survivor, `bash recover.sh --yes ${approval}`);
+  if (!triesUndo) return repair;
   await type(survivor, /To undo this repair later, run: (.*)/u.exec(repair)?.[1] ?? 'false');
   if ((await countRows()) !== before) throw new Error('the repair has not been undone');
   return type(survivor, `bash recover.sh --yes ${approval}`);

@@ -138,7 +138,9 @@ async function recover(incident: Incident, aftermath: Aftermath, result: Result)
     result.gaps ??= await measureGaps(incident, survivor, aftermath.destroyed);
     const isFinished = printed.includes('The recovery is finished');
     const output =
-      isFinished && aftermath.hasDrift ? await settleDrift(incident, survivor) : printed;
+      isFinished && aftermath.hasDrift
+        ? await settleDrift(incident, survivor, shape === shapes.diverged)
+        : printed;
     if (isFinished) await incident.pauseWrites();
     await incident.withoutWrites(async () => {
       const findings = await examineDatabase(

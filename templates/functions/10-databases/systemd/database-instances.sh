@@ -36,7 +36,7 @@ query_instance() {
 dump_instance() {
   local database="$1" instance="$2" database_name="$3" file="$4"
   # Change: pg_dump ... (of the node that is rebuilt, to $RUN_DIR)
-  run_client "${database}" "${instance}" "${database_name}" pg_dump -wFc -f "${file}"
+  run_client "${database}" "${instance}" "${database_name}" pg_dump -wFc >"${file}"
 }
 
 # Runs one of Postgres's clients as the superuser. The certificate comes from etcd, because this host may be a new machine.

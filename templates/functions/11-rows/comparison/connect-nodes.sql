@@ -2,6 +2,7 @@
 -- extension. `request` is described in comparison.sh, and `settings` and `prelude` prepare a node's session.
 -- Writes: temporary tables, and a sync event on each node
 SET application_name = :'session';
+SET enable_nestloop = off; -- a wrong estimate must not make a join take quadratic time
 CREATE FUNCTION pg_temp.connect(text, text) RETURNS text STRICT LANGUAGE c AS 'dblink', 'dblink_connect';
 CREATE FUNCTION pg_temp.query(text, text) RETURNS SETOF record STRICT LANGUAGE c AS 'dblink', 'dblink_record';
 CREATE FUNCTION pg_temp.send(text, text) RETURNS int STRICT LANGUAGE c AS 'dblink', 'dblink_send_query';

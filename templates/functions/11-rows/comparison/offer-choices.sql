@@ -19,10 +19,12 @@ RETURN jsonb_build_object('inserts', coalesce(inserts, 0), 'deletes', coalesce(d
 -- A question `is_blocking` if the missed commits may have touched its rows, because the proved changes are then
 -- only a part of those commits. It `is_expected` if replication does not keep these rows equal anyway.
 CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
+  ANALYZE plan_comparison.changes (name, key);
   INSERT INTO unexplained
   SELECT name, key, greatest(max(copies) - min(copies), 1) FROM states
   WHERE NOT EXISTS (SELECT FROM plan_comparison.changes AS c WHERE (c.name, c.key) = (states.name, states.key))
   GROUP BY name, key HAVING every(is_unmoved) AND (min(copies) < max(copies) OR min(hash) <> max(hash));
+  ANALYZE unexplained;
 
   WITH doubts AS (SELECT node FROM plan_comparison.evidence WHERE kind = 'doubt'),
     suspects AS (

@@ -88,13 +88,13 @@ CREATE FUNCTION pg_temp.prove_counts() RETURNS void LANGUAGE sql AS $$
       GROUP BY 1, 2, 3),
     replayed AS (
       SELECT name, key, node, sum(copies - first_copies) AS copies FROM commits JOIN nodes USING (node)
-      WHERE origin <> id AND nodes.replayed IS NOT NULL GROUP BY 1, 2, 3),
+      WHERE origin <> id GROUP BY 1, 2, 3),
     totals AS (
       SELECT *, max(copies) OVER same_key - copies AS shortfall, copies - min(copies) OVER same_key AS surplus
       FROM states WHERE NOT has_key AND copy_of IS NULL WINDOW same_key AS (PARTITION BY name, key))
   INSERT INTO plan_comparison.changes
   SELECT node, name, key, CASE WHEN change < 0 THEN row_json END, CASE WHEN change > 0 THEN row_json END,
-    abs(change), CASE WHEN change > 0 THEN reason ELSE 'applied twice after a crash' END
+    abs(change), CASE WHEN change > 0 THEN reason ELSE 'applied twice' END
   FROM totals LEFT JOIN lacking USING (name, key, node) LEFT JOIN repaired USING (name, key, node)
   LEFT JOIN replayed USING (name, key, node),
     CAST(least(greatest(lacking.copies - coalesce(repaired.copies, 0), 0), shortfall)
@@ -123,6 +123,7 @@ CREATE FUNCTION pg_temp.prove_copies() RETURNS void LANGUAGE sql AS $$
 CREATE FUNCTION pg_temp.prove_changes() RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.collect_states();
   SELECT pg_temp.prove_missed_writes();
+  ANALYZE plan_comparison.changes (name, key);
   SELECT pg_temp.prove_overtaken_inserts();
   SELECT pg_temp.prove_counts();
   SELECT pg_temp.prove_copies() $$;

@@ -8,6 +8,7 @@ CREATE TEMP TABLE named_deletes (name text COLLATE "C", key text COLLATE "C", no
   reason text);
 CREATE TEMP TABLE readings (name text COLLATE "C", node text, is_later boolean, key text COLLATE "C", hash bigint,
   xid bigint, origin oid, at timestamptz, is_shared boolean, copies bigint, row_json jsonb, stored_key text);
+CREATE INDEX ON readings (name);
 
 CREATE FUNCTION pg_temp.take_snapshots() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
@@ -78,6 +79,14 @@ BEGIN
       row_json jsonb, stored_key text);
 END $$;
 
+-- Most candidates of a busy table, and all that have been repaired, are equal by the later reading.
+CREATE FUNCTION pg_temp.drop_equal_keys(wanted text) RETURNS void LANGUAGE sql AS $$
+  WITH equal AS (
+      SELECT key FROM readings WHERE name = wanted GROUP BY key
+      HAVING count(*) = (SELECT count(*) FROM nodes) AND min(hash) = max(hash)),
+    dropped AS (DELETE FROM plan_comparison.candidates WHERE name = wanted AND key IN (TABLE equal))
+  DELETE FROM readings WHERE name = wanted AND key IN (TABLE equal) $$;
+
 -- The rows of a table without a key never change, so one reading up to the cutoffs is enough.
 CREATE FUNCTION pg_temp.read_candidates() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE scan scans;
@@ -89,6 +98,7 @@ BEGIN
   FOR scan IN SELECT * FROM scans WHERE has_key AND name IN (SELECT name FROM plan_comparison.candidates) LOOP
     PERFORM pg_temp.turn_to(scan.name);
     PERFORM pg_temp.read_table(scan.name, nodes, node, true) FROM nodes;
+    PERFORM pg_temp.drop_equal_keys(scan.name);
     PERFORM pg_temp.read_table(scan.name, nodes, node || ' snapshot', false) FROM nodes;
     PERFORM pg_temp.perform(node || ' snapshot', format('pg_temp.require_same_storage(%L)', scan.name)) FROM nodes;
   END LOOP;

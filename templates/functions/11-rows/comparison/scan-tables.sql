@@ -22,7 +22,11 @@ CREATE FUNCTION pg_temp.choose_tables() RETURNS void LANGUAGE sql AS $$
 
 -- Adds the keys of a range on which the nodes disagree. Changes that are on their way are among them.
 CREATE FUNCTION pg_temp.compare_range(wanted text, bounds text[], rows bigint) RETURNS void LANGUAGE plpgsql AS $$
-DECLARE buckets int := least(rows / 50 + 100, 100000); differing bigint[];
+DECLARE
+  -- Small buckets cost more to compare, and pay off where many rows differ.
+  has_differed boolean := EXISTS (SELECT FROM plan_comparison.candidates WHERE name = wanted);
+  buckets int := least(rows / CASE WHEN has_differed THEN 15 ELSE 100 END + 100, 100000);
+  differing bigint[];
 BEGIN
   PERFORM pg_temp.send(node, format('SELECT * FROM pg_temp.sum_buckets(%L, %L, %s)', wanted, bounds, buckets)) FROM nodes;
   SELECT array_agg(DISTINCT bucket) INTO differing FROM (

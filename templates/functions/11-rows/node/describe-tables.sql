@@ -21,12 +21,18 @@ SELECT attrelid AS id, attnum AS number, attname::text AS name, format_type(attt
   attgenerated = '' AND EXISTS (
     SELECT FROM members WHERE id = attrelid AND coalesce(attname = ANY (set_att_list), true)) AS is_replicated,
   (SELECT opcnamespace::regnamespace::text FROM pg_opclass WHERE oid = indclass[place]) AS operator_schema,
-  format('CASE num_nulls(t.%1$I) WHEN 0 THEN concat(t.%1$I) COLLATE "C" END', attname) AS text
+  text, CASE -- These are quicker to hash than their text, and as exact.
+    WHEN atttypid = ANY ('{int2,int4,bool,uuid,date,bytea}'::regtype[]) THEN format('t.%I', attname)
+    WHEN atttypid = ANY ('{text,varchar}'::regtype[]) THEN format('t.%I COLLATE "C"', attname)
+    WHEN atttypid = ANY ('{int8,numeric,timestamp,timestamptz}'::regtype[])
+      THEN format('%s(t.%I)', own.typsend, attname)
+    ELSE text END AS hashed
 FROM pg_attribute JOIN pg_class ON pg_class.oid = attrelid
 JOIN pg_type own ON own.oid = atttypid
 JOIN pg_type base ON base.oid = coalesce(nullif(own.typbasetype, 0), own.oid)
 LEFT JOIN pg_index ON indrelid = attrelid AND CASE relreplident WHEN 'i' THEN indisreplident ELSE indisprimary END,
-LATERAL (SELECT array_position(indkey[:indnkeyatts - 1], attnum) - 1 AS place) AS key
+LATERAL (SELECT array_position(indkey[:indnkeyatts - 1], attnum) - 1 AS place) AS key,
+format('CASE num_nulls(t.%1$I) WHEN 0 THEN concat(t.%1$I) COLLATE "C" END', attname) AS text
 WHERE attrelid IN (SELECT id FROM members) AND attnum > 0 AND NOT attisdropped;
 
 CREATE TEMP TABLE tables AS
@@ -36,6 +42,7 @@ WITH sets AS (
     FROM members GROUP BY id),
   keys AS (
     SELECT id, string_agg(format('t.%I', name), ', ' ORDER BY place) AS key_list,
+      string_agg(hashed, ', ' ORDER BY place) AS hashed_key,
       string_agg(format('%I %s', name, type), ', ' ORDER BY place) AS key_definition,
       string_agg(format('(s.key[%s])::%s', place + 1, type), ', ' ORDER BY place) AS key_values,
       format('ARRAY[%s]', string_agg(text, ', ' ORDER BY place)) AS key_text,
@@ -43,7 +50,7 @@ WITH sets AS (
       every(is_portable) AS has_portable_key, string_agg(DISTINCT operator_schema, ', ') AS operator_schemas
     FROM columns WHERE place IS NOT NULL GROUP BY id),
   rows AS (
-    SELECT id, string_agg(format('t.%I', name), ', ' ORDER BY name) FILTER (WHERE is_replicated) AS list,
+    SELECT id, string_agg(hashed, ', ' ORDER BY name) FILTER (WHERE is_replicated) AS hashed_row,
       string_agg(format('%I %s', name, type), ', ' ORDER BY name) FILTER (WHERE is_replicated) AS definition,
       format('jsonb_object(%L::text[], ARRAY[%s]::text[])',
         array_agg(name) FILTER (WHERE is_replicated),
@@ -60,7 +67,9 @@ SELECT id, id::regclass::text COLLATE "C" AS name, relowner::regrole AS owner,
   coalesce('(' || filter || ' OR (pg_xact_commit_timestamp_origin(t.xmin)).roident <> 0) IS TRUE', 'true') AS is_shared,
   concat_ws(', ', 'pg_catalog', operator_schemas) AS path
 FROM sets JOIN rows USING (id) LEFT JOIN keys USING (id) JOIN pg_class ON oid = id,
-  format('hashtextextended(ROW(%s)::text, 0)', CASE WHEN has_updates OR key_list IS NULL THEN list ELSE key_list END) AS hash;
+  -- A record's hash is a weighted sum. Mixed again, it shows even if two rows have swapped values.
+  format('hashint4extended(0, hash_record_extended(ROW(%s), 0))',
+    CASE WHEN has_updates OR key_list IS NULL THEN hashed_row ELSE hashed_key END) AS hash;
 CREATE UNIQUE INDEX ON tables (name);
 
 -- The keys or rows of one table, for the statement that runs next. Only this session can see them.
