@@ -254,7 +254,7 @@ export const codes = {
   ),
   INV063: note(
     'an optional question of "plan init" is still open',
-    'swarm.stackFile, before.rsync, before.rclone and before.recipients are unset for as long as they hold a placeholder. Answer the question, or write null to decline it.',
+    'swarm.stackFile, before.rsync, before.rclone and before.recipients are unset for as long as they hold a placeholder. Answer the question, or write null to decline it. Once backups have an off-host target, before.recipients must be answered.',
   ),
   INV064: note(
     'a path ends with a space',

@@ -48,12 +48,13 @@ async function askUntilValid(
   { ask, say }: Prompter,
 ): Promise<string | null> {
   const fallback = findDefault(question.path);
+  const shown = describeDefault(fallback);
   const known = new Set(listProblems(text).map(({ what }) => what));
   say(`\n${describeSubject(text, question.path)}: ${question.hint}`);
   for (;;) {
-    const answer = (await ask(`[${describeDefault(fallback)}] `))?.trim();
+    const answer = (await ask(`[${shown}] `))?.trim();
     if (answer === undefined) return null;
-    const value = answer === '' ? fallback : parseAnswer(answer, question);
+    const value = answer === '' || answer === shown ? fallback : parseAnswer(answer, question);
     if (value === undefined) return text;
     const formattingOptions = { insertSpaces: true, tabSize: 2 };
     const edited = applyEdits(text, modify(text, [...question.path], value, { formattingOptions }));

@@ -1,5 +1,6 @@
 // Detects sources that describe different clusters, such as production's API and staging's stack file.
 
+import { isIP } from 'node:net';
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { normalizeAddress } from '../inventory/rules/draft.ts';
 import type { Facts, HostFacts } from './facts.ts';
@@ -22,9 +23,14 @@ export function checkSameCluster([first, ...others]: readonly Facts[]): readonly
 function mayBeSameHost(a: HostFacts, b: HostFacts): boolean {
   if (a.id !== undefined && b.id !== undefined && a.id !== b.id) return false;
   if (a.addresses === undefined || b.addresses === undefined) return true;
+  // Only a name server could tell whether a name and an IP address are the same host.
+  const kinds = a.addresses.map(isIpAddress);
+  if (!b.addresses.some((address) => kinds.includes(isIpAddress(address)))) return true;
   const addresses = a.addresses.map(normalizeAddress);
   return b.addresses.some((address) => addresses.includes(normalizeAddress(address)));
 }
+
+const isIpAddress = (address: string) => isIP(address) !== 0;
 
 function describeSource({ source, hosts: [host, ...others] }: Facts): string {
   const example = [host?.id, host?.addresses?.[0]].filter(Boolean).join(' at ');

@@ -4,10 +4,10 @@ const bech32Alphabet = 'qpzry9x8gf2tvdw0s3jn54khce6mua7l';
 const bech32Generator = [0x3b6a57b2, 0x26508e6d, 0x1ea119fa, 0x3d4233dd, 0x2a1462b3];
 
 export const recipientPattern =
-  /^(age1[02-9ac-hj-np-z]{58}|ssh-(ed25519|rsa) [A-Za-z0-9+/]{68,2800}={0,2}( [ -~]{1,200})?)$/u;
+  /^(age1[02-9ac-hj-np-z]{58}|ssh-(ed25519|rsa) [A-Za-z0-9+/]{68,2800}={0,2}( .{1,200})?)$/u;
 
 export function isAgeRecipient(text: string): boolean {
-  if (!recipientPattern.test(text)) return false;
+  if (!recipientPattern.test(text) || /\p{C}/u.test(text)) return false;
   return text.startsWith('age1') ? hasValidChecksum(text) : isCompleteSshKey(text);
 }
 

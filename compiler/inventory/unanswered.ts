@@ -1,5 +1,5 @@
 // The questions of `plan init` that may stay open. A job that fills in an inventory knows only the questions of
-// the release that it was written for, so a question about an optional key must never fail it.
+// the release that it was written for, so a question about an optional key must not fail it.
 
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { asRecord } from '../io/json.ts';
@@ -20,7 +20,7 @@ export function skipOptionalQuestions(document: JsonDocument, file: string): rea
     const value = parent[key];
     const isList = Array.isArray(value) && value.length === 1;
     const how = getPlaceholderHint(isList ? value[0] : value);
-    if (how === null) return [];
+    if (how === null || (key === 'recipients' && hasOffHostTarget(parent))) return [];
     Reflect.deleteProperty(parent, key);
     const position = document.locate(isList ? [section, key, 0] : [section, key]);
     return createDiagnostic('INV063', [file, position], {
@@ -29,6 +29,13 @@ export function skipOptionalQuestions(document: JsonDocument, file: string): rea
       remedy: `Answer it: ${how}`,
     });
   });
+}
+
+/** A backup holds the cluster's CA key. It leaves the host unencrypted only if the owner has said so. */
+function hasOffHostTarget({ rsync, rclone }: Readonly<Record<string, unknown>>): boolean {
+  return [rsync, rclone].some(
+    (target) => typeof target === 'string' && getPlaceholderHint(target) === null,
+  );
 }
 
 /** Whether a diagnostic is about a placeholder, required or optional. */

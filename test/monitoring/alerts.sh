@@ -55,7 +55,7 @@ simulate() {
     for name in watch_success etcd_has_leader etcd_losses_tolerated rehearsal_success; do values["${host}:${name}"]='1x90'; done
     for name in backup_complete start_guard_installed etcd_database_bytes; do values["${host}:${name}"]='1x90'; done
     for name in {snapshot,rehearsal,off_host_copy}_timestamp_seconds etcd_{alarm_active,unknown_members} stack_stale_nodes \
-      promotion_holds closed_nodes; do
+      promotion_holds closed_nodes recovery_unfinished; do
       values["${host}:${name}"]='0x90'
     done
     for name in database_losses_to_{read_only,last_copy} losses_to_lose_quorum; do values["${host}:${name}"]='2x90'; done
@@ -108,6 +108,7 @@ expect 'a certificate expires in 20 days' simulate 'CertificateEnds:host-1' \
 expect 'an alarm, and a database near its quota' simulate 'EtcdAlarm:host-1 EtcdNearQuota:host-2' \
   'host-1:etcd_alarm_active' '1x90' 'host-2:etcd_database_bytes' '85x90'
 expect 'an unknown member' simulate 'UnknownMembers:host-1' 'host-1:etcd_unknown_members' '1x90'
+expect 'an unfinished recovery' simulate 'RecoveryUnfinished:host-1' 'host-1:recovery_unfinished' '1x90'
 expect 'a promotion hold' simulate 'PromotionHeld:host-1' 'host-1:promotion_holds' '1x90'
 expect 'a closed node' simulate 'NodeClosed:host-1' 'host-1:closed_nodes' '1x90'
 expect 'no off-host target' simulate 'OffHostCopyMissing:host-1' 'host-1:off_host_*' '_x90'

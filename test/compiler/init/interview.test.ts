@@ -69,3 +69,8 @@ test('the end of input keeps the answers so far', async () => {
     stackFile: expect.stringMatching(/^\?\? /u),
   });
 });
+
+test('typing the default that a prompt shows is the same as Enter', async () => {
+  const typed = await interview('', 'none', '', '2380', 'none', 'none', 'none');
+  expect(typed.text).toBe((await interview(...Array<string>(7).fill(''))).text);
+});

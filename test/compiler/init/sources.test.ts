@@ -422,6 +422,7 @@ describe('several sources', () => {
     [{ id: 'host-1', addresses: ['10.0.9.1'] }, ['INIT007']],
     [{ id: 'host-2' }, ['INIT007']],
     [{ id: 'host-1', addresses: ['a.example.com', '10.0.0.1'] }, []],
+    [{ id: 'host-1', addresses: ['a.example.com'] }, []],
     [{ id: 'host-1' }, []],
     [{}, []],
   ])('a stack whose only host is %j gives %j', (host, want) => {

@@ -86,3 +86,18 @@ test.each([{ recipients: `age1${'q'.repeat(58)}` }, { files: `/${'a'.repeat(99)}
     ]);
   },
 );
+
+test('with an off-host target, the question of the key must be answered', () => {
+  const parseKeys = (recipients: readonly string[]) =>
+    parse({ before: { rclone: 'vault:acme', recipients } });
+  expect(parseKeys(['?? how'])).toMatchObject({ ok: false, diagnostics: [{ code: 'INV061' }] });
+  expect(parseKeys([]).ok).toBe(true);
+});
+
+test.each([
+  ['clé de sauvegarde', true],
+  ['hidden\u202Etext', false],
+])('an SSH key with the comment %j is accepted: %s', (comment, isAccepted) => {
+  const key = `ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI${'A'.repeat(43)} ${comment}`;
+  expect(parse({ before: { rclone: 'vault:acme', recipients: [key] } }).ok).toBe(isAccepted);
+});
