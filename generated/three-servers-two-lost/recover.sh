@@ -52,7 +52,7 @@
 #   --connect-as USER   the database user for supporting services that have none
 #   --parallel N   update this many databases at a time, instead of 4
 #   --writes-paused   applications have stopped writing, so do not close the new nodes
-#   --skip-verification DB,DB   open the new nodes of these databases without completing or verifying them
+#   --skip-verification DB,DB   list these databases as NOT VERIFIED, and open their new nodes without completing them
 #   --database DB,DB   add hosts to these databases only
 #   --source-node NODE   copy or restore this node instead
 #   --compare DB,DB   compare all tables of these databases, even if no node has missed anything

@@ -242,16 +242,12 @@ test('a table that could not be compared after a loss is noted', async () => {
   );
   const question = {
     table: 'public.one_way',
-    obstacle: 'it is so',
+    obstacle: 'public.one_way cannot be compared',
     is_blocking: true,
     choices: [],
   };
   cluster.plans = [{ questions: [question] }];
-  expectExit(
-    await verify(),
-    0,
-    /db1 +REPAIR .* public.one_way cannot be compared, because it is so/u,
-  );
+  expectExit(await verify(), 0, /db1 +REPAIR .* public.one_way cannot be compared/u);
   expect(cluster.etcd.get('plan-recovery/verdicts/db1')).toContain('public.one_way');
   expect(cluster.etcd.has('plan-recovery/losses/db1/n1')).toBe(true);
 });

@@ -83,6 +83,11 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations: { summary: 'No backup has been copied off {{ $labels.host }} in 48 hours' }
+      - alert: ControlPlaneRecoveryUnfinished
+        expr: plan_recovery_unfinished{cluster="acme"} == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations: { summary: 'A recovery is unfinished on {{ $labels.host }}. Unless it is running, run recover.sh there' }
       - alert: ControlPlanePromotionHeld
         expr: plan_promotion_holds{cluster="acme"} > 0
         for: 5m

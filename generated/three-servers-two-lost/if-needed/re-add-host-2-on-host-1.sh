@@ -14,7 +14,7 @@
 #   --apply   make the changes
 #   --all   add every host that has joined again, in the same update
 #   --writes-paused   applications have stopped writing, so do not close the new nodes
-#   --skip-verification DB,DB   open the new nodes of these databases without completing or verifying them
+#   --skip-verification DB,DB   list these databases as NOT VERIFIED, and open their new nodes without completing them
 #   --approve ID,ID   take these choices of a repair plan
 #   --source-of-truth DB=NODE,...   for every table whose rows differ for no known reason, approve this node's version
 #   --no-repair   compare rows and report, but change none
@@ -2538,33 +2538,40 @@ jq_rebuild_resource_state() {
 
 # Defines `run_as_owner`, for a statement on an application's table. Even planning one can call the owner's functions.
 # Postgres refreshes a materialized view as its owner, in the same restricted mode in which Spock applies a change. Such
-# a function can then neither leave that role nor leave anything behind in the session.
-# Writes: CREATE SCHEMA plan_sandbox and ALTER ROLE, which last only for the statement
+# a function can then neither leave that role nor leave anything behind in the session. The statements of a transaction
+# return the same columns, and `close_sandbox` has to follow them.
+# Writes: CREATE SCHEMA plan_sandbox and ALTER ROLE, which are never committed
 sql_run_as_owner() {
   cat <<'SQL'
     SET session_replication_role = replica;
-    CREATE FUNCTION pg_temp.run_as_owner(relation regclass, columns text, statement text, path text = 'pg_catalog')
-    RETURNS SETOF record LANGUAGE plpgsql AS $$
-    DECLARE owner regrole; needs_bypass boolean;
+    CREATE FUNCTION pg_temp.open_sandbox(columns text) RETURNS void LANGUAGE plpgsql AS $$
+    BEGIN
+      CREATE SCHEMA plan_sandbox;
+      EXECUTE format($sql$ CREATE FUNCTION plan_sandbox.run(text, text) RETURNS TABLE (%s) LANGUAGE plpgsql
+        AS 'BEGIN PERFORM set_config(''search_path'', $1, true); RETURN QUERY EXECUTE $2; END' $sql$, columns);
+      GRANT EXECUTE ON FUNCTION plan_sandbox.run TO PUBLIC;
+      CREATE MATERIALIZED VIEW plan_sandbox.result AS
+      SELECT * FROM plan_sandbox.run(current_setting('plan.path'), current_setting('plan.statement')) WITH NO DATA;
+    END $$;
+
+    CREATE FUNCTION pg_temp.close_sandbox() RETURNS void LANGUAGE sql AS 'DROP SCHEMA IF EXISTS plan_sandbox CASCADE';
+
+    CREATE FUNCTION pg_temp.run_as_owner(relation regclass, columns text, statement text) RETURNS SETOF record
+    LANGUAGE plpgsql AS $$
+    DECLARE owner regrole; needs_bypass boolean; path text;
     BEGIN
       -- As under Spock, the functions of an ordinary owner find their tables in the usual search path.
       SELECT relowner, relforcerowsecurity AND NOT (rolbypassrls OR rolsuper),
-        concat_ws(', ', path, CASE WHEN NOT rolsuper THEN nullif(reset_val, '') END) INTO owner, needs_bypass, path
+        concat_ws(', ', 'pg_catalog', CASE WHEN NOT rolsuper THEN nullif(reset_val, '') END) INTO owner, needs_bypass, path
       FROM pg_class JOIN pg_roles ON pg_roles.oid = relowner, pg_settings
       WHERE pg_class.oid = relation AND name = 'search_path';
-      CREATE SCHEMA plan_sandbox;
-      EXECUTE format($sql$
-        CREATE FUNCTION plan_sandbox.run(text, text) RETURNS TABLE (%s) LANGUAGE plpgsql
-          AS 'BEGIN PERFORM set_config(''search_path'', $1, true); RETURN QUERY EXECUTE $2; END';
-        GRANT EXECUTE ON FUNCTION plan_sandbox.run TO PUBLIC $sql$, columns);
-      EXECUTE format('CREATE MATERIALIZED VIEW plan_sandbox.result AS SELECT * FROM plan_sandbox.run(%L, %L) WITH NO DATA',
-        path, statement);
+      PERFORM set_config('plan.path', path, true), set_config('plan.statement', statement, true);
+      IF to_regnamespace('plan_sandbox') IS NULL THEN PERFORM pg_temp.open_sandbox(columns); END IF;
       EXECUTE format('ALTER MATERIALIZED VIEW plan_sandbox.result OWNER TO %s', owner);
       IF needs_bypass THEN EXECUTE format('ALTER ROLE %s BYPASSRLS', owner); END IF;
       REFRESH MATERIALIZED VIEW plan_sandbox.result;
       IF needs_bypass THEN EXECUTE format('ALTER ROLE %s NOBYPASSRLS', owner); END IF;
       RETURN QUERY EXECUTE 'TABLE plan_sandbox.result';
-      DROP SCHEMA plan_sandbox CASCADE;
     END $$;
 SQL
 }
@@ -4743,6 +4750,7 @@ sql_restart_table_copies() {
         WHERE backend_type = format('spock apply %s:%s', datid, copy.sync_subid);
         restarted := restarted || copy.name;
       END LOOP;
+      PERFORM pg_temp.close_sandbox();
       PERFORM set_config('plan.restarted', to_jsonb(restarted)::text, false);
     END $$;
     SHOW plan.restarted
@@ -4778,6 +4786,7 @@ sql_restore_sequence() {
         WHERE step < %6$L IS NOT FALSE ORDER BY width DESC NULLS FIRST LIMIT 1',
         s."column", s."table", CASE WHEN s.increment > 0 THEN '>=' ELSE '<=' END, s.next, s.increment, boundary,
         s.name::oid)) AS (steps numeric, gap numeric);
+      PERFORM pg_temp.close_sandbox();
 
       IF s.is_called OR (last_step >= 0 AND coalesce(width, 1000) >= 1000) THEN
         PERFORM setval(s.name, (s.next + last_step * s.increment)::bigint);
@@ -5494,7 +5503,7 @@ jq_list_remarks() {
 
     (.[] | "Database \(.id): \(.remarks[]?)"),
     (map(select(.replicating and status == "ok" and (.is_compared | not)).id) | select(. != [])
-      | "No node is missing a commit, so no rows were compared. To compare them, run: bash recover.sh --compare \(join(","))")' "$@"
+      | "Nothing shows a missed commit, so no rows were compared. To compare them, run: bash recover.sh --compare \(join(","))")' "$@"
 }
 
 # == merge-evidence.jq

@@ -151,7 +151,8 @@ preflight() {
     return
   fi
   if ((${#COMPARED[@]} == 0)); then
-    info 'No node is missing a commit, so no rows were compared. To compare them anyway, add --compare DATABASE'
+    if [[ -n "${OPTIONS[--approve]:-}" ]]; then warn 'nothing was approved: add the --compare that showed the choices'; fi
+    info 'Nothing shows a missed commit, so no rows were compared. To compare them anyway, add --compare DATABASE'
     exit "${RESULT}"
   fi
   if is_dry_run; then preview_repairs; fi
@@ -379,7 +380,10 @@ repair_database() {
     # When: a change is proved or approved
     apply_plan "${database}"
     error=$(jq -r .errors "${SCRATCH}/outcome.json")
-    if [[ -n "${error}" ]]; then failures=$((failures + 1)); fi
+    if [[ -n "${error}" ]]; then
+      info "Rolled back: ${error}"
+      failures=$((failures + 1))
+    fi
     decide "${database}" "${deadline}"
   done
   conclude "${database}" "${error:-new differences keep appearing}"
@@ -401,7 +405,7 @@ apply_plan() {
   local changed
   if [[ ! -v IS_ANNOUNCED ]]; then
     IS_ANNOUNCED='yes'
-    info "To undo this repair later, run: bash ${SELF@Q} --apply --undo ${REPAIR_ID}"
+    info "To undo this repair later, run: bash ${SELF@Q} --apply --undo ${REPAIR_ID}${OPTIONS[--also]:+ --also ${OPTIONS[--also]%,}}"
   fi
   change_nodes "${database}" "${REPAIR_ID}"
   changed=$(jq -r .changed "${SCRATCH}/outcome.json")
@@ -1800,33 +1804,40 @@ SQL
 
 # Defines `run_as_owner`, for a statement on an application's table. Even planning one can call the owner's functions.
 # Postgres refreshes a materialized view as its owner, in the same restricted mode in which Spock applies a change. Such
-# a function can then neither leave that role nor leave anything behind in the session.
-# Writes: CREATE SCHEMA plan_sandbox and ALTER ROLE, which last only for the statement
+# a function can then neither leave that role nor leave anything behind in the session. The statements of a transaction
+# return the same columns, and `close_sandbox` has to follow them.
+# Writes: CREATE SCHEMA plan_sandbox and ALTER ROLE, which are never committed
 sql_run_as_owner() {
   cat <<'SQL'
     SET session_replication_role = replica;
-    CREATE FUNCTION pg_temp.run_as_owner(relation regclass, columns text, statement text, path text = 'pg_catalog')
-    RETURNS SETOF record LANGUAGE plpgsql AS $$
-    DECLARE owner regrole; needs_bypass boolean;
+    CREATE FUNCTION pg_temp.open_sandbox(columns text) RETURNS void LANGUAGE plpgsql AS $$
+    BEGIN
+      CREATE SCHEMA plan_sandbox;
+      EXECUTE format($sql$ CREATE FUNCTION plan_sandbox.run(text, text) RETURNS TABLE (%s) LANGUAGE plpgsql
+        AS 'BEGIN PERFORM set_config(''search_path'', $1, true); RETURN QUERY EXECUTE $2; END' $sql$, columns);
+      GRANT EXECUTE ON FUNCTION plan_sandbox.run TO PUBLIC;
+      CREATE MATERIALIZED VIEW plan_sandbox.result AS
+      SELECT * FROM plan_sandbox.run(current_setting('plan.path'), current_setting('plan.statement')) WITH NO DATA;
+    END $$;
+
+    CREATE FUNCTION pg_temp.close_sandbox() RETURNS void LANGUAGE sql AS 'DROP SCHEMA IF EXISTS plan_sandbox CASCADE';
+
+    CREATE FUNCTION pg_temp.run_as_owner(relation regclass, columns text, statement text) RETURNS SETOF record
+    LANGUAGE plpgsql AS $$
+    DECLARE owner regrole; needs_bypass boolean; path text;
     BEGIN
       -- As under Spock, the functions of an ordinary owner find their tables in the usual search path.
       SELECT relowner, relforcerowsecurity AND NOT (rolbypassrls OR rolsuper),
-        concat_ws(', ', path, CASE WHEN NOT rolsuper THEN nullif(reset_val, '') END) INTO owner, needs_bypass, path
+        concat_ws(', ', 'pg_catalog', CASE WHEN NOT rolsuper THEN nullif(reset_val, '') END) INTO owner, needs_bypass, path
       FROM pg_class JOIN pg_roles ON pg_roles.oid = relowner, pg_settings
       WHERE pg_class.oid = relation AND name = 'search_path';
-      CREATE SCHEMA plan_sandbox;
-      EXECUTE format($sql$
-        CREATE FUNCTION plan_sandbox.run(text, text) RETURNS TABLE (%s) LANGUAGE plpgsql
-          AS 'BEGIN PERFORM set_config(''search_path'', $1, true); RETURN QUERY EXECUTE $2; END';
-        GRANT EXECUTE ON FUNCTION plan_sandbox.run TO PUBLIC $sql$, columns);
-      EXECUTE format('CREATE MATERIALIZED VIEW plan_sandbox.result AS SELECT * FROM plan_sandbox.run(%L, %L) WITH NO DATA',
-        path, statement);
+      PERFORM set_config('plan.path', path, true), set_config('plan.statement', statement, true);
+      IF to_regnamespace('plan_sandbox') IS NULL THEN PERFORM pg_temp.open_sandbox(columns); END IF;
       EXECUTE format('ALTER MATERIALIZED VIEW plan_sandbox.result OWNER TO %s', owner);
       IF needs_bypass THEN EXECUTE format('ALTER ROLE %s BYPASSRLS', owner); END IF;
       REFRESH MATERIALIZED VIEW plan_sandbox.result;
       IF needs_bypass THEN EXECUTE format('ALTER ROLE %s NOBYPASSRLS', owner); END IF;
       RETURN QUERY EXECUTE 'TABLE plan_sandbox.result';
-      DROP SCHEMA plan_sandbox CASCADE;
     END $$;
 SQL
 }
@@ -2116,6 +2127,7 @@ jq_compare_schemas() {
 #   compared, waiting   the number of tables that have been compared, and the names of the rest, with `percent` of their rows
 #   tables              the number of replicated tables
 #   checked             {NODE: TIME} up to which the plan covers what the node has discarded
+#   accepted            {TABLE: ROWS} that the operator has decided to leave, as far as they still differ
 #   changes             [{node, table, evidence, inserts, updates, deletes}] that are proved or approved
 #   questions           [{table, rows, obstacle, is_blocking, is_expected, answer, choices: [{id, source, counts}]}]
 #   doubts              [{node, origin, text}] why the missed commits may have done more than is proved
@@ -2151,6 +2163,8 @@ sql_advance_comparison() {
       'percent', (SELECT floor(100 * sum(CASE WHEN is_done THEN size ELSE least(rows, size) END) / (sum(size) + 1))
         FROM scans),
       'checked', (SELECT jsonb_object_agg(node, at) FROM cutoffs),
+      'accepted', (SELECT coalesce(accepted, '{}') - ARRAY(SELECT name FROM scans WHERE is_done) FROM request)
+        || (SELECT coalesce(jsonb_object_agg(name, rows), '{}') FROM questions WHERE answer = 'leave it' AND rows > 0),
       'changes', ARRAY(
         SELECT jsonb_build_object('node', node, 'table', name, 'evidence', reason) || pg_temp.count_changes(
           sum(copies) FILTER (WHERE old_row IS NULL), sum(copies) FILTER (WHERE new_row IS NULL), sum(copies))
@@ -2178,9 +2192,7 @@ jq_assess_plan() {
       | [("insert", "update", "delete") as $noun | [$all[]["\($noun)s"]] | add
         | select(. > 0) | count($noun)] | join(", ");
     def describe_by_node: group_by(.node) | map("\(.[0].node) (\(describe_counts))") | join(" and ");
-    def describe_question:
-      if .obstacle then "\(.table) cannot be compared, because \(.obstacle)"
-      else "the nodes differ in \(.rows | count("row")) of \(.table)" end;
+    def describe_question: .obstacle // "the nodes differ in \(.rows | count("row")) of \(.table)";
     def open_questions: [.questions[] | select(.answer == null and (.is_expected | not))];
     def is_held: any(open_questions[]; .is_blocking);
 
@@ -2221,9 +2233,7 @@ jq_build_verdict() {
       | [("insert", "update", "delete") as $noun | [$all[]["\($noun)s"]] | add
         | select(. > 0) | count($noun)] | join(", ");
     def describe_by_node: group_by(.node) | map("\(.[0].node) (\(describe_counts))") | join(" and ");
-    def describe_question:
-      if .obstacle then "\(.table) cannot be compared, because \(.obstacle)"
-      else "the nodes differ in \(.rows | count("row")) of \(.table)" end;
+    def describe_question: .obstacle // "the nodes differ in \(.rows | count("row")) of \(.table)";
     def open_questions: [.questions[] | select(.answer == null and (.is_expected | not))];
     def is_held: any(open_questions[]; .is_blocking);
 
@@ -2234,11 +2244,9 @@ jq_build_verdict() {
           + "could not be compared in time: run bash recover.sh to go on, with --compare-for SECONDS for more time"]}
         | {database, checked, tables, accepted, is_total, is_unfinished, findings}
       else {
-        database: $request.database, changes, questions: open_questions, notes: $request.notes,
+        database: $request.database, accepted, changes, questions: open_questions, notes: $request.notes,
         checked: ($request.checked + if $obstacle == "" then .checked else {} end),
         tables: ([.changes[].table, open_questions[].table] - ["the schema"] | unique),
-        accepted: ($request.accepted
-          + ([.questions[] | select(.answer == "leave it" and .rows > 0) | {(.table): .rows}] | add)),
         findings: [
           (select($obstacle != "" and .changes != []) | "changes are pending on \(.changes | describe_by_node): \($obstacle)"),
           (open_questions[] | "\(describe_question): bash recover.sh shows the choices")],
@@ -2278,6 +2286,7 @@ sql_change_nodes() {
         IF is_undoing THEN PERFORM pg_temp.perform(target, format('pg_temp.undo_repair(%L)', repair));
         ELSE PERFORM pg_temp.apply_plan(target, repair);
         END IF;
+        PERFORM pg_temp.perform(target, 'pg_temp.close_sandbox()');
         RETURN QUERY SELECT jsonb_build_object('node', target) || to_jsonb(counts) FROM pg_temp.query(target, $sql$
           SELECT table_name, count(*) - count(old_row), count(old_row || new_row), count(*) - count(new_row)
           FROM plan_recovery.changes WHERE xid = pg_current_xact_id() GROUP BY 1 ORDER BY 1 $sql$)
@@ -2408,9 +2417,7 @@ jq_describe_outcome() {
       | [("insert", "update", "delete") as $noun | [$all[]["\($noun)s"]] | add
         | select(. > 0) | count($noun)] | join(", ");
     def describe_by_node: group_by(.node) | map("\(.[0].node) (\(describe_counts))") | join(" and ");
-    def describe_question:
-      if .obstacle then "\(.table) cannot be compared, because \(.obstacle)"
-      else "the nodes differ in \(.rows | count("row")) of \(.table)" end;
+    def describe_question: .obstacle // "the nodes differ in \(.rows | count("row")) of \(.table)";
     def open_questions: [.questions[] | select(.answer == null and (.is_expected | not))];
     def is_held: any(open_questions[]; .is_blocking);
 
@@ -2440,9 +2447,7 @@ jq_format_plan() {
       | [("insert", "update", "delete") as $noun | [$all[]["\($noun)s"]] | add
         | select(. > 0) | count($noun)] | join(", ");
     def describe_by_node: group_by(.node) | map("\(.[0].node) (\(describe_counts))") | join(" and ");
-    def describe_question:
-      if .obstacle then "\(.table) cannot be compared, because \(.obstacle)"
-      else "the nodes differ in \(.rows | count("row")) of \(.table)" end;
+    def describe_question: .obstacle // "the nodes differ in \(.rows | count("row")) of \(.table)";
     def open_questions: [.questions[] | select(.answer == null and (.is_expected | not))];
     def is_held: any(open_questions[]; .is_blocking);
 
@@ -2459,7 +2464,8 @@ jq_format_plan() {
         | "  The commits that \(.node) has \(if .origin then "missed from \(.origin)" else "discarded" end) \(.text)"),
       (open_questions[]
         | "  Undecided: \(describe_question)\(if .obstacle then "" else ", and nothing proves which is right" end)",
-          (.choices[] | describe_choice))))' "$@"
+          (.choices[] | describe_choice)),
+      (select(open_questions != []) | "  To take choices, add them to the same command: --approve ID,ID")))' "$@"
 }
 
 # == comparison/offer-choices.sql
@@ -2494,25 +2500,28 @@ sql_offer_choices() {
       GROUP BY name, key HAVING every(is_unmoved) AND (min(copies) < max(copies) OR min(hash) <> max(hash));
       ANALYZE unexplained;
 
+      -- An update leaves out the large values that it does not change, so one commit's rows may differ in those.
       WITH doubts AS (SELECT node FROM plan_comparison.evidence WHERE kind = 'doubt'),
+        written AS (SELECT name FROM plan_comparison.evidence WHERE kind = 'written'),
         suspects AS (
-          SELECT DISTINCT name
-          FROM unexplained JOIN states AS own USING (name, key) JOIN states AS other USING (name, key)
-          WHERE own.node IN (TABLE doubts) AND own.copies > other.copies)
+          SELECT name FROM unexplained WHERE EXISTS (TABLE doubts)
+          UNION SELECT name FROM unexplained JOIN states USING (name, key) WHERE name IN (TABLE written)
+          GROUP BY name, key, origin, at HAVING min(hash) <> max(hash))
       INSERT INTO questions
       SELECT name, sum(rows), NULL, name IN (TABLE suspects), NOT is_strict AND name NOT IN (TABLE suspects)
       FROM unexplained JOIN tables USING (name) GROUP BY name, is_strict
       UNION ALL
-      SELECT name, 0, CASE WHEN is_alike THEN error ELSE 'its columns or replication sets differ between the nodes' END,
+      SELECT name, 0, format('%s cannot be compared, because %s', name,
+          CASE WHEN is_alike THEN error ELSE 'its columns or replication sets differ between the nodes' END),
         is_touched OR is_alike AND EXISTS (SELECT FROM nodes WHERE copy_of IS NOT NULL),
         NOT is_touched AND is_alike IS NOT TRUE
-      FROM plan_comparison.scans LEFT JOIN tables USING (name), CAST(EXISTS (TABLE doubts) OR name IN (
-        SELECT name FROM plan_comparison.evidence WHERE kind = 'written') AS boolean) AS is_touched
+      FROM plan_comparison.scans LEFT JOIN tables USING (name),
+        CAST(EXISTS (TABLE doubts) OR name IN (TABLE written) AS boolean) AS is_touched
       WHERE CASE WHEN is_alike IS NOT NULL THEN NOT is_alike OR failures >= 3
         ELSE is_touched AND EXISTS (SELECT FROM nodes, pg_temp.query(node, format('SELECT to_regclass(%L)', name)) AS (found text)
           WHERE found IS NOT NULL) END
       UNION ALL
-      SELECT 'the schema', 0, 'it differs between the nodes', true, false FROM request
+      SELECT 'the schema', 0, 'the schemas differ, and the missed rows may depend on that', true, false FROM request
       WHERE has_other_schema AND EXISTS (TABLE doubts) AND EXISTS (TABLE plan_comparison.changes) $$;
 
     CREATE FUNCTION pg_temp.offer_choices() RETURNS void LANGUAGE sql AS $$
@@ -2534,7 +2543,7 @@ sql_offer_choices() {
           HAVING count(*) = 1),
         (SELECT c.source FROM choices AS c
           WHERE (c.name, c.source) = (questions.name, request.source) AND NOT is_expected),
-        CASE WHEN is_accepting OR rows BETWEEN 1 AND (accepted->>name)::bigint THEN 'leave it' END)
+        CASE WHEN is_accepting OR NOT is_blocking AND rows BETWEEN 1 AND (accepted->>name)::bigint THEN 'leave it' END)
       FROM request;
 
       INSERT INTO plan_comparison.changes
@@ -2710,21 +2719,26 @@ sql_read_candidates() {
     RETURN NOT EXISTS (SELECT FROM cutoffs WHERE id = $1 AND cutoffs.at < $2);
 
     -- A node that lacks a row discards every transaction that updates it. So what has been discarded since the first
-    -- missed commit is part of the loss. An older entry of the log is not.
+    -- missed commit is part of the loss. An older entry of the log is not. What has been discarded since the
+    -- comparison began proves nothing either, but may concern rows that have been scanned already.
     CREATE FUNCTION pg_temp.read_discards() RETURNS void LANGUAGE plpgsql AS $$
     DECLARE
       since timestamptz := least((SELECT min(at) FROM plan_comparison.evidence WHERE kind = 'written'), (
         SELECT min(after) FROM plan_comparison.losses JOIN plan_comparison.evidence USING (node, origin)
         WHERE kind = 'doubt'));
-      recent text := format('FROM discards WHERE greatest(at, discarded_at) >= %L', since);
+      condition text := format('greatest(at, discarded_at) >= %L', since);
       place record;
     BEGIN
       INSERT INTO discards SELECT node, origin, at
-      FROM nodes, pg_temp.query(node, 'SELECT DISTINCT origin, at ' || recent) AS (origin oid, at timestamptz)
+      FROM nodes, pg_temp.query(node, 'SELECT DISTINCT origin, at FROM discards WHERE ' || condition)
+        AS (origin oid, at timestamptz)
       WHERE pg_temp.is_before_cutoff(origin, at);
       FOR place IN
-        SELECT node, name, is_unreadable FROM nodes,
-          pg_temp.query(node, 'SELECT DISTINCT name, is_unreadable ' || recent) AS (name text, is_unreadable boolean)
+        SELECT node, start, name, is_unreadable
+        FROM nodes, plan_comparison.state, least(since, (started->>node)::timestamptz) AS start,
+          pg_temp.query(node, format(
+            'SELECT DISTINCT name, is_unreadable AND %s FROM discards WHERE greatest(at, discarded_at) >= %L',
+            condition, start)) AS (name text, is_unreadable boolean)
       LOOP
         IF place.is_unreadable THEN
           INSERT INTO plan_comparison.evidence (node, origin, kind, detail)
@@ -2736,11 +2750,12 @@ sql_read_candidates() {
         PERFORM pg_temp.turn_to(place.name);
         WITH keys AS (
             SELECT * FROM pg_temp.query(place.node, format('SELECT key, origin, at, copies FROM pg_temp.list_discarded_keys(%L, %L)',
-              place.name, since)) AS (key text, origin oid, at timestamptz, copies int)
+              place.name, place.start)) AS (key text, origin oid, at timestamptz, copies int)
             WHERE pg_temp.is_before_cutoff(origin, at)),
           added AS (INSERT INTO plan_comparison.candidates SELECT place.name, key FROM keys ON CONFLICT DO NOTHING)
         INSERT INTO named_deletes
-        SELECT place.name, key, place.node, at, 'discarded since the loss' FROM keys WHERE copies = 0;
+        SELECT place.name, key, node, at, 'discarded since the loss' FROM keys JOIN discards USING (origin, at)
+        WHERE copies = 0 AND node = place.node;
       END LOOP;
     END $$;
 
@@ -2903,7 +2918,9 @@ sql_start_comparison() {
       DROP SCHEMA IF EXISTS plan_comparison CASCADE;
       CREATE SCHEMA plan_comparison;
       SET LOCAL search_path = plan_comparison;
-      CREATE UNLOGGED TABLE state AS SELECT subject, now() AS advanced_at, NULL::timestamptz AS read_at FROM subject;
+      CREATE UNLOGGED TABLE state AS SELECT subject, now() AS advanced_at, NULL::timestamptz AS read_at, (
+        SELECT jsonb_object_agg(node, at) FROM nodes, pg_temp.query(node, 'SELECT now()') AS (at timestamptz)) AS started
+      FROM subject;
       CREATE UNLOGGED TABLE losses (node text, origin text, origin_id oid, after timestamptz, before timestamptz);
       CREATE UNLOGGED TABLE evidence (node text, origin text, kind text, name text COLLATE "C", detail text,
         at timestamptz);
@@ -3158,7 +3175,7 @@ SQL
 #   key_text    the row's key as an array of text. Without a key, it is the row's hash
 #   hash        of what replication keeps equal
 #   is_shared   whether the row has been sent or received
-#   path        the search path that finds the operators of the key
+#   key_match   whether the row has the staged key. Operators are named with their schema, so that no other can match
 # Writes: temporary tables
 sql_describe_tables() {
   cat <<'SQL'
@@ -3178,6 +3195,7 @@ sql_describe_tables() {
       attgenerated = '' AND EXISTS (
         SELECT FROM members WHERE id = attrelid AND coalesce(attname = ANY (set_att_list), true)) AS is_replicated,
       (SELECT opcnamespace::regnamespace::text FROM pg_opclass WHERE oid = indclass[place]) AS operator_schema,
+      CASE own.typtype WHEN 'd' THEN '::' || format_type(base.oid, -1) ELSE '' END AS to_base,
       text, CASE -- These are quicker to hash than their text, and as exact.
         WHEN atttypid = ANY ('{int2,int4,bool,uuid,date,bytea}'::regtype[]) THEN format('t.%I', attname)
         WHEN atttypid = ANY ('{text,varchar}'::regtype[]) THEN format('t.%I COLLATE "C"', attname)
@@ -3201,10 +3219,11 @@ sql_describe_tables() {
         SELECT id, string_agg(format('t.%I', name), ', ' ORDER BY place) AS key_list,
           string_agg(hashed, ', ' ORDER BY place) AS hashed_key,
           string_agg(format('%I %s', name, type), ', ' ORDER BY place) AS key_definition,
-          string_agg(format('(s.key[%s])::%s', place + 1, type), ', ' ORDER BY place) AS key_values,
+          string_agg(format('t.%I%s OPERATOR(%s.=) (s.key[%s])::%s%2$s', name, to_base, operator_schema, place + 1, type),
+            ' AND ') AS key_match,
           format('ARRAY[%s]', string_agg(text, ', ' ORDER BY place)) AS key_text,
           array_agg(name ORDER BY place) AS key_names, array_agg(number ORDER BY place) AS key_numbers,
-          every(is_portable) AS has_portable_key, string_agg(DISTINCT operator_schema, ', ') AS operator_schemas
+          every(is_portable) AS has_portable_key, every(operator_schema = 'pg_catalog') AS has_plain_key
         FROM columns WHERE place IS NOT NULL GROUP BY id),
       rows AS (
         SELECT id, string_agg(hashed, ', ' ORDER BY name) FILTER (WHERE is_replicated) AS hashed_row,
@@ -3219,10 +3238,10 @@ sql_describe_tables() {
       greatest(reltuples, relpages * 20)::bigint AS size, key_list IS NOT NULL AS has_key,
       has_deletes AND key_list IS NOT NULL AS has_deletes, filter IS NOT NULL AS has_filter,
       ROW(key_definition, definition, has_updates, has_deletes)::text AS shape,
-      key_list, key_definition, key_values, key_names, key_numbers, has_portable_key, row_json, whole_json, hash,
+      key_list, key_definition, key_match, key_names, key_numbers, has_portable_key, has_plain_key,
+      row_json, whole_json, hash,
       coalesce(key_text, format('ARRAY[%s::text]', hash)) AS key_text,
-      coalesce('(' || filter || ' OR (pg_xact_commit_timestamp_origin(t.xmin)).roident <> 0) IS TRUE', 'true') AS is_shared,
-      concat_ws(', ', 'pg_catalog', operator_schemas) AS path
+      coalesce('(' || filter || ' OR (pg_xact_commit_timestamp_origin(t.xmin)).roident <> 0) IS TRUE', 'true') AS is_shared
     FROM sets JOIN rows USING (id) LEFT JOIN keys USING (id) JOIN pg_class ON oid = id,
       -- A record's hash is a weighted sum. Mixed again, it shows even if two rows have swapped values.
       format('hashint4extended(0, hash_record_extended(ROW(%s), 0))',
@@ -3242,7 +3261,7 @@ sql_describe_tables() {
 
     -- The index finds the row. Its text has to match too, because keys such as 1.0 and 1.00 are equal.
     CREATE FUNCTION pg_temp.match_key(t tables) RETURNS text LANGUAGE sql
-    RETURN concat('(' || t.key_list || ') = (' || t.key_values || ') AND ', t.key_text, ' = s.key');
+    RETURN concat(t.key_match || ' AND ', t.key_text, ' = s.key');
 SQL
 }
 
@@ -3318,7 +3337,7 @@ sql_read_rows() {
         LANGUAGE plpgsql AS 'BEGIN RETURN QUERY EXECUTE $2; END';
       EXECUTE format('ALTER FUNCTION pg_temp.run_query(anyelement, text) OWNER TO %s', t.owner);
       IF t.has_forced_policy THEN EXECUTE format('ALTER ROLE %s BYPASSRLS', t.owner); END IF;
-      PERFORM set_config('search_path', t.path, true), set_config('transaction_read_only', 'on', true);
+      PERFORM set_config('transaction_read_only', 'on', true);
       -- Without statistics, Postgres might read the whole table for each range.
       IF t.has_key THEN PERFORM set_config('enable_seqscan', 'off', true); END IF;
       RETURN QUERY SELECT * FROM pg_temp.run_query(shape, query);
@@ -3326,12 +3345,16 @@ sql_read_rows() {
     EXCEPTION WHEN SQLSTATE 'PR000' THEN RETURN;
     END $$;
 
+    -- Two rows are compared with one operator. So if the key has a type of an extension, only its first column counts.
     CREATE FUNCTION pg_temp.select_range(t tables, bounds text[]) RETURNS text LANGUAGE sql
     RETURN format('ONLY %s AS t WHERE ', t.name) || (
-      SELECT coalesce(string_agg(format('(%s) %s (%s)', t.key_list, operator, (
-        SELECT string_agg(format('%L::text::%s', (bound::text[])[place + 1], type), ', ' ORDER BY place)
-        FROM columns WHERE id = t.id AND place IS NOT NULL)), ' AND '), 'true')
-      FROM unnest(bounds, '{>,<=}'::text[]) AS side (bound, operator) WHERE bound IS NOT NULL);
+      SELECT coalesce(string_agg(condition, ' AND '), 'true')
+      FROM unnest(bounds, '{>,<=}'::text[]) AS side (bound, operator), LATERAL (
+        SELECT format('(%s) OPERATOR(%s.%s) (%s)', string_agg(quote_ident(name) || to_base, ', ' ORDER BY place),
+          min(operator_schema), operator,
+          string_agg(format('%L::text::%s%s', (bound::text[])[place + 1], type, to_base), ', ' ORDER BY place))
+        FROM columns WHERE id = t.id AND (place = 0 OR place > 0 AND t.has_plain_key)) AS range (condition)
+      WHERE bound IS NOT NULL);
 
     -- Rows without a key can only be counted, which needs an end. `cutoffs` has one for each origin, by its own clock.
     CREATE TEMP TABLE cutoffs (origin oid, at timestamptz);
@@ -3547,7 +3570,7 @@ sql_write_rows() {
     CREATE FUNCTION pg_temp.write_as_owner(repair text, t tables, statement text) RETURNS void LANGUAGE plpgsql AS $$
     BEGIN
       INSERT INTO plan_recovery.changes SELECT repair, pg_current_xact_id(), now(), t.name, written.*, false
-      FROM pg_temp.run_as_owner(t.id, 'key text[], old_row jsonb, new_row jsonb', statement, t.path)
+      FROM pg_temp.run_as_owner(t.id, 'key text[], old_row jsonb, new_row jsonb', statement)
         AS written (key text[], old_row jsonb, new_row jsonb);
     END $$;
 
@@ -3601,30 +3624,48 @@ sql_write_rows() {
         t.name, names, new_values, CASE WHEN t.has_key THEN pg_temp.match_key(t) ELSE 'false' END, t.key_text, t.row_json))
       FROM (SELECT new_row FROM staged WHERE old_row IS NULL LIMIT 1) AS sample, pg_temp.list_columns(t, new_row) $$;
 
-    -- Deletes come first, because they may free a unique value. As for Spock, foreign keys and ordinary triggers are
-    -- off.
-    CREATE FUNCTION pg_temp.write_rows(repair text, name text) RETURNS void LANGUAGE plpgsql AS $$
-    DECLARE t tables := pg_temp.get_table(name);
+    -- A transaction keeps its locks, and if they fill the shared table, the applications' statements fail too.
+    CREATE FUNCTION pg_temp.require_free_locks() RETURNS void LANGUAGE plpgsql AS $$
     BEGIN
+      IF count(*) > 0.9 * current_setting('max_locks_per_transaction')::int * current_setting('max_connections')::int
+      FROM pg_locks WHERE NOT fastpath THEN
+        RAISE 'changing this many tables at once needs a higher max_locks_per_transaction';
+      END IF;
+    END $$;
+
+    -- The plan already has what a trigger wrote to other tables, so none may fire: not even one that Spock would.
+    -- Foreign keys are not checked either. Deletes come first, because they may free a unique value.
+    CREATE FUNCTION pg_temp.write_rows(repair text, name text) RETURNS void LANGUAGE plpgsql AS $$
+    DECLARE t tables := pg_temp.get_table(name); disable text; enable text;
+    BEGIN
+      PERFORM pg_temp.require_free_locks();
+      SELECT string_agg(format('DISABLE TRIGGER %I', tgname), ', '),
+        string_agg(format('ENABLE %s TRIGGER %I', CASE tgenabled WHEN 'A' THEN 'ALWAYS' ELSE 'REPLICA' END, tgname), ', ')
+      INTO disable, enable FROM pg_trigger WHERE tgrelid = t.id AND tgenabled IN ('A', 'R') AND NOT tgisinternal;
+      IF disable IS NOT NULL THEN EXECUTE format('ALTER TABLE ONLY %s %s', t.name, disable); END IF;
       ANALYZE staged (key, copies);
       PERFORM pg_temp.delete_rows(repair, t);
       PERFORM pg_temp.update_rows(repair, t);
       PERFORM pg_temp.insert_rows(repair, t);
+      IF enable IS NOT NULL THEN EXECUTE format('ALTER TABLE ONLY %s %s', t.name, enable); END IF;
     END $$;
 
     -- Reverses a repair's transactions, the last one first. The reversal is recorded too.
     CREATE FUNCTION pg_temp.undo_repair(undone text) RETURNS void LANGUAGE plpgsql AS $$
-    DECLARE part record;
+    DECLARE part record; missing text;
     BEGIN
       PERFORM pg_temp.begin_repair('2000-01-02'); -- older than any change that is on its way
       FOR part IN
         SELECT DISTINCT xid, table_name FROM plan_recovery.changes WHERE repair = undone AND NOT is_undone
-          AND table_name IN (SELECT name FROM tables) ORDER BY xid DESC
+        ORDER BY xid DESC
       LOOP
         DELETE FROM staged;
         INSERT INTO staged (key, old_row, new_row, copies)
         SELECT key, new_row, old_row, count(*) FROM plan_recovery.changes
         WHERE (repair, xid, table_name) = (undone, part.xid, part.table_name) GROUP BY 1, 2, 3;
+        SELECT name INTO missing FROM staged, jsonb_object_keys(coalesce(new_row, old_row)) AS name
+        EXCEPT SELECT columns.name FROM columns JOIN pg_temp.get_table(part.table_name) USING (id);
+        IF FOUND THEN RAISE 'the table % no longer has the column %', part.table_name, missing; END IF;
         PERFORM pg_temp.write_rows('undo ' || undone, part.table_name);
       END LOOP;
       UPDATE plan_recovery.changes SET is_undone = true WHERE repair = undone;

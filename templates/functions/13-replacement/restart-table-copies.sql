@@ -20,6 +20,7 @@ BEGIN
     WHERE backend_type = format('spock apply %s:%s', datid, copy.sync_subid);
     restarted := restarted || copy.name;
   END LOOP;
+  PERFORM pg_temp.close_sandbox();
   PERFORM set_config('plan.restarted', to_jsonb(restarted)::text, false);
 END $$;
 SHOW plan.restarted

@@ -23,6 +23,7 @@ BEGIN
     WHERE step < %6$L IS NOT FALSE ORDER BY width DESC NULLS FIRST LIMIT 1',
     s."column", s."table", CASE WHEN s.increment > 0 THEN '>=' ELSE '<=' END, s.next, s.increment, boundary,
     s.name::oid)) AS (steps numeric, gap numeric);
+  PERFORM pg_temp.close_sandbox();
 
   IF s.is_called OR (last_step >= 0 AND coalesce(width, 1000) >= 1000) THEN
     PERFORM setval(s.name, (s.next + last_step * s.increment)::bigint);

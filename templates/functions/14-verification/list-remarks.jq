@@ -3,4 +3,4 @@ include "database-status";
 
 (.[] | "Database \(.id): \(.remarks[]?)"),
 (map(select(.replicating and status == "ok" and (.is_compared | not)).id) | select(. != [])
-  | "No node is missing a commit, so no rows were compared. To compare them, run: bash recover.sh --compare \(join(","))")
+  | "Nothing shows a missed commit, so no rows were compared. To compare them, run: bash recover.sh --compare \(join(","))")

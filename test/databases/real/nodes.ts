@@ -67,6 +67,7 @@ export async function startNodes(...nodes: readonly Instance[]) {
       input,
       encoding: 'utf8',
       stdio: 'pipe',
+      maxBuffer: 2 ** 28,
     }).trim();
   }
 

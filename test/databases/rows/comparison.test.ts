@@ -275,3 +275,16 @@ test.runIf(hasSpock)(
     expect(rowsOf('n2', 'log')).toBe('(once)');
   },
 );
+
+test('a transaction that is discarded after its table has been scanned is still found', async () => {
+  const { commit, lock, discard, verifyWith } = await startSurvivors(
+    `${orders}; CREATE TABLE visits (id int PRIMARY KEY)`,
+  );
+  await commit('n1', 'INSERT INTO orders VALUES (1)');
+  const held = await lock('n2', 'visits');
+  const verification = verifyWith('--compare db1');
+  await held.untilAwaited();
+  await discard('n1', 'n2', 1);
+  held.release();
+  expectExit(await verification, 0, /db1 +REPAIR .* 1 row of public.orders/u);
+});

@@ -199,11 +199,10 @@ test('a row that is deleted while it is being copied does not come back', async 
   onlyOn(
     'n2',
     `CREATE EXTENSION dblink SCHEMA public;
-    CREATE FUNCTION public.overtake() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
-      PERFORM public.dblink_exec('${connectTo('n1')}', 'DELETE FROM public.orders'); PERFORM pg_sleep(2); RETURN NEW;
+    CREATE FUNCTION public.overtake() RETURNS boolean LANGUAGE plpgsql AS $$ BEGIN
+      PERFORM public.dblink_exec('${connectTo('n1')}', 'DELETE FROM public.orders'); PERFORM pg_sleep(2); RETURN true;
     END $$;
-    CREATE TRIGGER overtake BEFORE INSERT ON orders FOR EACH ROW EXECUTE FUNCTION overtake();
-    ALTER TABLE orders ENABLE ALWAYS TRIGGER overtake`,
+    ALTER TABLE orders ADD CHECK (overtake())`,
   );
   expectExit(await removeN3(), 0, 'on n2 (1 insert)', 'deleted during this repair');
   expect(rowsOf('n2', 'orders')).toBe('');
@@ -298,7 +297,7 @@ test("no function of a table's owner runs as a superuser, even one that resets i
       .match(/(?<=LOG: {2}witness: ).*/gu),
   );
   expect([...seen].sort()).toEqual(
-    ['check', 'domain', 'planner', 'trigger'].map((place) => `${place} as shop`),
+    ['check', 'domain', 'planner'].map((place) => `${place} as shop`),
   );
   expect(site.sql('n2', "SELECT rolbypassrls FROM pg_roles WHERE rolname = 'shop'")).toBe('f');
 });
@@ -408,3 +407,73 @@ test.runIf(hasSpock)(
     expectEqual(...tables);
   },
 );
+
+test('no trigger fires, so none has its effect twice, and an undo refuses to lose a renamed column', async () => {
+  const { loseN3, removeN3, repair, onlyOn, rowsOf, sql } = await startSurvivors(
+    `CREATE TABLE balance (id int PRIMARY KEY, total int); CREATE TABLE payments (id int PRIMARY KEY, amount int);
+    INSERT INTO balance VALUES (1, 0)`,
+  );
+  await loseN3('INSERT INTO payments VALUES (1, 100); UPDATE balance SET total = 100');
+  onlyOn(
+    'n2',
+    `CREATE FUNCTION public.pay() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN UPDATE public.balance SET total = total + 100; RETURN NULL; END';
+    CREATE TRIGGER pay AFTER INSERT ON payments FOR EACH ROW EXECUTE FUNCTION pay();
+    ALTER TABLE payments ENABLE ALWAYS TRIGGER pay`,
+  );
+  const undo = ['--apply', '--undo', findRepair((await removeN3()).output)];
+  expect(rowsOf('n2', 'balance', 'payments')).toBe('(1,100)\n(1,100)');
+  expect(sql('n2', "SELECT tgenabled FROM pg_trigger WHERE tgname = 'pay'")).toBe('A');
+  onlyOn('n2', 'ALTER TABLE balance RENAME total TO sum');
+  expectExit(await repair(...undo), 78, 'public.balance no longer has the column total');
+  onlyOn('n2', 'ALTER TABLE balance RENAME sum TO total');
+  expectExit(await repair(...undo), 0);
+  expect(rowsOf('n2', 'balance', 'payments')).toBe('(1,0)');
+});
+
+test('neither an earlier acceptance nor a table without a key hides part of a missed commit', async () => {
+  const { onlyOn, repair, loseN3, removeN3, replicate, rowsOf } = await startSurvivors(
+    `${orders}; CREATE TABLE audit (id int); CREATE TABLE stock (id int PRIMARY KEY)`,
+  );
+  onlyOn('n2', 'INSERT INTO stock VALUES (1), (2)');
+  expectExit(
+    await repair('--apply', '--accept-divergence', 'db1', '--compare', 'db1'),
+    0,
+    'which you have accepted',
+  );
+  await loseN3('INSERT INTO orders VALUES (1); INSERT INTO audit VALUES (1)');
+  await replicate('n1', 'ALTER TABLE audit ALTER id TYPE bigint');
+  const undecided = ['1 row of public.audit', '2 rows of public.stock'].map(
+    (text) => `Undecided: the nodes differ in ${text}`,
+  );
+  expectExit(await removeN3(), 75, 'since been rewritten', ...undecided);
+  expect(rowsOf('n2', 'orders')).toBe('');
+});
+
+test.runIf(hasSpock)(
+  'a missed update of a large value holds its commit once the row has been updated again',
+  async () => {
+    const { commit, loseN3, removeN3, rowsOf } = await startSurvivors(
+      `${orders}; CREATE TABLE docs (id int PRIMARY KEY, views int, body text); ALTER TABLE docs ALTER body SET STORAGE EXTERNAL`,
+    );
+    await commit('n3', "INSERT INTO docs VALUES (1, 0, repeat('old', 5000))");
+    await loseN3("UPDATE docs SET body = repeat('new', 5000); INSERT INTO orders VALUES (1)");
+    await commit('n1', 'UPDATE docs SET views = 1');
+    expectExit(await removeN3(), 75, '1 row of public.docs');
+    expect(rowsOf('n2', 'orders')).toBe('');
+  },
+);
+
+test("keys of an extension's type, or of a domain, are found without the search path", async () => {
+  const { commit, loseN3, removeN3, expectEqual } = await startSurvivors(
+    `CREATE EXTENSION citext; CREATE TYPE public.mood AS ENUM ('calm', 'tense'); CREATE DOMAIN public.state AS mood;
+    CREATE TABLE moods (id state PRIMARY KEY, note text); CREATE TABLE users (name citext, id int, note text, PRIMARY KEY (name, id));
+    CREATE FUNCTION public.mod(bigint, int) RETURNS bigint LANGUAGE plpgsql AS $$ BEGIN RAISE 'captured'; END $$`,
+  );
+  await commit(
+    'n3',
+    "INSERT INTO users SELECT 'User ' || n / 7, n FROM generate_series(1, 60000) AS n; INSERT INTO moods VALUES ('calm')",
+  );
+  await loseN3("UPDATE users SET note = 'x' WHERE id % 1000 = 0; UPDATE moods SET note = 'x'");
+  expectExit(await removeN3(), 0, 'on n2 (61 updates)');
+  expectEqual('users', 'moods');
+});

@@ -4,6 +4,7 @@
 --   compared, waiting   the number of tables that have been compared, and the names of the rest, with `percent` of their rows
 --   tables              the number of replicated tables
 --   checked             {NODE: TIME} up to which the plan covers what the node has discarded
+--   accepted            {TABLE: ROWS} that the operator has decided to leave, as far as they still differ
 --   changes             [{node, table, evidence, inserts, updates, deletes}] that are proved or approved
 --   questions           [{table, rows, obstacle, is_blocking, is_expected, answer, choices: [{id, source, counts}]}]
 --   doubts              [{node, origin, text}] why the missed commits may have done more than is proved
@@ -37,6 +38,8 @@ SELECT jsonb_build_object(
   'percent', (SELECT floor(100 * sum(CASE WHEN is_done THEN size ELSE least(rows, size) END) / (sum(size) + 1))
     FROM scans),
   'checked', (SELECT jsonb_object_agg(node, at) FROM cutoffs),
+  'accepted', (SELECT coalesce(accepted, '{}') - ARRAY(SELECT name FROM scans WHERE is_done) FROM request)
+    || (SELECT coalesce(jsonb_object_agg(name, rows), '{}') FROM questions WHERE answer = 'leave it' AND rows > 0),
   'changes', ARRAY(
     SELECT jsonb_build_object('node', node, 'table', name, 'evidence', reason) || pg_temp.count_changes(
       sum(copies) FILTER (WHERE old_row IS NULL), sum(copies) FILTER (WHERE new_row IS NULL), sum(copies))

@@ -12,11 +12,9 @@ input as $request | input
       + "could not be compared in time: run bash recover.sh to go on, with --compare-for SECONDS for more time"]}
     | {database, checked, tables, accepted, is_total, is_unfinished, findings}
   else {
-    database: $request.database, changes, questions: open_questions, notes: $request.notes,
+    database: $request.database, accepted, changes, questions: open_questions, notes: $request.notes,
     checked: ($request.checked + if $obstacle == "" then .checked else {} end),
     tables: ([.changes[].table, open_questions[].table] - ["the schema"] | unique),
-    accepted: ($request.accepted
-      + ([.questions[] | select(.answer == "leave it" and .rows > 0) | {(.table): .rows}] | add)),
     findings: [
       (select($obstacle != "" and .changes != []) | "changes are pending on \(.changes | describe_by_node): \($obstacle)"),
       (open_questions[] | "\(describe_question): bash recover.sh shows the choices")],

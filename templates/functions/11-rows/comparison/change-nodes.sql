@@ -23,6 +23,7 @@ BEGIN
     IF is_undoing THEN PERFORM pg_temp.perform(target, format('pg_temp.undo_repair(%L)', repair));
     ELSE PERFORM pg_temp.apply_plan(target, repair);
     END IF;
+    PERFORM pg_temp.perform(target, 'pg_temp.close_sandbox()');
     RETURN QUERY SELECT jsonb_build_object('node', target) || to_jsonb(counts) FROM pg_temp.query(target, $sql$
       SELECT table_name, count(*) - count(old_row), count(old_row || new_row), count(*) - count(new_row)
       FROM plan_recovery.changes WHERE xid = pg_current_xact_id() GROUP BY 1 ORDER BY 1 $sql$)

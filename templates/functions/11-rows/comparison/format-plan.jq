@@ -13,4 +13,5 @@ def describe_choice: "    --approve \(.id)   " + if .source then "\(.source) is 
     | "  The commits that \(.node) has \(if .origin then "missed from \(.origin)" else "discarded" end) \(.text)"),
   (open_questions[]
     | "  Undecided: \(describe_question)\(if .obstacle then "" else ", and nothing proves which is right" end)",
-      (.choices[] | describe_choice))))
+      (.choices[] | describe_choice)),
+  (select(open_questions != []) | "  To take choices, add them to the same command: --approve ID,ID")))

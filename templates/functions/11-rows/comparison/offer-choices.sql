@@ -26,25 +26,28 @@ CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
   GROUP BY name, key HAVING every(is_unmoved) AND (min(copies) < max(copies) OR min(hash) <> max(hash));
   ANALYZE unexplained;
 
+  -- An update leaves out the large values that it does not change, so one commit's rows may differ in those.
   WITH doubts AS (SELECT node FROM plan_comparison.evidence WHERE kind = 'doubt'),
+    written AS (SELECT name FROM plan_comparison.evidence WHERE kind = 'written'),
     suspects AS (
-      SELECT DISTINCT name
-      FROM unexplained JOIN states AS own USING (name, key) JOIN states AS other USING (name, key)
-      WHERE own.node IN (TABLE doubts) AND own.copies > other.copies)
+      SELECT name FROM unexplained WHERE EXISTS (TABLE doubts)
+      UNION SELECT name FROM unexplained JOIN states USING (name, key) WHERE name IN (TABLE written)
+      GROUP BY name, key, origin, at HAVING min(hash) <> max(hash))
   INSERT INTO questions
   SELECT name, sum(rows), NULL, name IN (TABLE suspects), NOT is_strict AND name NOT IN (TABLE suspects)
   FROM unexplained JOIN tables USING (name) GROUP BY name, is_strict
   UNION ALL
-  SELECT name, 0, CASE WHEN is_alike THEN error ELSE 'its columns or replication sets differ between the nodes' END,
+  SELECT name, 0, format('%s cannot be compared, because %s', name,
+      CASE WHEN is_alike THEN error ELSE 'its columns or replication sets differ between the nodes' END),
     is_touched OR is_alike AND EXISTS (SELECT FROM nodes WHERE copy_of IS NOT NULL),
     NOT is_touched AND is_alike IS NOT TRUE
-  FROM plan_comparison.scans LEFT JOIN tables USING (name), CAST(EXISTS (TABLE doubts) OR name IN (
-    SELECT name FROM plan_comparison.evidence WHERE kind = 'written') AS boolean) AS is_touched
+  FROM plan_comparison.scans LEFT JOIN tables USING (name),
+    CAST(EXISTS (TABLE doubts) OR name IN (TABLE written) AS boolean) AS is_touched
   WHERE CASE WHEN is_alike IS NOT NULL THEN NOT is_alike OR failures >= 3
     ELSE is_touched AND EXISTS (SELECT FROM nodes, pg_temp.query(node, format('SELECT to_regclass(%L)', name)) AS (found text)
       WHERE found IS NOT NULL) END
   UNION ALL
-  SELECT 'the schema', 0, 'it differs between the nodes', true, false FROM request
+  SELECT 'the schema', 0, 'the schemas differ, and the missed rows may depend on that', true, false FROM request
   WHERE has_other_schema AND EXISTS (TABLE doubts) AND EXISTS (TABLE plan_comparison.changes) $$;
 
 CREATE FUNCTION pg_temp.offer_choices() RETURNS void LANGUAGE sql AS $$
@@ -66,7 +69,7 @@ CREATE FUNCTION pg_temp.offer_choices() RETURNS void LANGUAGE sql AS $$
       HAVING count(*) = 1),
     (SELECT c.source FROM choices AS c
       WHERE (c.name, c.source) = (questions.name, request.source) AND NOT is_expected),
-    CASE WHEN is_accepting OR rows BETWEEN 1 AND (accepted->>name)::bigint THEN 'leave it' END)
+    CASE WHEN is_accepting OR NOT is_blocking AND rows BETWEEN 1 AND (accepted->>name)::bigint THEN 'leave it' END)
   FROM request;
 
   INSERT INTO plan_comparison.changes

@@ -5,8 +5,6 @@ def describe_counts: . as $all
   | [("insert", "update", "delete") as $noun | [$all[]["\($noun)s"]] | add
     | select(. > 0) | count($noun)] | join(", ");
 def describe_by_node: group_by(.node) | map("\(.[0].node) (\(describe_counts))") | join(" and ");
-def describe_question:
-  if .obstacle then "\(.table) cannot be compared, because \(.obstacle)"
-  else "the nodes differ in \(.rows | count("row")) of \(.table)" end;
+def describe_question: .obstacle // "the nodes differ in \(.rows | count("row")) of \(.table)";
 def open_questions: [.questions[] | select(.answer == null and (.is_expected | not))];
 def is_held: any(open_questions[]; .is_blocking);

@@ -26,21 +26,26 @@ CREATE FUNCTION pg_temp.is_before_cutoff(origin oid, at timestamptz) RETURNS boo
 RETURN NOT EXISTS (SELECT FROM cutoffs WHERE id = $1 AND cutoffs.at < $2);
 
 -- A node that lacks a row discards every transaction that updates it. So what has been discarded since the first
--- missed commit is part of the loss. An older entry of the log is not.
+-- missed commit is part of the loss. An older entry of the log is not. What has been discarded since the
+-- comparison began proves nothing either, but may concern rows that have been scanned already.
 CREATE FUNCTION pg_temp.read_discards() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
   since timestamptz := least((SELECT min(at) FROM plan_comparison.evidence WHERE kind = 'written'), (
     SELECT min(after) FROM plan_comparison.losses JOIN plan_comparison.evidence USING (node, origin)
     WHERE kind = 'doubt'));
-  recent text := format('FROM discards WHERE greatest(at, discarded_at) >= %L', since);
+  condition text := format('greatest(at, discarded_at) >= %L', since);
   place record;
 BEGIN
   INSERT INTO discards SELECT node, origin, at
-  FROM nodes, pg_temp.query(node, 'SELECT DISTINCT origin, at ' || recent) AS (origin oid, at timestamptz)
+  FROM nodes, pg_temp.query(node, 'SELECT DISTINCT origin, at FROM discards WHERE ' || condition)
+    AS (origin oid, at timestamptz)
   WHERE pg_temp.is_before_cutoff(origin, at);
   FOR place IN
-    SELECT node, name, is_unreadable FROM nodes,
-      pg_temp.query(node, 'SELECT DISTINCT name, is_unreadable ' || recent) AS (name text, is_unreadable boolean)
+    SELECT node, start, name, is_unreadable
+    FROM nodes, plan_comparison.state, least(since, (started->>node)::timestamptz) AS start,
+      pg_temp.query(node, format(
+        'SELECT DISTINCT name, is_unreadable AND %s FROM discards WHERE greatest(at, discarded_at) >= %L',
+        condition, start)) AS (name text, is_unreadable boolean)
   LOOP
     IF place.is_unreadable THEN
       INSERT INTO plan_comparison.evidence (node, origin, kind, detail)
@@ -52,11 +57,12 @@ BEGIN
     PERFORM pg_temp.turn_to(place.name);
     WITH keys AS (
         SELECT * FROM pg_temp.query(place.node, format('SELECT key, origin, at, copies FROM pg_temp.list_discarded_keys(%L, %L)',
-          place.name, since)) AS (key text, origin oid, at timestamptz, copies int)
+          place.name, place.start)) AS (key text, origin oid, at timestamptz, copies int)
         WHERE pg_temp.is_before_cutoff(origin, at)),
       added AS (INSERT INTO plan_comparison.candidates SELECT place.name, key FROM keys ON CONFLICT DO NOTHING)
     INSERT INTO named_deletes
-    SELECT place.name, key, place.node, at, 'discarded since the loss' FROM keys WHERE copies = 0;
+    SELECT place.name, key, node, at, 'discarded since the loss' FROM keys JOIN discards USING (origin, at)
+    WHERE copies = 0 AND node = place.node;
   END LOOP;
 END $$;
 

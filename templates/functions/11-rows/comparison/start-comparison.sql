@@ -15,7 +15,9 @@ BEGIN
   DROP SCHEMA IF EXISTS plan_comparison CASCADE;
   CREATE SCHEMA plan_comparison;
   SET LOCAL search_path = plan_comparison;
-  CREATE UNLOGGED TABLE state AS SELECT subject, now() AS advanced_at, NULL::timestamptz AS read_at FROM subject;
+  CREATE UNLOGGED TABLE state AS SELECT subject, now() AS advanced_at, NULL::timestamptz AS read_at, (
+    SELECT jsonb_object_agg(node, at) FROM nodes, pg_temp.query(node, 'SELECT now()') AS (at timestamptz)) AS started
+  FROM subject;
   CREATE UNLOGGED TABLE losses (node text, origin text, origin_id oid, after timestamptz, before timestamptz);
   CREATE UNLOGGED TABLE evidence (node text, origin text, kind text, name text COLLATE "C", detail text,
     at timestamptz);

@@ -3,7 +3,7 @@
 --   key_text    the row's key as an array of text. Without a key, it is the row's hash
 --   hash        of what replication keeps equal
 --   is_shared   whether the row has been sent or received
---   path        the search path that finds the operators of the key
+--   key_match   whether the row has the staged key. Operators are named with their schema, so that no other can match
 -- Writes: temporary tables
 CREATE TEMP TABLE members AS
 SELECT set_reloid::oid AS id, set_att_list, pg_get_expr(set_row_filter, set_reloid) AS filter,
@@ -21,6 +21,7 @@ SELECT attrelid AS id, attnum AS number, attname::text AS name, format_type(attt
   attgenerated = '' AND EXISTS (
     SELECT FROM members WHERE id = attrelid AND coalesce(attname = ANY (set_att_list), true)) AS is_replicated,
   (SELECT opcnamespace::regnamespace::text FROM pg_opclass WHERE oid = indclass[place]) AS operator_schema,
+  CASE own.typtype WHEN 'd' THEN '::' || format_type(base.oid, -1) ELSE '' END AS to_base,
   text, CASE -- These are quicker to hash than their text, and as exact.
     WHEN atttypid = ANY ('{int2,int4,bool,uuid,date,bytea}'::regtype[]) THEN format('t.%I', attname)
     WHEN atttypid = ANY ('{text,varchar}'::regtype[]) THEN format('t.%I COLLATE "C"', attname)
@@ -44,10 +45,11 @@ WITH sets AS (
     SELECT id, string_agg(format('t.%I', name), ', ' ORDER BY place) AS key_list,
       string_agg(hashed, ', ' ORDER BY place) AS hashed_key,
       string_agg(format('%I %s', name, type), ', ' ORDER BY place) AS key_definition,
-      string_agg(format('(s.key[%s])::%s', place + 1, type), ', ' ORDER BY place) AS key_values,
+      string_agg(format('t.%I%s OPERATOR(%s.=) (s.key[%s])::%s%2$s', name, to_base, operator_schema, place + 1, type),
+        ' AND ') AS key_match,
       format('ARRAY[%s]', string_agg(text, ', ' ORDER BY place)) AS key_text,
       array_agg(name ORDER BY place) AS key_names, array_agg(number ORDER BY place) AS key_numbers,
-      every(is_portable) AS has_portable_key, string_agg(DISTINCT operator_schema, ', ') AS operator_schemas
+      every(is_portable) AS has_portable_key, every(operator_schema = 'pg_catalog') AS has_plain_key
     FROM columns WHERE place IS NOT NULL GROUP BY id),
   rows AS (
     SELECT id, string_agg(hashed, ', ' ORDER BY name) FILTER (WHERE is_replicated) AS hashed_row,
@@ -62,10 +64,10 @@ SELECT id, id::regclass::text COLLATE "C" AS name, relowner::regrole AS owner,
   greatest(reltuples, relpages * 20)::bigint AS size, key_list IS NOT NULL AS has_key,
   has_deletes AND key_list IS NOT NULL AS has_deletes, filter IS NOT NULL AS has_filter,
   ROW(key_definition, definition, has_updates, has_deletes)::text AS shape,
-  key_list, key_definition, key_values, key_names, key_numbers, has_portable_key, row_json, whole_json, hash,
+  key_list, key_definition, key_match, key_names, key_numbers, has_portable_key, has_plain_key,
+  row_json, whole_json, hash,
   coalesce(key_text, format('ARRAY[%s::text]', hash)) AS key_text,
-  coalesce('(' || filter || ' OR (pg_xact_commit_timestamp_origin(t.xmin)).roident <> 0) IS TRUE', 'true') AS is_shared,
-  concat_ws(', ', 'pg_catalog', operator_schemas) AS path
+  coalesce('(' || filter || ' OR (pg_xact_commit_timestamp_origin(t.xmin)).roident <> 0) IS TRUE', 'true') AS is_shared
 FROM sets JOIN rows USING (id) LEFT JOIN keys USING (id) JOIN pg_class ON oid = id,
   -- A record's hash is a weighted sum. Mixed again, it shows even if two rows have swapped values.
   format('hashint4extended(0, hash_record_extended(ROW(%s), 0))',
@@ -85,4 +87,4 @@ END $$;
 
 -- The index finds the row. Its text has to match too, because keys such as 1.0 and 1.00 are equal.
 CREATE FUNCTION pg_temp.match_key(t tables) RETURNS text LANGUAGE sql
-RETURN concat('(' || t.key_list || ') = (' || t.key_values || ') AND ', t.key_text, ' = s.key');
+RETURN concat(t.key_match || ' AND ', t.key_text, ' = s.key');

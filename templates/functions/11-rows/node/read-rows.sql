@@ -13,7 +13,7 @@ BEGIN
     LANGUAGE plpgsql AS 'BEGIN RETURN QUERY EXECUTE $2; END';
   EXECUTE format('ALTER FUNCTION pg_temp.run_query(anyelement, text) OWNER TO %s', t.owner);
   IF t.has_forced_policy THEN EXECUTE format('ALTER ROLE %s BYPASSRLS', t.owner); END IF;
-  PERFORM set_config('search_path', t.path, true), set_config('transaction_read_only', 'on', true);
+  PERFORM set_config('transaction_read_only', 'on', true);
   -- Without statistics, Postgres might read the whole table for each range.
   IF t.has_key THEN PERFORM set_config('enable_seqscan', 'off', true); END IF;
   RETURN QUERY SELECT * FROM pg_temp.run_query(shape, query);
@@ -21,12 +21,16 @@ BEGIN
 EXCEPTION WHEN SQLSTATE 'PR000' THEN RETURN;
 END $$;
 
+-- Two rows are compared with one operator. So if the key has a type of an extension, only its first column counts.
 CREATE FUNCTION pg_temp.select_range(t tables, bounds text[]) RETURNS text LANGUAGE sql
 RETURN format('ONLY %s AS t WHERE ', t.name) || (
-  SELECT coalesce(string_agg(format('(%s) %s (%s)', t.key_list, operator, (
-    SELECT string_agg(format('%L::text::%s', (bound::text[])[place + 1], type), ', ' ORDER BY place)
-    FROM columns WHERE id = t.id AND place IS NOT NULL)), ' AND '), 'true')
-  FROM unnest(bounds, '{>,<=}'::text[]) AS side (bound, operator) WHERE bound IS NOT NULL);
+  SELECT coalesce(string_agg(condition, ' AND '), 'true')
+  FROM unnest(bounds, '{>,<=}'::text[]) AS side (bound, operator), LATERAL (
+    SELECT format('(%s) OPERATOR(%s.%s) (%s)', string_agg(quote_ident(name) || to_base, ', ' ORDER BY place),
+      min(operator_schema), operator,
+      string_agg(format('%L::text::%s%s', (bound::text[])[place + 1], type, to_base), ', ' ORDER BY place))
+    FROM columns WHERE id = t.id AND (place = 0 OR place > 0 AND t.has_plain_key)) AS range (condition)
+  WHERE bound IS NOT NULL);
 
 -- Rows without a key can only be counted, which needs an end. `cutoffs` has one for each origin, by its own clock.
 CREATE TEMP TABLE cutoffs (origin oid, at timestamptz);

@@ -18,7 +18,7 @@ END $$;
 CREATE FUNCTION pg_temp.write_as_owner(repair text, t tables, statement text) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   INSERT INTO plan_recovery.changes SELECT repair, pg_current_xact_id(), now(), t.name, written.*, false
-  FROM pg_temp.run_as_owner(t.id, 'key text[], old_row jsonb, new_row jsonb', statement, t.path)
+  FROM pg_temp.run_as_owner(t.id, 'key text[], old_row jsonb, new_row jsonb', statement)
     AS written (key text[], old_row jsonb, new_row jsonb);
 END $$;
 
@@ -72,30 +72,48 @@ CREATE FUNCTION pg_temp.insert_rows(repair text, t tables) RETURNS void LANGUAGE
     t.name, names, new_values, CASE WHEN t.has_key THEN pg_temp.match_key(t) ELSE 'false' END, t.key_text, t.row_json))
   FROM (SELECT new_row FROM staged WHERE old_row IS NULL LIMIT 1) AS sample, pg_temp.list_columns(t, new_row) $$;
 
--- Deletes come first, because they may free a unique value. As for Spock, foreign keys and ordinary triggers are
--- off.
-CREATE FUNCTION pg_temp.write_rows(repair text, name text) RETURNS void LANGUAGE plpgsql AS $$
-DECLARE t tables := pg_temp.get_table(name);
+-- A transaction keeps its locks, and if they fill the shared table, the applications' statements fail too.
+CREATE FUNCTION pg_temp.require_free_locks() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
+  IF count(*) > 0.9 * current_setting('max_locks_per_transaction')::int * current_setting('max_connections')::int
+  FROM pg_locks WHERE NOT fastpath THEN
+    RAISE 'changing this many tables at once needs a higher max_locks_per_transaction';
+  END IF;
+END $$;
+
+-- The plan already has what a trigger wrote to other tables, so none may fire: not even one that Spock would.
+-- Foreign keys are not checked either. Deletes come first, because they may free a unique value.
+CREATE FUNCTION pg_temp.write_rows(repair text, name text) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE t tables := pg_temp.get_table(name); disable text; enable text;
+BEGIN
+  PERFORM pg_temp.require_free_locks();
+  SELECT string_agg(format('DISABLE TRIGGER %I', tgname), ', '),
+    string_agg(format('ENABLE %s TRIGGER %I', CASE tgenabled WHEN 'A' THEN 'ALWAYS' ELSE 'REPLICA' END, tgname), ', ')
+  INTO disable, enable FROM pg_trigger WHERE tgrelid = t.id AND tgenabled IN ('A', 'R') AND NOT tgisinternal;
+  IF disable IS NOT NULL THEN EXECUTE format('ALTER TABLE ONLY %s %s', t.name, disable); END IF;
   ANALYZE staged (key, copies);
   PERFORM pg_temp.delete_rows(repair, t);
   PERFORM pg_temp.update_rows(repair, t);
   PERFORM pg_temp.insert_rows(repair, t);
+  IF enable IS NOT NULL THEN EXECUTE format('ALTER TABLE ONLY %s %s', t.name, enable); END IF;
 END $$;
 
 -- Reverses a repair's transactions, the last one first. The reversal is recorded too.
 CREATE FUNCTION pg_temp.undo_repair(undone text) RETURNS void LANGUAGE plpgsql AS $$
-DECLARE part record;
+DECLARE part record; missing text;
 BEGIN
   PERFORM pg_temp.begin_repair('2000-01-02'); -- older than any change that is on its way
   FOR part IN
     SELECT DISTINCT xid, table_name FROM plan_recovery.changes WHERE repair = undone AND NOT is_undone
-      AND table_name IN (SELECT name FROM tables) ORDER BY xid DESC
+    ORDER BY xid DESC
   LOOP
     DELETE FROM staged;
     INSERT INTO staged (key, old_row, new_row, copies)
     SELECT key, new_row, old_row, count(*) FROM plan_recovery.changes
     WHERE (repair, xid, table_name) = (undone, part.xid, part.table_name) GROUP BY 1, 2, 3;
+    SELECT name INTO missing FROM staged, jsonb_object_keys(coalesce(new_row, old_row)) AS name
+    EXCEPT SELECT columns.name FROM columns JOIN pg_temp.get_table(part.table_name) USING (id);
+    IF FOUND THEN RAISE 'the table % no longer has the column %', part.table_name, missing; END IF;
     PERFORM pg_temp.write_rows('undo ' || undone, part.table_name);
   END LOOP;
   UPDATE plan_recovery.changes SET is_undone = true WHERE repair = undone;
