@@ -22,7 +22,7 @@ install_commands() {
     timeout touch)
   local -a real=(age awk base64 basename bash cat cmp comm cut diff dirname du env findmnt grep gzip head
     ionice jq mkfifo mktemp mountpoint od paste readlink realpath renice sed setpriv sort stat sync tail tar tr uniq wc xargs)
-  paths=$(PATH="${PATH}:/usr/sbin" type -P "${real[@]}" "${wrapped[@]}" chroot mount sha1sum unshare)
+  paths=$(PATH="${PATH}:/usr/sbin" type -P "${real[@]}" "${wrapped[@]}" chroot dd mount sha1sum unshare)
   xargs -d '\n' cp -L -t "${WORLD_SUITE}/tools" <<<"${paths}"
   ln -s -t "${WORLD_SUITE}/bin" "${real[@]/#/${WORLD_SUITE}/tools/}"
   for command in "${simulated[@]}" "${wrapped[@]}"; do ln -s "${WORLD_SUITE}/world/fake" "${WORLD_SUITE}/bin/${command}"; done
