@@ -138,19 +138,19 @@ export async function startHost(orchestrator: Site['orchestrator'] = 'swarm') {
     return { file: join(directory, 'bundle', path), script };
   }
 
-  /** The script gets a process group, as it does in a terminal, so that `interrupt` is like Ctrl-C. */
-  function launch(name: string, functions: string, args: readonly string[]) {
+  /**
+   * The script gets a process group, as it does in a terminal, so that `interrupt` is like Ctrl-C.
+   * With something `typed`, it also gets the terminal.
+   */
+  function launch(name: string, functions: string, args: readonly string[], typed = '') {
     // A real Postgres takes real time.
     const repair = install('repair', cluster.forwardQuery === null ? fakeClock : '');
     const { file, script } =
       name === 'repair' && functions === '' ? repair : install(name, fakeClock + functions);
     const earlierCommands = cluster.commands.length;
-    const running = $({
-      nothrow: true,
-      quiet: true,
-      input: '',
-      detached: true,
-    })`bash ${file} ${args}`;
+    const command = ['bash', file, ...args];
+    const argv = typed === '' ? command : ['script', '-qec', command.join(' '), '/dev/null'];
+    const running = $({ nothrow: true, quiet: true, input: typed, detached: true })`${argv}`;
     const result = Promise.resolve(running).then(({ exitCode, stdout, stderr }) => {
       expect(stdout + stderr + cluster.commands.join()).not.toMatch(/secret-\d/u);
       const calls = [...requests.splice(0), ...cluster.commands.slice(earlierCommands)];
@@ -161,8 +161,6 @@ export async function startHost(orchestrator: Site['orchestrator'] = 'swarm') {
     });
     return { result, interrupt: () => process.kill(-Number(running.pid), 'SIGINT') };
   }
-  const execute = (name: string, functions: string, args: readonly string[]) =>
-    launch(name, functions, args).result;
 
   return {
     cluster,
@@ -174,16 +172,16 @@ export async function startHost(orchestrator: Site['orchestrator'] = 'swarm') {
     /** The installed jq may be 1.6, which is slow to start but must work too. */
     useInstalledJq: () => rmSync(join(directory, 'bin/jq'), { force: true }),
     /** Runs a whole script, such as `remove-host-3`. */
-    run: (name: string, ...args: readonly string[]) => execute(name, '', args),
+    run: (name: string, ...args: readonly string[]) => launch(name, '', args).result,
     launch: (name: string, ...args: readonly string[]) => launch(name, '', args),
     forbidRepairs() {
       site = { ...site, repairRows: false };
     },
     /** Runs one function of a script. */
-    call: (name: string, functionName: string) =>
-      execute(name, `preflight() { require_restored_cluster; }; apply() { ${functionName}; }`, [
-        '--apply',
-      ]),
+    call(name: string, functionName: string, typed = '') {
+      const functions = `preflight() { require_restored_cluster; }; apply() { ${functionName}; }`;
+      return launch(name, functions, ['--apply'], typed).result;
+    },
   };
 }
 

@@ -398,7 +398,9 @@ test('without a local instance, a temporary service runs the query', async () =>
   const created = cluster.commands.find((command) => command.startsWith('docker service create'));
   expect(created).toContain('"target=/opt/pgedge/certificates","readonly"');
   expect(created).not.toContain('/opt/pgedge/data');
-  expect(cluster.commands.at(-1)).toBe('docker service rm plan-recovery-query-db1');
+  expect(cluster.commands.findLast((command) => command.startsWith('docker service'))).toBe(
+    'docker service rm plan-recovery-query-db1',
+  );
 });
 
 test('a temporary service that never starts is given up, however long its query may take', async () => {

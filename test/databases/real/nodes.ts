@@ -292,10 +292,10 @@ export async function startNodes(...nodes: readonly Instance[]) {
   const failures: string[] = [];
 
   /** Runs a function of a script. No statement may fail on a running instance. */
-  async function call(script: string, command: string) {
+  async function call(script: string, command: string, typed = '') {
     const pause =
       'sleep() { command sleep 0.5; echo "$(($(get_uptime) + 1))" >"$DATA_DIR/clock"; }';
-    const result = await host.call(script, `${pause}; ${command}`);
+    const result = await host.call(script, `${pause}; ${command}`, typed);
     expect(failures.splice(0), result.output).toEqual([]);
     return result;
   }

@@ -37,7 +37,7 @@ test('on systemd, the pg_service.conf of every primary follows the hosts that ha
     { echo; echo "data_directory = '$PWD/data/pgdata'"; } >>n1/postgresql.conf; install -m 666 /dev/null ${file}`;
   start('n1');
   writeFileSync(file, describeServices('127.0.0.2'));
-  for (const update of updates) sql('n1', update.slice(update.indexOf(' -c ') + ' -c '.length));
+  for (const update of updates) sql('n1', update.slice(update.lastIndexOf(' -c ') + ' -c '.length));
   expect(readFileSync(file, 'utf8')).toBe(describeServices('198.51.100.2'));
   expect(readFileSync(`${file}.old`, 'utf8')).toBe(describeServices('127.0.0.2'));
 });

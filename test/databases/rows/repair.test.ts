@@ -260,6 +260,20 @@ test('a site can forbid repairs, with an option or in the inventory, and still v
   expectExit(await verifyWith('--compare db1'), 0, 'compared 2 of its 2');
 });
 
+test('with --ask, verification has a plan applied only after the operator has typed yes', async () => {
+  const { loseN3, removeN3, onlyOn, verifyWith, rowsOf, expectEqual } =
+    await startSurvivors(orders);
+  await loseN3();
+  expectExit(await removeN3(), 0);
+  onlyOn('n1', 'INSERT INTO orders VALUES (1)');
+  const options = '--ask --source-of-truth db1=n1';
+  const question = /n2 +public.orders +1 +0 +0.*Apply this plan now/su;
+  expectExit(await verifyWith(options, 'no\n'), 0, question, /db1 +REPAIR/u);
+  expect(rowsOf('n2', 'orders')).toBe('');
+  expectExit(await verifyWith(options, 'yes\n'), 0, question, /db1 +ok/u);
+  expectEqual('orders');
+});
+
 test("no function of a table's owner runs as a superuser, even one that resets its role", async () => {
   const site = await startSurvivors('');
   for (const node of ['n1', 'n2', 'n3'] as const)

@@ -150,10 +150,11 @@ export async function startSurvivors(schema: string) {
     expectEqual: (...tables: readonly string[]) =>
       expect(rowsOf('n2', ...tables)).toBe(rowsOf('n1', ...tables)),
     repair: (...options: readonly string[]) => nodes.runScript('repair', ...options),
-    verifyWith: (option: string) =>
+    verifyWith: (option: string, typed = '') =>
       nodes.call(
         'verify',
         `parse_options ${option}; require_valid_repair_options; verify_databases`,
+        typed,
       ),
   };
 }
