@@ -2521,6 +2521,7 @@ SQL
 #   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
 #   replicas     the instances that stream from it
 #   slots        the number of its logical replication slots
+#   is_read_only refuse-writes.sql is in force
 sql_instance_state() {
   cat <<'SQL'
     WITH xids AS (
@@ -2543,6 +2544,8 @@ sql_instance_state() {
       'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
       'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
       'slots', (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'logical'),
+      'is_read_only', EXISTS (SELECT FROM pg_file_settings
+        WHERE (name, setting) = ('default_transaction_read_only', 'on') AND sourcefile LIKE '%/postgresql.auto.conf'),
       'has_spock', to_regclass('spock.subscription') IS NOT NULL,
       'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
     FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline

@@ -2404,6 +2404,7 @@ SQL
 #   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
 #   replicas     the instances that stream from it
 #   slots        the number of its logical replication slots
+#   is_read_only refuse-writes.sql is in force
 sql_instance_state() {
   cat <<'SQL'
     WITH xids AS (
@@ -2426,6 +2427,8 @@ sql_instance_state() {
       'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
       'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
       'slots', (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'logical'),
+      'is_read_only', EXISTS (SELECT FROM pg_file_settings
+        WHERE (name, setting) = ('default_transaction_read_only', 'on') AND sourcefile LIKE '%/postgresql.auto.conf'),
       'has_spock', to_regclass('spock.subscription') IS NOT NULL,
       'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
     FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline
@@ -3989,6 +3992,13 @@ jq_assess_database() {
           problem("\($subject) is down or behind: a test message has not arrived. Check the Postgres log of \($to)")
         else {kind: "proven"} end;
 
+    # An interrupted promotion or rebuild leaves this behind.
+    def judge_writability:
+      select(.state.is_read_only)
+      | problem("\(.node_name) refuses writes: run the interrupted command again, or "
+        + advise(.node_name; "ALTER SYSTEM RESET default_transaction_read_only; SELECT pg_reload_conf();"))
+      + {is_final: true};
+
     def judge_copies:
       .node_name as $node | .spock.syncing[]? | problem("\($node) has not finished copying \(.): check its Postgres log");
 
@@ -4031,7 +4041,7 @@ jq_assess_database() {
         else problem("the database is \(.state): see GET /v1/databases/\(.id)/tasks") end;
 
     [judge_status, ($instances[] | if .state then judge_patroni else judge_silence($primaries != []) end),
-      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries[] | judge_copies),
+      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries[] | judge_writability, judge_copies),
       ($gaps[] | judge_gap)] as $findings
     | (.spec.nodes | length) as $nodes
     | {

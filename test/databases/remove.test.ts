@@ -315,7 +315,7 @@ test('an accepted difference is counted and left alone, and verification repeats
 test.each([undefined, 'systemd'] as const)(
   '--rebuild dumps a survivor, and drops it with the lost node (%s)',
   async (orchestrator) => {
-    const { cluster, run, remove, read } = await loseHost2(orchestrator);
+    const { cluster, run, remove, read, write } = await loseHost2(orchestrator);
     storeCertificates(cluster);
     cluster.progress.n3 = { n2: 1000 };
     expectExit(await remove('--rebuild', 'db1=n9'), 64, 'its nodes are: n1, n2, n3');
@@ -333,10 +333,14 @@ test.each([undefined, 'systemd'] as const)(
     );
     expect(cluster.changes).toEqual([]);
 
+    // An earlier attempt's dump is outdated while the node is still there.
+    write('plan-recovery/run/dumped.db1.n1', '');
     cluster.failingCommand = null;
     expectExit(await remove('--rebuild', 'db1=n1'), 0, 'Dumping node n1');
     expect(cluster.changes).toEqual([update, removal]);
     expect(cluster.bodies[0]?.spec.nodes).toMatchObject([{ name: 'n3' }]);
+    expect(read('plan-recovery/run/db1.n1.dump')).toContain('dump');
+    expect(read('plan-recovery/run/db1.n1.dump.old')).toBe('');
     expect(read('plan-recovery/run/dropped.db1.n1')).toBe('');
     // The same option does not drop the new n1.
     expectExit(

@@ -2872,12 +2872,19 @@ get_node_to_rebuild() {
   if [[ -n "${node}" ]] && ! has_marker "dropped.${database}.${node}"; then echo "${node}"; fi
 }
 
-# The spec lacks the node from the moment that its removal is sent.
+# The spec lacks the node from the moment that its removal is sent. Until then, the node may have outgrown its dump.
+is_set_aside() {
+  local database="$1" node="$2"
+  local hosts
+  hosts=$(get_node_hosts "${database}" "${node}")
+  [[ -z "${hosts}" ]] && has_marker "dumped.${database}.${node}"
+}
+
 require_rebuildable_node() {
   local database="$1" node="$2"
   local directory choices
   directory=$(get_database_directory "${database}")
-  if has_marker "dumped.${database}.${node}"; then return 0; fi
+  if is_set_aside "${database}" "${node}"; then return 0; fi
   if ! jq -se --arg node "${node}" 'any(.[0].spec.nodes[]; .name == $node) and .[1].spec.nodes != []' \
     "${directory}"/{request,removal}.json >/dev/null; then
     choices=$(jq -r '[.spec.nodes[].name] | join(", ")' "${directory}/request.json")
@@ -2905,7 +2912,7 @@ set_node_aside() {
   local database="$1" node="$2"
   local directory dump_file="${RUN_DIR}/${database}.${node}.dump" name primaries instance others other
   directory=$(get_database_directory "${database}")
-  if has_marker "dumped.${database}.${node}"; then return 0; fi
+  if is_set_aside "${database}" "${node}"; then return 0; fi
   name=$(jq -r .spec.database_name "${directory}/database.json")
   primaries=$(get_database "${database}" | jq -c '[.instances[] | select(.postgres.role == "primary")]')
   instance=$(jq -r --arg node "${node}" 'first(.[] | select(.node_name == $node).id)' <<<"${primaries}")
@@ -2918,6 +2925,7 @@ set_node_aside() {
     if catch_up "${database}" "${name}" "${node}" "${instance}" "${other}"; then continue; fi
     add_repair_note "${database}" "${other} did not catch up with the old ${node}, whose rows are in ${DATA_DIR}/${dump_file}"
   done
+  if [[ -e "${dump_file}" ]]; then run mv --backup=numbered -T -- "${dump_file}" "${dump_file}.old"; fi
   info "Dumping node ${node} of database ${database} to ${DATA_DIR}/${dump_file}"
   if ! query_seconds=86400 run dump_instance "${database}" "${instance}" "${name}" "${dump_file}"; then
     info "$(tail -n 3 -- "${SCRATCH}/output")"

@@ -2269,6 +2269,7 @@ SQL
 #   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
 #   replicas     the instances that stream from it
 #   slots        the number of its logical replication slots
+#   is_read_only refuse-writes.sql is in force
 sql_instance_state() {
   cat <<'SQL'
     WITH xids AS (
@@ -2291,6 +2292,8 @@ sql_instance_state() {
       'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
       'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
       'slots', (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'logical'),
+      'is_read_only', EXISTS (SELECT FROM pg_file_settings
+        WHERE (name, setting) = ('default_transaction_read_only', 'on') AND sourcefile LIKE '%/postgresql.auto.conf'),
       'has_spock', to_regclass('spock.subscription') IS NOT NULL,
       'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
     FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline
@@ -3748,12 +3751,20 @@ get_node_to_rebuild() {
   if [[ -n "${node}" ]] && ! has_marker "dropped.${database}.${node}"; then echo "${node}"; fi
 }
 
+# The spec lacks the node from the moment that its removal is sent. Until then, the node may have outgrown its dump.
+is_set_aside() {
+  local database="$1" node="$2"
+  local hosts
+  hosts=$(get_node_hosts "${database}" "${node}")
+  [[ -z "${hosts}" ]] && has_marker "dumped.${database}.${node}"
+}
+
 # Stops the writes on a node, lets the others receive its last commits, and dumps it.
 set_node_aside() {
   local database="$1" node="$2"
   local directory dump_file="${RUN_DIR}/${database}.${node}.dump" name primaries instance others other
   directory=$(get_database_directory "${database}")
-  if has_marker "dumped.${database}.${node}"; then return 0; fi
+  if is_set_aside "${database}" "${node}"; then return 0; fi
   name=$(jq -r .spec.database_name "${directory}/database.json")
   primaries=$(get_database "${database}" | jq -c '[.instances[] | select(.postgres.role == "primary")]')
   instance=$(jq -r --arg node "${node}" 'first(.[] | select(.node_name == $node).id)' <<<"${primaries}")
@@ -3766,6 +3777,7 @@ set_node_aside() {
     if catch_up "${database}" "${name}" "${node}" "${instance}" "${other}"; then continue; fi
     add_repair_note "${database}" "${other} did not catch up with the old ${node}, whose rows are in ${DATA_DIR}/${dump_file}"
   done
+  if [[ -e "${dump_file}" ]]; then run mv --backup=numbered -T -- "${dump_file}" "${dump_file}.old"; fi
   info "Dumping node ${node} of database ${database} to ${DATA_DIR}/${dump_file}"
   if ! query_seconds=86400 run dump_instance "${database}" "${instance}" "${name}" "${dump_file}"; then
     info "$(tail -n 3 -- "${SCRATCH}/output")"
@@ -5392,6 +5404,13 @@ jq_assess_database() {
           problem("\($subject) is down or behind: a test message has not arrived. Check the Postgres log of \($to)")
         else {kind: "proven"} end;
 
+    # An interrupted promotion or rebuild leaves this behind.
+    def judge_writability:
+      select(.state.is_read_only)
+      | problem("\(.node_name) refuses writes: run the interrupted command again, or "
+        + advise(.node_name; "ALTER SYSTEM RESET default_transaction_read_only; SELECT pg_reload_conf();"))
+      + {is_final: true};
+
     def judge_copies:
       .node_name as $node | .spock.syncing[]? | problem("\($node) has not finished copying \(.): check its Postgres log");
 
@@ -5434,7 +5453,7 @@ jq_assess_database() {
         else problem("the database is \(.state): see GET /v1/databases/\(.id)/tasks") end;
 
     [judge_status, ($instances[] | if .state then judge_patroni else judge_silence($primaries != []) end),
-      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries[] | judge_copies),
+      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries[] | judge_writability, judge_copies),
       ($gaps[] | judge_gap)] as $findings
     | (.spec.nodes | length) as $nodes
     | {

@@ -366,7 +366,7 @@ repair_database() {
   decide "${database}" "${deadline}"
   local round=0 failures=0
   while [[ "${NEXT_ACTION}" == 'apply' ]]; do
-    # A deadlock or a concurrent insert may not happen again.
+    # A concurrent insert may not happen again.
     if ((failures == 2 || round == 10)); then
       NEXT_ACTION='refuse'
       break
@@ -2278,14 +2278,31 @@ sql_change_nodes() {
       SELECT target, xid FROM pg_temp.query(target, 'SELECT pg_current_xact_id()::xid') AS (xid bigint);
     END $$;
 
+    -- Leaves the node's transaction open. One that meets an application's lock gives up its own, and starts over.
+    CREATE FUNCTION pg_temp.write_node(target text, repair text, is_undoing boolean) RETURNS void LANGUAGE plpgsql AS $$
+    DECLARE deadline timestamptz := clock_timestamp() + patience * interval '1 s' FROM request;
+    BEGIN
+      LOOP
+        PERFORM pg_temp.execute(target, 'BEGIN');
+        BEGIN
+          IF is_undoing THEN PERFORM pg_temp.perform(target, format('pg_temp.undo_repair(%L)', repair));
+          ELSE PERFORM pg_temp.apply_plan(target, repair);
+          END IF;
+          RETURN;
+        EXCEPTION WHEN lock_not_available THEN
+          IF clock_timestamp() > deadline THEN RAISE 'an application keeps a lock on a row or table of the plan'; END IF;
+          PERFORM pg_temp.execute(target, 'ROLLBACK');
+          PERFORM pg_temp.perform(target, 'pg_replication_origin_session_reset()');
+          PERFORM pg_sleep(random() / 4);
+        END;
+      END LOOP;
+    END $$;
+
     CREATE FUNCTION pg_temp.change_node(target text, repair text, is_undoing boolean) RETURNS SETOF jsonb
     LANGUAGE plpgsql AS $$
     BEGIN
-      PERFORM pg_temp.execute(target, 'BEGIN');
       BEGIN
-        IF is_undoing THEN PERFORM pg_temp.perform(target, format('pg_temp.undo_repair(%L)', repair));
-        ELSE PERFORM pg_temp.apply_plan(target, repair);
-        END IF;
+        PERFORM pg_temp.write_node(target, repair, is_undoing);
         PERFORM pg_temp.perform(target, 'pg_temp.close_sandbox()');
         RETURN QUERY SELECT jsonb_build_object('node', target) || to_jsonb(counts) FROM pg_temp.query(target, $sql$
           SELECT table_name, count(*) - count(old_row), count(old_row || new_row), count(*) - count(new_row)
@@ -3564,6 +3581,9 @@ sql_write_rows() {
       CREATE TABLE IF NOT EXISTS plan_recovery.changes (repair text, xid xid8, at timestamptz, table_name text,
         key text[], old_row jsonb, new_row jsonb, is_undone boolean);
       REVOKE ALL ON SCHEMA plan_recovery FROM PUBLIC;
+      -- In a deadlock, the repair has to give up before Postgres aborts the application's transaction.
+      PERFORM set_config('lock_timeout', greatest(setting::int / 10, 1)::text, true)
+      FROM pg_settings WHERE name = 'deadlock_timeout';
     END $$;
 
     -- Runs a statement that returns each key with its old and its new row, and records those.

@@ -36,7 +36,7 @@ input | . as $database | input as $evidence | input as $gaps
     else problem("the database is \(.state): see GET /v1/databases/\(.id)/tasks") end;
 
 [judge_status, ($instances[] | if .state then judge_patroni else judge_silence($primaries != []) end),
-  (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries[] | judge_copies),
+  (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries[] | judge_writability, judge_copies),
   ($gaps[] | judge_gap)] as $findings
 | (.spec.nodes | length) as $nodes
 | {

@@ -29,6 +29,13 @@ def judge_subscription($provider; $had_failed):
       problem("\($subject) is down or behind: a test message has not arrived. Check the Postgres log of \($to)")
     else {kind: "proven"} end;
 
+# An interrupted promotion or rebuild leaves this behind.
+def judge_writability:
+  select(.state.is_read_only)
+  | problem("\(.node_name) refuses writes: run the interrupted command again, or "
+    + advise(.node_name; "ALTER SYSTEM RESET default_transaction_read_only; SELECT pg_reload_conf();"))
+  + {is_final: true};
+
 def judge_copies:
   .node_name as $node | .spock.syncing[]? | problem("\($node) has not finished copying \(.): check its Postgres log");
 

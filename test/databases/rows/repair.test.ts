@@ -491,3 +491,28 @@ test("keys of an extension's type, or of a domain, are found without the search 
   expectExit(await removeN3(), 0, 'on n2 (61 updates)');
   expectEqual('users', 'moods');
 });
+
+test('a repair yields to an application that it would deadlock with', async () => {
+  const { commit, loseN3, removeN3, lock, expectEqual, readLog } = await startSurvivors(
+    `${orders}; CREATE TABLE queue (id int PRIMARY KEY)`,
+  );
+  await commit('n3', 'INSERT INTO orders VALUES (1)');
+  await loseN3("UPDATE orders SET note = 'new'; INSERT INTO queue VALUES (1)");
+  const application = await lock('n2', 'queue', 'SHARE');
+  const removal = removeN3();
+  await application.untilAwaited();
+  // By then the repair has made its only check for a deadlock, if it is still waiting.
+  application.release('SELECT pg_sleep(1.5); SELECT FROM orders FOR UPDATE; COMMIT;');
+  expectExit(await removal, 0, 'on n2 (1 insert, 1 update)');
+  expect(readLog('n2')).not.toContain('deadlock detected');
+  expectEqual('orders', 'queue');
+});
+
+test('a node that an abandoned rebuild has left read-only is not ok', async () => {
+  const { call, verify, followAdvice } = await startSurvivors(orders);
+  expectExit(await call('remove-host-3', 'load_databases; set_read_only db1 db1-n2-n2 on'), 0);
+  const result = await verify();
+  expectExit(result, 75, /db1 +BROKEN .*n2 refuses writes/u);
+  followAdvice(result.output);
+  expectExit(await verify(), 0, /db1 +ok/u);
+});

@@ -120,7 +120,10 @@ export async function startSurvivors(schema: string) {
         't',
       );
     await isLocked(true);
-    return { untilAwaited: () => isLocked(false), release: () => void psql.stdin.end() };
+    return {
+      untilAwaited: () => isLocked(false),
+      release: (statements = '') => void psql.stdin.end(statements),
+    };
   }
 
   const rowsOf = (node: Survivor, ...tables: readonly string[]) =>

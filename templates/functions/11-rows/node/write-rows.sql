@@ -12,6 +12,9 @@ BEGIN
   CREATE TABLE IF NOT EXISTS plan_recovery.changes (repair text, xid xid8, at timestamptz, table_name text,
     key text[], old_row jsonb, new_row jsonb, is_undone boolean);
   REVOKE ALL ON SCHEMA plan_recovery FROM PUBLIC;
+  -- In a deadlock, the repair has to give up before Postgres aborts the application's transaction.
+  PERFORM set_config('lock_timeout', greatest(setting::int / 10, 1)::text, true)
+  FROM pg_settings WHERE name = 'deadlock_timeout';
 END $$;
 
 -- Runs a statement that returns each key with its old and its new row, and records those.
