@@ -61,7 +61,7 @@
 #       etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]  @quarantine_instance:9
 #       etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]  @quarantine_instance:11
 #       docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]  @restart_instance:5
-#       psql SELECT pg_copy_logical_replication_slot(...)  (renames each Spock slot to plan_recovery_<subscriber>)  [if the database has other nodes]  @park_slots:9
+#       psql SELECT pg_copy_logical_replication_slot(...)  (renames each Spock slot to plan_recovery_<subscriber>)  [if the database has other nodes]  @park_slots:14
 #       etcdctl del plan-recovery/promotions/<node>  @save_promotion:4
 #       etcdctl put plan-recovery/promotions/<node>  @save_promotion:7
 #       psql ALTER SYSTEM ... default_transaction_read_only  (on, until the new primary is prepared)  [if an instance is left out, or the replica has no copy of a slot yet]  @set_read_only:6
@@ -2327,8 +2327,10 @@ get_instance_access() (
   exec {lock}>>"${access_file}"
   flock "${lock}" # instances are queried side by side
   if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}" 2>/dev/null; then return 0; fi
-  get_database_resources "${database}" | jq_list_instance_access -c >"${access_file}" \
-    && jq -nce --arg id "${instance}" 'input[$id]' "${access_file}"
+  get_database_resources "${database}" | jq_list_instance_access -c >"${access_file}" || return
+  if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}"; then return 0; fi
+  get_keys_below "/patroni/${database}:" 3>/dev/null | jq_list_new_instance_access -nc "${access_file}" - \
+    | jq -ce --arg id "${instance}" '.[$id]'
 )
 
 # Prints the database's instances that belong on this host but have no data directory here.
@@ -2898,6 +2900,18 @@ jq_list_instance_access() {
     | with_entries(select(.value.connection_info) | .value = .value.connection_info + $certificates[.key])' "$@"
 }
 
+# == list-new-instance-access.jq
+
+# Reads the result of jq_list_instance_access and the Patroni keys of the database, and adds the instances that a running
+# update has created. Any instance's certificate admits the superuser there.
+jq_list_new_instance_access() {
+  jq '
+    input as $known | input | to_entries
+    | map((.value.conn_url? | strings | capture("//\\[?(?<PeerHost>[^]/]+?)\\]?:(?<PeerPort>[0-9]+)/")) as $address
+      | {(.key | sub(".*/"; "")): (first($known[]) + $address)})
+    | add + $known' "$@"
+}
+
 # == list-replicated-nodes.jq
 
 # Reads the instances and Patroni's keys, and prints the nodes for get_replicated_nodes.
@@ -2943,6 +2957,7 @@ jq_list_stopped_instances() {
 #   tables          {TABLE: [{set, columns, filter}]}; `parents` and `partitions` are {TABLE: true} for those of these kinds
 #   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
 #   copied_mb       what the running copies have received, or null
+#   slots           its valid replication slots; `idle_slots` are those of Spock that no subscriber is using
 #   sequences       {SEQUENCE: {...}} with the next value and the column that takes it. Numbers are text, which jq cannot round
 #   views           [{name, is_populated}] of the materialized views, in the order of their creation
 sql_node_profile() {
@@ -2964,7 +2979,8 @@ sql_node_profile() {
         WHERE relkind IN ('r', 'p', 'S', 'm') AND relpersistence <> 't'
           AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake', 'plan_recovery')),
       memberships AS (
-        SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name, 'columns', set_att_list,
+        SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name,
+          'columns', CASE WHEN set_att_list[1] = set_att_list[2] THEN NULL ELSE set_att_list END, -- see set-column-lists.sql
           'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
         FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
         -- Baselines spell a filter for the user's search path. This query has been parsed by the time that it is set.
@@ -3007,6 +3023,8 @@ sql_node_profile() {
         WHERE sync_relname IS NOT NULL AND sync_status NOT IN ('r', 'y')),
       'copied_mb', (SELECT floor(sum(bytes_processed) / 1e6) FROM pg_stat_progress_copy WHERE command = 'COPY FROM'),
       'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
+      'idle_slots', ARRAY(SELECT slot_name FROM pg_replication_slots
+        WHERE database = current_database() AND slot_name LIKE 'spk\_%' AND NOT active AND wal_status <> 'lost'),
       'sequences', (SELECT coalesce(jsonb_object_agg(name, entry), '{}') FROM sequences
         WHERE coalesce(expression, '') NOT LIKE '%snowflake.%'),
       'views', ARRAY(SELECT jsonb_build_object('name', name, 'is_populated', relispopulated) FROM relations
@@ -3589,6 +3607,11 @@ park_slots() {
   local database="${scope%%:*}" name sql peers progress record
   name=$(get_database "${database}" | jq -r '.spec | select(.nodes[1]).database_name') || return
   if [[ -z "${name}" ]]; then return 0; fi
+  sql=$(sql_has_synced_slots)
+  if [[ "$(ask_instance "${database}" "${instance}" "${name}" "${sql}")" == 'true' ]]; then
+    warn "Postgres synchronizes the slots of ${instance}, as it does with Spock 6, and these scripts cannot check those"
+    return 1
+  fi
   sql=$(sql_park_slots)
   # When: the database has other nodes
   # Change: psql SELECT pg_copy_logical_replication_slot(...) (renames each Spock slot to plan_recovery_<subscriber>)
@@ -4005,6 +4028,16 @@ sql_has_own_commits() {
 SQL
 }
 
+# == has-synced-slots.sql
+
+# Whether Postgres itself keeps this replica's slots in step with its primary's. It then lets nobody drop them.
+sql_has_synced_slots() {
+  cat <<'SQL'
+    SELECT to_jsonb(EXISTS (SELECT FROM pg_replication_slots AS slot
+      WHERE pg_is_in_recovery() AND database = current_database() AND to_jsonb(slot) @> '{"synced": true}'))
+SQL
+}
+
 # == list-peers.jq
 
 # Reads the record of the promotion of $node, its database and the profiles. Prints a line for each peer that can be dealt
@@ -4137,12 +4170,13 @@ SQL
 
 # == unpark-slot.sql
 
-# Gives a parked slot the name that its subscriber asks for. Without a name, it is only dropped.
+# Gives a parked slot the name that its subscriber asks for. Without a name, or if a limit on its WAL has invalidated
+# it, it is only dropped.
 # Writes: pg_copy_logical_replication_slot and pg_drop_replication_slot
 sql_unpark_slot() {
   fill_sql "$@" <<'SQL'
     SELECT pg_copy_logical_replication_slot(slot_name, :'slot') FROM pg_replication_slots
-    WHERE slot_name = 'plan_recovery_' || :'peer' AND :'slot' <> ''
+    WHERE slot_name = 'plan_recovery_' || :'peer' AND :'slot' <> '' AND wal_status IS DISTINCT FROM 'lost'
       AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = :'slot');
     SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = 'plan_recovery_' || :'peer'
 SQL

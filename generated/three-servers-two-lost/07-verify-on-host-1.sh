@@ -1826,8 +1826,10 @@ get_instance_access() (
   exec {lock}>>"${access_file}"
   flock "${lock}" # instances are queried side by side
   if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}" 2>/dev/null; then return 0; fi
-  get_database_resources "${database}" | jq_list_instance_access -c >"${access_file}" \
-    && jq -nce --arg id "${instance}" 'input[$id]' "${access_file}"
+  get_database_resources "${database}" | jq_list_instance_access -c >"${access_file}" || return
+  if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}"; then return 0; fi
+  get_keys_below "/patroni/${database}:" 3>/dev/null | jq_list_new_instance_access -nc "${access_file}" - \
+    | jq -ce --arg id "${instance}" '.[$id]'
 )
 
 # Prints the database's instances that belong on this host but have no data directory here.
@@ -2445,6 +2447,18 @@ jq_list_instance_access() {
     | with_entries(select(.value.connection_info) | .value = .value.connection_info + $certificates[.key])' "$@"
 }
 
+# == list-new-instance-access.jq
+
+# Reads the result of jq_list_instance_access and the Patroni keys of the database, and adds the instances that a running
+# update has created. Any instance's certificate admits the superuser there.
+jq_list_new_instance_access() {
+  jq '
+    input as $known | input | to_entries
+    | map((.value.conn_url? | strings | capture("//\\[?(?<PeerHost>[^]/]+?)\\]?:(?<PeerPort>[0-9]+)/")) as $address
+      | {(.key | sub(".*/"; "")): (first($known[]) + $address)})
+    | add + $known' "$@"
+}
+
 # == list-stopped-instances.jq
 
 # Reads a database's tasks, oldest first, and prints the instances that were stopped and not started again. A crashed
@@ -2468,6 +2482,7 @@ jq_list_stopped_instances() {
 #   tables          {TABLE: [{set, columns, filter}]}; `parents` and `partitions` are {TABLE: true} for those of these kinds
 #   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
 #   copied_mb       what the running copies have received, or null
+#   slots           its valid replication slots; `idle_slots` are those of Spock that no subscriber is using
 #   sequences       {SEQUENCE: {...}} with the next value and the column that takes it. Numbers are text, which jq cannot round
 #   views           [{name, is_populated}] of the materialized views, in the order of their creation
 sql_node_profile() {
@@ -2489,7 +2504,8 @@ sql_node_profile() {
         WHERE relkind IN ('r', 'p', 'S', 'm') AND relpersistence <> 't'
           AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake', 'plan_recovery')),
       memberships AS (
-        SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name, 'columns', set_att_list,
+        SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name,
+          'columns', CASE WHEN set_att_list[1] = set_att_list[2] THEN NULL ELSE set_att_list END, -- see set-column-lists.sql
           'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
         FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
         -- Baselines spell a filter for the user's search path. This query has been parsed by the time that it is set.
@@ -2532,6 +2548,8 @@ sql_node_profile() {
         WHERE sync_relname IS NOT NULL AND sync_status NOT IN ('r', 'y')),
       'copied_mb', (SELECT floor(sum(bytes_processed) / 1e6) FROM pg_stat_progress_copy WHERE command = 'COPY FROM'),
       'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
+      'idle_slots', ARRAY(SELECT slot_name FROM pg_replication_slots
+        WHERE database = current_database() AND slot_name LIKE 'spk\_%' AND NOT active AND wal_status <> 'lost'),
       'sequences', (SELECT coalesce(jsonb_object_agg(name, entry), '{}') FROM sequences
         WHERE coalesce(expression, '') NOT LIKE '%snowflake.%'),
       'views', ARRAY(SELECT jsonb_build_object('name', name, 'is_populated', relispopulated) FROM relations
@@ -2771,6 +2789,7 @@ jq_compare_schemas() {
 
 # This node's `schema`, as {OBJECT: {PART: DEFINITION}}, and the `local` tables that it does not replicate. It reads only
 # the catalogs. Materialized views and sequences belong to each node, and are left out. So are the objects of extensions.
+# `digests` has both in the short form that a baseline keeps, as {OBJECT: {definition}}.
 #
 # A copied node has parsed its expressions twice, which moves casts and parentheses, and nodes may generate different
 # names for constraints and indexes. So those go by their text, without the casts and parentheses.
@@ -2828,10 +2847,13 @@ sql_describe_schema() {
       parts AS (
         SELECT parent, jsonb_object_agg(regexp_replace(coalesce(part, ''),
           '::(character varying|double precision|[a-z_.]+)([[][]])?|[()]', '', 'g'), definition) AS parts
-        FROM objects GROUP BY 1)
-    SELECT jsonb_build_object('schema', coalesce(jsonb_object_agg(parent, parts), '{}'), 'local', ARRAY(
-      SELECT oid::regclass::text FROM pg_class WHERE relkind IN ('r', 'p') AND oid NOT IN (SELECT id FROM relations)
-        AND relnamespace IN (SELECT oid FROM schemas)))
+        FROM objects GROUP BY 1),
+      local AS (
+        SELECT oid::regclass::text AS name FROM pg_class WHERE relkind IN ('r', 'p') AND oid NOT IN (SELECT id FROM relations)
+          AND relnamespace IN (SELECT oid FROM schemas))
+    SELECT jsonb_build_object('schema', coalesce(jsonb_object_agg(parent, parts), '{}'), 'local', ARRAY(TABLE local),
+      'digests', (SELECT coalesce(jsonb_object_agg(name, jsonb_build_object('definition', digest)), '{}') FROM (
+        SELECT parent, to_hex(hashtext(parts::text)) FROM parts UNION ALL SELECT name, 'local' FROM local) AS d (name, digest)))
     FROM parts
 SQL
 }
@@ -3324,12 +3346,13 @@ SQL
 
 # == unpark-slot.sql
 
-# Gives a parked slot the name that its subscriber asks for. Without a name, it is only dropped.
+# Gives a parked slot the name that its subscriber asks for. Without a name, or if a limit on its WAL has invalidated
+# it, it is only dropped.
 # Writes: pg_copy_logical_replication_slot and pg_drop_replication_slot
 sql_unpark_slot() {
   fill_sql "$@" <<'SQL'
     SELECT pg_copy_logical_replication_slot(slot_name, :'slot') FROM pg_replication_slots
-    WHERE slot_name = 'plan_recovery_' || :'peer' AND :'slot' <> ''
+    WHERE slot_name = 'plan_recovery_' || :'peer' AND :'slot' <> '' AND wal_status IS DISTINCT FROM 'lost'
       AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = :'slot');
     SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = 'plan_recovery_' || :'peer'
 SQL
@@ -3342,10 +3365,10 @@ SQL
 # State in plan-recovery/, on disk or in etcd: retired
 
 # == opening.sh
-# A copied node is added in two updates. The first creates it, closed to clients by a rule in its pg_hba_conf. The second,
-# the opening, takes the rule out again and adds what had to wait:
+# A copied node is added in two updates. The first creates it, closed to clients by a rule in its pg_hba_conf and by
+# another port. The second, the opening, undoes both and adds what had to wait:
 #   services   they cannot start while their node rejects them
-#   replicas   see back_up_before_replicas
+#   replicas   see jq_build_first_update and back_up_before_replicas
 # A restored node is closed and opened in the same way.
 
 # The Control Plane puts the rules for its own users, which Spock and Patroni connect as, ahead of this one.
@@ -3685,7 +3708,7 @@ build_database_report() {
       row=$(add_closed_nodes "${database}" "${row}") || die_etcd_unreadable
       repairs=$(list_repairs "${row}")
       row=$(jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
-        '.notes = .excuses + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}")
+        '.notes = .excuses + .chores + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}")
       add_schema_differences "${database}" "${row}" </dev/null
     done <<<"${rows}"
   fi
@@ -3784,7 +3807,7 @@ verify_databases() {
 get_database_row() {
   local database="$1"
   local file="${SCRATCH}/sampled-${database}.json" evidence gaps registered restart
-  local stopped='' lost='' quarantined='' held='' failed_before=''
+  local stopped='' lost='' quarantined='' held='' paused='' failed_before=''
   if [[ -e "${RUN_DIR}/failed-before" ]]; then failed_before=$(<"${RUN_DIR}/failed-before"); fi
   get_database "${database}" >"${SCRATCH}/sampled-${database}.json" || return
   if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
@@ -3801,6 +3824,8 @@ get_database_row() {
   fi
   if jq -e 'any(.[]; .state | not)' <<<"${evidence}" >/dev/null; then
     stopped=$(list_stopped_instances "${database}") || return
+    paused=$(get_keys_below "/patroni/${database}:" \
+      | jq -r 'to_entries[] | select(.value.pause? == true).key | select(endswith("/config")) | rtrimstr("/config")') || return
     lost=$(list_lost_instances "${database}") || return
     quarantined=$(get_quarantined_instances | jq -r --arg id "${database}" 'select(.database == $id).id') || return
   fi
@@ -3809,7 +3834,8 @@ get_database_row() {
   restart=$(describe_restarting_instance INSTANCE)
   jq_assess_database -nc --rawfile failed <(printf '%s' "${failed_before}") \
     --arg stopped "${stopped}" --arg lost "${lost}" --arg registered "${registered}" --arg restart "${restart}" \
-    --arg quarantined "${quarantined}" --arg held "${held}" --arg host "${HOST}" "${file}" - <<<"${evidence} ${gaps}"
+    --arg quarantined "${quarantined}" --arg held "${held}" --arg paused "${paused}" --arg host "${HOST}" \
+    "${file}" - <<<"${evidence} ${gaps}"
 }
 
 # Reads the evidence about a database, and prints what its nodes lack: see jq_find_gaps.
@@ -3916,7 +3942,7 @@ jq_add_verdict() {
 # == assess-database.jq
 
 # Reads a database, its evidence and its gaps, and prints its row of the final table. $failed, $stopped, $lost,
-# $registered, $quarantined and $held list ids, one per line. $restart says how to restart INSTANCE.
+# $registered, $quarantined, $held and $paused list ids, one per line. $restart says how to restart INSTANCE.
 jq_assess_database() {
   jq '
     # Judges one node'\''s instances. Each finding has a text and one of these kinds:
@@ -3937,6 +3963,8 @@ jq_assess_database() {
       elif listed($lost) and $has_primary then
         problem("\(.id) has no data on \($host): mount its disk, or rebuild it with bash recover.sh --database \(.database_id)")
       elif listed($lost) then problem("\(.id) has no data on \($host): mount its disk, or restore a database backup")
+      elif {id: .node_name} | listed($paused) then
+        problem("\(.id) does not answer, and a paused Patroni does not start Postgres: run patronictl resume on \(.host_id)")
       elif .status | IN("available", "backing_up") then
         unknown("could not query \(.id) from \($host): plan-recovery/log says why")
       else problem("\(.id) is \(.status)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)") end;
@@ -4002,6 +4030,12 @@ jq_assess_database() {
     def judge_copies:
       .node_name as $node | .spock.syncing[]? | problem("\($node) has not finished copying \(.): check its Postgres log");
 
+    # Reads the primaries of all nodes. A slot that no subscription names retains WAL until the disk is full.
+    def list_unused_slots:
+      select(all(.spock)) | . as $primaries | .[] | .node_name as $node
+      | ((.spock.idle_slots // []) - [$primaries[].spock.subscriptions[$node].slot])[]
+      | "the slot \(.) has no subscriber, and retains WAL: " + advise($node; "SELECT pg_drop_replication_slot(\u0027\(.)\u0027);");
+
     # See find-gaps.jq. Waiting closes a gap only if a replicated statement was on its way.
     def judge_gap:
       problem(if .sql then "\(.text): \(advise(.node; .sql))" else .text end)
@@ -4055,6 +4089,7 @@ jq_assess_database() {
       problems: ($findings | texts("problem")),
       unknowns: ($findings | texts("unknown")),
       excuses: ($findings | texts("excused")),
+      chores: [$primaries | select(length == $nodes) | list_unused_slots],
       is_final: any($findings[]; .is_final),
       new_repairs: [$findings[].repair | values]
     }' "$@"

@@ -31,3 +31,15 @@ check_database_exposure() {
     add_result "${WARNING}" "the last rehearsal found no backup of database ${database} from the 8 days before it"
   fi
 }
+
+check_obstacles() {
+  local database blocking all
+  if [[ ! -r plan-recovery/obstacles ]]; then return 0; fi
+  while read -r database blocking all; do
+    add_metric database_rebuild_obstacles "${blocking}" 'What keeps a lost node from being rebuilt.' "database=\"${database}\""
+    add_metric database_rebuild_risks "$((all - blocking))" 'What may make a rebuild fail.' "database=\"${database}\""
+    if ((blocking > 0)); then
+      add_result "${WARNING}" "a lost node of database ${database} could not be rebuilt: the rehearsal says why"
+    fi
+  done <plan-recovery/obstacles
+}

@@ -138,7 +138,7 @@ export async function respond(
 function readApi(cluster: Cluster, path: string): unknown {
   const { database, samples, hosts, tasks } = cluster;
   if (path === '/v1/hosts') return { hosts };
-  if (path === '/v1/openapi.json') return { properties: { pg_hba_conf: {} } };
+  if (path === '/v1/openapi.json') return { properties: { pg_hba_conf: {}, post_init: {} } };
   if (path === '/v1/databases') {
     return { databases: database.state === 'deleted' ? [] : [{ ...database, spec: undefined }] };
   }

@@ -40,6 +40,7 @@ export interface Answers {
   readonly syncEvent?: () => number;
   readonly streamedMegabytes?: () => number;
   readonly backedUpMegabytes?: () => number;
+  readonly copy?: () => object;
   readonly hasCommits?: boolean | null;
   readonly disk?: object;
   readonly irregularities?: object | null;
@@ -76,7 +77,12 @@ export function answerQuery(
     local_host: () => perNode({ id: 1, dsn: 'host=node' }),
     has_discards: () => (answers.irregularities === null ? null : { ...answers.irregularities }),
     of_extensions: () =>
-      answers.schema === null ? null : { schema: { ...answers.schema }, local: [] },
+      answers.schema === null ? null : { schema: { ...answers.schema }, local: [], digests: {} },
+    pg_db_role_setting: () => ({}),
+    is_blocking: () => ({ obstacles: [], needs: [] }),
+    has_failed: answers.copy ?? (() => ({})),
+    'plan.sources': () => true,
+    pg_drop_replication_slot: () => true,
     'pg_service.conf': () => true,
     '-wFc': () => 'dump',
     'ALTER SYSTEM': () => true,

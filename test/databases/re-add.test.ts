@@ -68,11 +68,12 @@ test('adds the node and its service to the current spec, from the most complete 
 });
 
 const closingRule = expect.stringMatching(/^host all all all reject #/u);
+const portComment = expect.stringMatching(/^# port .*: 5433$/u);
 
 test('a new node stays closed until it is verified, and its services wait for that', async () => {
   const database = readRecording('with-service');
   const rules = ['hostssl all app 10.0.0.0/8 cert', 'host all all all reject'];
-  Object.assign(database.spec.nodes[1] ?? {}, { pg_hba_conf: rules });
+  Object.assign(database.spec.nodes[1] ?? {}, { pg_hba_conf: rules, port: 5433 });
   const { cluster, reAdd, call, read } = await replaceHost2(database);
   cluster.postgres['db1-n1-689qacsi'] = { received: { n2: { lsn: 0 } } };
   expectExit(
@@ -83,7 +84,7 @@ test('a new node stays closed until it is verified, and its services wait for th
     '--skip-verification db1',
   );
   expect(cluster.bodies[0]?.spec).toMatchObject({
-    nodes: [{}, {}, { name: 'n2', pg_hba_conf: [closingRule, ...rules] }],
+    nodes: [{}, {}, { name: 'n2', port: 0, pg_hba_conf: [closingRule, ...rules, portComment] }],
     services: [],
   });
   expect(read('plan-recovery/closed/db1')).toBe('n2\n');
@@ -91,7 +92,7 @@ test('a new node stays closed until it is verified, and its services wait for th
   expectExit(await call('verify', 'verify_databases'), 75, /db1 +BROKEN.* n2 is closed/u);
   expectExit(await reAdd(), 0, 'Opening node n2');
   expect(cluster.database.spec).toMatchObject({
-    nodes: [{}, {}, { name: 'n2', pg_hba_conf: rules }],
+    nodes: [{}, {}, { name: 'n2', port: 5433, pg_hba_conf: rules }],
     services: [{ service_id: 'rest', host_ids: ['host-2'] }],
   });
   expect(() => read('plan-recovery/closed/db1')).toThrow('ENOENT');
@@ -279,15 +280,14 @@ test('a copy is waited for while it grows, and reported when it stalls', async (
   const path = '/v1/databases/db1/tasks/t';
   const entry = { timestamp: 'TIME', fields: { resource_type: 'database.subscription' } };
   cluster.overrides.set(`GET ${path}/log?limit=100`, [200, { entries: [entry] }]);
-  cluster.onRequest = () => {
-    const member = { xlog_location: Math.min(Number(read('clock')), 240) * 1e6 };
-    cluster.etcd.set('/patroni/db1:n2/members/db1-n2-9ptayhma', JSON.stringify(member));
-  };
+  cluster.etcd.set('/patroni/db1:n2/leader', 'db1-n2-9ptayhma');
+  const copy = () => ({ size_mb: Math.min(Number(read('clock')), 240), applied_mb: 7 });
+  cluster.postgres['db1-n2-9ptayhma'] = { copy };
   expectExit(
     await call('re-add-host-2', `load_databases; wait_for_task copy ${path} db1`),
     75,
-    '(180 s): running, working on a subscription since TIME, n2 has written 180 MB',
-    'n2 has written 240 MB, no progress for 600 s',
+    '(180 s): running, working on a subscription since TIME, n2 has 180 MB',
+    'n2 has 240 MB, and is 7 MB into the WAL of the others, no progress for 600 s',
   );
 
   const finished = { ...entry, fields: { ...entry.fields, duration_ms: 1 } };
@@ -545,4 +545,48 @@ test("an instance's address is read from etcd once, and again after an update", 
   const commands = `${job}; load_databases; ${show}; ${show}; start_job job db1; wait_for_jobs; ${show}`;
   expectExit(await call('re-add-host-2', commands), 0, '5432\n5432\n5432\n6543\n6543\n');
   expect(cluster.commands.filter((command) => command.endsWith(key))).toHaveLength(4);
+});
+
+test('a copy that has failed is cancelled at once, with its cause, and the same command starts over', async () => {
+  const { cluster, reAdd } = await replaceHost2();
+  const { instances } = cluster.database;
+  // The Control Plane records a new instance only when its update ends.
+  const survivors = instances.filter(({ node_name }) => node_name !== 'n2');
+  cluster.etcd.set(
+    '/resource_state/db1',
+    describeResources({ ...cluster.database, instances: survivors }),
+  );
+  const member = { conn_url: 'postgres://postgres-db1-n2-9ptayhma:5432/postgres' };
+  cluster.etcd.set('/patroni/db1:n2/members/db1-n2-9ptayhma', JSON.stringify(member));
+  cluster.etcd.set('/patroni/db1:n2/leader', 'db1-n2-9ptayhma');
+  const copy = () => ({ is_down: true, has_failed: true, errors: ['the cause', 'its effect'] });
+  cluster.postgres['db1-n2-9ptayhma'] = { copy };
+  cluster.task = { status: 'running' };
+  cluster.onRequest = (request) => {
+    if (request.endsWith('/cancel')) cluster.task = { status: 'canceled' };
+    else if (request === withdrawal && cluster.changes[1]) cluster.task = { status: 'completed' };
+  };
+  const failure = await reAdd();
+  expectExit(
+    failure,
+    70,
+    'n2 is not receiving, and has logged: the cause; its effect',
+    'Cancelled',
+  );
+  expect(failure.output).not.toContain('no progress');
+  cluster.postgres = {};
+  expectExit(await reAdd(), 0, 'Delete what the failed attempt has added', 'Opening node n2');
+});
+
+test('a replacement that lacks the version of the database is told which to install', async () => {
+  const { cluster, reAdd } = await replaceHost2();
+  Object.assign(cluster.database.spec, { postgres_version: '18.4', spock_version: '5' });
+  cluster.hosts = cluster.hosts.map((host) => ({
+    ...host,
+    supported_pgedge_versions: [
+      { postgres_version: host.id === 'host-2' ? '18.6' : '18.4', spock_version: '5' },
+    ],
+  }));
+  expectExit(await reAdd(), 78, 'host-2 lacks PostgreSQL 18.4 with Spock 5');
+  expect(cluster.changes).toEqual([]);
 });

@@ -454,3 +454,10 @@ test('the etcd member stays until the host has left the host list', async () => 
   expectExit(await remove(), 75, 'waiting for host-2 to leave the host list');
   expect(cluster.commands.join()).not.toContain('member remove');
 });
+
+test('a name that the Control Plane cannot put into a slot is refused, unless one node survives', async () => {
+  const { cluster, run } = await loseHost2();
+  cluster.database.spec.database_name = 'my-app';
+  expectExit(await run('remove-host-2'), 78, 'with the name my-app', '--rebuild db1=NODE');
+  expectExit(await run('remove-host-2', '--rebuild', 'db1=n3'), 3);
+});

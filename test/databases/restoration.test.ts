@@ -197,4 +197,15 @@ test('restores with the nearest later minor version, and never with an earlier o
   install('17.8', '17.11', '17.10', '18.1');
   expectExit(await reAdd('--apply', '--source-node', 'n1'), 0, 'Postgres 17.10');
   expect(cluster.bodies[0]?.spec.postgres_version).toBe('17.10');
+  expect(JSON.stringify(cluster.bodies[0])).not.toContain('output_plugin_libraries');
+});
+
+test('a later minor version that restricts output plugins is told to allow that of Spock', async () => {
+  const { cluster, reAdd } = await loseSite({ postgres_version: '18.4' });
+  const supported_pgedge_versions = [{ postgres_version: '18.6', spock_version: '5' }];
+  cluster.hosts = cluster.hosts.map((host) => ({ ...host, supported_pgedge_versions }));
+  expectExit(await reAdd('--apply', '--source-node', 'n1'), 0);
+  expect(cluster.bodies[0]?.spec.postgresql_conf).toMatchObject({
+    output_plugin_libraries: expect.stringContaining('spock_output'),
+  });
 });

@@ -251,3 +251,10 @@ test('a table that could not be compared after a loss is noted', async () => {
   expect(cluster.etcd.get('plan-recovery/verdicts/db1')).toContain('public.one_way');
   expect(cluster.etcd.has('plan-recovery/losses/db1/n1')).toBe(true);
 });
+
+test('an instance that a paused Patroni has not started is named as that', async () => {
+  const { cluster, call } = await startHost();
+  cluster.postgres['db1-n2-9ptayhma'] = null;
+  cluster.etcd.set('/patroni/db1:n2/config', JSON.stringify({ pause: true }));
+  expectExit(await call('verify', 'verify_databases'), 75, 'run patronictl resume on host-2');
+});

@@ -60,6 +60,7 @@ simulate() {
     done
     for name in database_losses_to_{read_only,last_copy} losses_to_lose_quorum; do values["${host}:${name}"]='2x90'; done
     for name in database_{off_host_repository,backup_age_seconds}; do values["${host}:${name}"]='1x90'; done
+    values["${host}:database_rebuild_obstacles"]='0x90'
     values["${host}:etcd_quota_bytes"]='100x90'
     values["${host}:api_certificate_expiry_timestamp_seconds"]='8640000x90'
     values["${host}:watch_timestamp_seconds"]='0+60x90'
@@ -114,6 +115,7 @@ expect 'a closed node' simulate 'NodeClosed:host-1' 'host-1:closed_nodes' '1x90'
 expect 'no off-host target' simulate 'OffHostCopyMissing:host-1' 'host-1:off_host_*' '_x90'
 expect 'a database with one copy' simulate 'DatabaseHasOneCopy:host-1 DatabaseHasNoRepository:host-1' \
   'host-1:database_losses_to_last_copy' '1x90' 'host-1:database_off_host_repository' '0x90'
+expect 'a database that cannot be rebuilt' simulate 'DatabaseCannotBeRebuilt:host-1' 'host-1:database_rebuild_obstacles' '1x90'
 expect 'an old database backup, and none' simulate 'DatabaseBackupMissing:host-1 DatabaseBackupMissing:host-2' \
   'host-1:database_backup_age_seconds' '700000x90' 'host-2:database_backup_age_seconds' '_x90'
 expect 'one loss would stop writes' simulate 'OneHostStopsWrites:host-1 OneHostStopsWrites:host-2' \

@@ -105,6 +105,11 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations: { summary: 'Losing one host loses database {{ $labels.database }} for good. Add an instance or an off-host repository' }
+      - alert: ControlPlaneDatabaseCannotBeRebuilt
+        expr: plan_database_rebuild_obstacles{cluster="acme"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: 'A lost node of database {{ $labels.database }} could not be rebuilt. The rehearsal on {{ $labels.host }} says why' }
       - alert: ControlPlaneDatabaseHasNoRepository
         expr: plan_database_off_host_repository{cluster="acme"} == 0
         for: 5m

@@ -5,8 +5,8 @@
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 #
 # Runs the checks of phase 1 as on a new machine that has only the archive, restores it in a temporary directory, and
-# starts etcd on it on loopback. It ends with a table of what the loss of which hosts would cost. The Control Plane and
-# its data are not touched. watch.sh reports the result.
+# starts etcd on it on loopback. It also checks that each database could get a lost node back, and ends with a table of
+# what the loss of which hosts would cost. The Control Plane and its data are not touched. watch.sh reports the result.
 #
 # Options:
 #   --apply   make the changes
@@ -21,6 +21,9 @@
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   check_rebuilds:
+#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #   create_backup:
 #       etcdctl snapshot save <file>  (for a new archive in plan-recovery/snapshots)  @create_backup:14
 #   restore_rehearsed_backup:
@@ -50,6 +53,8 @@ declare NEXT='nothing'
 readonly CLUSTER='acme'
 readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_HOST='host-1'
+declare RECOVERY_API='http://192.168.104.1:3000'
+declare RECOVERY_ETCD='https://192.168.104.1:2379'
 readonly LOOPBACK_ETCD='https://127.0.0.1:32379'
 readonly DOCKER_SOCKET='/var/run/docker.sock'
 readonly STACK='control-plane'
@@ -90,6 +95,7 @@ preflight() {
 }
 
 apply() {
+  step 'Check that each database could get a lost node back' check_rebuilds
   if [[ -z "${BACKUP_FILE}" ]]; then
     step '1.1 Save a backup, because there is no archive yet' create_backup
   fi
@@ -411,6 +417,13 @@ with_timeout() {
   wait "$!" || status=$?
   if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
   return "${status}"
+}
+
+# Prints the output of a query. One timeout on a busy host is no reason to stop.
+retry_once() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") || return
+  printf '%s\n' "${output}"
 }
 
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
@@ -805,6 +818,27 @@ api_request() {
   http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
 }
 
+# Prints the body of a successful GET on the recovery host, or fails.
+api_get() {
+  local path="$1"
+  api_request 15 -f "${RECOVERY_API}${path}"
+}
+
+# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result
+  body=$(api_get "${path}") || return
+  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 1
+  fi
+  printf '%s\n' "${result}"
+}
+
+# Prints the host entries as a JSON array, or fails.
+get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
+
 # == etcd-client.sh
 
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
@@ -834,6 +868,14 @@ get_key_root() {
     key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
   fi
   printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+get_stored_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_key_root)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }
 
 # == etcd-server.sh
@@ -2386,11 +2428,181 @@ get_intact_database_revision() {
 # == api.sh
 # Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
 
+get_database() {
+  local database="$1"
+  api_query "/v1/databases/${database}" -c 'select(.spec)'
+}
+
+# Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
+# They include private keys.
+get_database_resources() {
+  local database="$1"
+  get_stored_value "/resource_state/${database}" \
+    | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
+}
+
+# Prints an instance's address and certificates, or fails. They stay in memory until a task may have changed them, because
+# logging in to etcd takes as long as a query.
+get_instance_access() (
+  local database="$1" instance="$2"
+  local access_file="${SCRATCH}/access.${database}" lock
+  exec {lock}>>"${access_file}"
+  flock "${lock}" # instances are queried side by side
+  if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}" 2>/dev/null; then return 0; fi
+  get_database_resources "${database}" | jq_list_instance_access -c >"${access_file}" || return
+  if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}"; then return 0; fi
+  get_keys_below "/patroni/${database}:" 3>/dev/null | jq_list_new_instance_access -nc "${access_file}" - \
+    | jq -ce --arg id "${instance}" '.[$id]'
+)
+
 # Prints NODE, the number that pgBackRest gives the repository, whether this host has an instance of the node, and the
 # repository's endpoint or its path on the host.
 list_repositories() {
   local entry="$1"
   jq_list_repositories -r --arg host "${HOST}" <<<"${entry}"
+}
+
+# == patroni.sh
+# Reads what etcd stores about Postgres instances. Each node of a database is one Patroni cluster, or scope.
+
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+
+# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
+# == postgres.sh
+# Asks a Postgres instance what it holds.
+
+# Prints the result of the last statement as JSON, or null if the instance does not answer. The log then says why.
+ask_instance() {
+  local database="$1" instance="$2" database_name="$3" sql="$4"
+  local answer error_file="${SCRATCH}/error.${BASHPID}"
+  if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
+    && jq -nc input <<<"${answer##*$'\n'}" 2>/dev/null; then
+    return 0
+  fi
+  debug "could not query ${instance}: $(<"${error_file}")"
+  echo null
+}
+
+# == swarm/database-instances.sh
+# Finds and queries the Postgres instances of a Swarm cluster.
+
+can_query_database() { true; }
+
+# Prints the container of one of the database's instances on this host, or nothing.
+find_database_container() {
+  local database="$1"
+  local containers
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
+    --filter "label=pgedge.database.id=${database}") || return
+  echo "${containers%%$'\n'*}"
+}
+
+# Prints the result of a query on any host's instance. The superuser may only connect from the database's own
+# network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
+query_instance() {
+  local database="$1" instance="$2" database_name="$3" sql="$4"
+  local connection settings container
+  local -a psql_command
+  connection=$(get_connection "${database}" "${instance}") || return
+  settings=$(sql_configure_session)
+  psql_command=(env "PGDATABASE=${database_name}" psql -XAtwq -d "${connection}" -c "${settings}" -c "${sql}")
+  container=$(find_database_container "${database}") || return
+  if [[ -n "${container}" ]]; then
+    with_timeout "${query_seconds:-30}" 'docker' exec "${container}" "${psql_command[@]}"
+  else
+    # Rarely: the database has no instance on this host
+    run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
+  fi
+}
+
+get_connection() {
+  local database="$1" instance="$2"
+  get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
+    + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert) user=pgedge connect_timeout=10"'
+}
+
+# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
+# and certificates but not its data. Ordinary containers cannot attach to a database's network.
+run_beside_instance() (
+  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
+  local service="plan-recovery-query-${database}" ended='Complete|Failed|Rejected'
+  local instance_service option_lines lock status=0
+  local -a options
+  instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  option_lines=$(docker_retry service inspect "${instance_service}" | jq_list_query_options -r) || return
+  mapfile -t options <<<"${option_lines}"
+
+  exec {lock}>"${SCRATCH}/${service}.lock"
+  flock "${lock}" # a database's queries take turns with the one service
+  # Change: docker service rm ${service}
+  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
+  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
+  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
+    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
+  poll_until "${DEADLINE_SWARM}" "a container beside ${instance}" "Running|${ended}" probe_service_task "${service}" \
+    && poll_until "${query_seconds:-30}" "the query on ${instance}" "${ended}" probe_service_task "${service}" \
+    && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
+  docker_retry service rm "${service}" >/dev/null
+  return "${status}"
+)
+
+probe_service_task() {
+  local service="$1"
+  local state
+  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
+  echo "${state%% *}"
+}
+
+# == configure-session.sql
+
+# Begins every session of these scripts, so that no setting of the user's applies to it. With the user's search path, a
+# function of theirs could also take the place of a built-in one, and run as the superuser.
+sql_configure_session() {
+  cat <<'SQL'
+    SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+    SET search_path = pg_catalog, pg_temp;
+    DO $$ BEGIN
+      PERFORM set_config(name, value, false) FROM pg_settings JOIN (VALUES
+        ('statement_timeout', '0'), ('transaction_timeout', '0'), ('lock_timeout', '1 min'),
+        ('idle_session_timeout', '0'), ('idle_in_transaction_session_timeout', '0'),
+        ('default_transaction_read_only', 'off'), ('default_transaction_isolation', 'read committed'),
+        ('standard_conforming_strings', 'on'), ('array_nulls', 'on'), ('DateStyle', 'ISO'),
+        ('client_min_messages', 'error'), ('jit', 'off'),
+        ('spock.enable_ddl_replication', 'off'), ('event_triggers', 'off')) AS wanted (name, value) USING (name);
+    END $$;
+SQL
+}
+
+# == list-instance-access.jq
+
+# Reads a database's resources, and prints the address and the certificates of each instance that has been started.
+jq_list_instance_access() {
+  jq '
+    .["common.postgres_certs"] as $certificates
+    | .["database.instance"] // {}
+    | with_entries(select(.value.connection_info) | .value = .value.connection_info + $certificates[.key])' "$@"
+}
+
+# == list-new-instance-access.jq
+
+# Reads the result of jq_list_instance_access and the Patroni keys of the database, and adds the instances that a running
+# update has created. Any instance's certificate admits the superuser there.
+jq_list_new_instance_access() {
+  jq '
+    input as $known | input | to_entries
+    | map((.value.conn_url? | strings | capture("//\\[?(?<PeerHost>[^]/]+?)\\]?:(?<PeerPort>[0-9]+)/")) as $address
+      | {(.key | sub(".*/"; "")): (first($known[]) + $address)})
+    | add + $known' "$@"
 }
 
 # == list-repositories.jq
@@ -2402,7 +2614,8 @@ jq_list_repositories() {
     | [($node.orchestrator_opts // $spec.orchestrator_opts // {})[].extra_volumes[]?] as $volumes
     | ($node.backup_config // $spec.backup_config).repositories // [] | to_entries[] | (.key + 1) as $number | .value
     | (if .type | IN("posix", "cifs") | not then
-         "//" + (.s3_endpoint // .gcs_endpoint // .azure_endpoint // .type | sub("^.*//"; ""))
+         "//" + (if .azure_endpoint and .azure_account then "\(.azure_account)." else "" end) # its endpoint is a suffix
+         + (.s3_endpoint // .gcs_endpoint // .azure_endpoint // .type | sub("^.*//"; ""))
        else (.base_path // "/") as $path
          | [$volumes[] | select(.destination_path as $target | "\($path)/" | startswith("\($target)/"))]
          | max_by(.destination_path | length)
@@ -2411,13 +2624,158 @@ jq_list_repositories() {
     | "\($node.name) \($number) \(any($node.host_ids[]; . == $host)) \($place)"' "$@"
 }
 
+# == swarm/list-query-options.jq
+
+# Reads an instance's service, and prints the arguments for another one on the same node, with its networks, its
+# certificates and its image.
+jq_list_query_options() {
+  jq '
+    .[0].Spec.TaskTemplate
+    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
+      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
+        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
+      .ContainerSpec.Image' "$@"
+}
+
+# ==== 13. Replacement =================================================================================================
+# Takes destroyed hosts out of their databases and the cluster, and gives their replacements the nodes back. A database without a
+# surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
+
+# == obstacles.sh
+# Could a node of this database be rebuilt, or restored? The rehearsal asks that on a calm day, the removal before it
+# drops a node, and the addition before it copies one.
+
+# Prints {obstacles, needs}: see sql_find_obstacles. Only the instances on the hosts of the request are asked.
+get_obstacles() {
+  local database_file="$1" request_file="$2" survivors="$3"
+  local database name instances='' instance sql has_scripts
+  database=$(jq -r .id "${database_file}")
+  name=$(jq -r .spec.database_name "${database_file}")
+  if ((survivors > 0)) && can_query_database "${database_file}"; then
+    instances=$(jq -nr 'input.spec.nodes as $nodes | input.instances[]? | . as $instance
+      | select(any($nodes[]; .name == $instance.node_name and .source_node == null and IN(.host_ids[]; $instance.host_id))).id' \
+      "${request_file}" "${database_file}")
+  fi
+  has_scripts=$(api_query /v1/openapi.json 'any(.. | objects; has("post_init"))' 2>/dev/null) || has_scripts=null
+  sql=$(sql_find_obstacles)
+  {
+    jq -c --arg id "${database}" '{$id, spec}' "${request_file}"
+    echo "${HOST_ENTRIES}"
+    for instance in ${instances}; do ask_instance "${database}" "${instance}" "${name}" "${sql}"; done
+  } | jq_list_obstacles -nc --argjson survivors "${survivors}" --argjson has_scripts "${has_scripts}" --arg host "${HOST}"
+}
+
+# Reads the result of get_obstacles.
+warn_of_obstacles() {
+  local database="$1"
+  local text
+  jq -r '(.obstacles[:10][] | "\(if .is_blocking then "cannot" else "may fail to" end) rebuild a node: \(.text)"),
+    (.obstacles[10:] | select(. != []) | "has \(length) more obstacles")' \
+    | while read -r text; do warn "database ${database} ${text}"; done
+}
+
+# == find-obstacles.sql
+
+# What would keep a new node from being copied from this one, as `obstacles`: [{text, is_blocking}]. One that is not
+# blocking may not strike. It reads only the catalogs. `needs` is what the new node's host has to have installed.
+sql_find_obstacles() {
+  cat <<'SQL'
+    WITH copied AS (
+        SELECT set_reloid::oid AS id, every(set_row_filter IS NOT NULL) AS has_filter
+        FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
+        WHERE set_name IN ('default', 'default_insert_only', 'ddl_sql') GROUP BY 1),
+      leaves AS (
+        SELECT oid AS root, coalesce(relid, oid) AS id
+        FROM pg_class LEFT JOIN pg_partition_tree(oid) ON isleaf WHERE relkind = 'r' OR relid IS NOT NULL),
+      blocking (text) AS (
+        SELECT format('%s is in the tablespace %I, which a new node lacks: move it to pg_default',
+          pg_class.oid::regclass, spcname)
+        FROM pg_class JOIN pg_tablespace ON pg_tablespace.oid = reltablespace
+        WHERE spcname NOT IN ('pg_default', 'pg_global') AND relkind <> 't' AND relpersistence <> 't'
+          AND relnamespace <> 'pg_toast'::regnamespace
+        -- Spock creates the foreign keys as soon as it has copied the default sets.
+        UNION ALL SELECT format('the foreign key %I of %s refers to %s, which is not copied with it: add all of that '
+          'table to the set default, or create the key as NOT VALID', conname, conrelid::regclass, confrelid::regclass)
+        FROM pg_constraint WHERE contype = 'f' AND convalidated AND conparentid = 0
+          AND conrelid IN (SELECT root FROM leaves JOIN copied USING (id))
+          AND confrelid IN (SELECT root FROM leaves LEFT JOIN copied USING (id) WHERE has_filter IS NOT false)
+        UNION ALL SELECT format('the column list of %s names the generated column %I: add the table to its set without it',
+          set_reloid, attname)
+        FROM spock.replication_set_table JOIN pg_attribute ON attrelid = set_reloid
+        WHERE attgenerated <> '' AND attname = ANY (set_att_list)
+        UNION ALL SELECT format('the extension %I is no longer installed on the host: install it, or drop it', extname)
+        FROM pg_extension WHERE extname NOT IN (SELECT name FROM pg_available_extensions)
+        UNION ALL SELECT 'output_plugin_libraries lacks spock_output: add it in postgresql_conf'
+        WHERE current_setting('output_plugin_libraries', true) !~ 'spock_output'),
+      limits (name, used) AS (
+        VALUES ('max_replication_slots', (SELECT count(*) FROM pg_replication_slots)),
+          ('max_wal_senders', (SELECT count(*) FROM pg_stat_replication)),
+          (coalesce((SELECT name FROM pg_settings WHERE name = 'max_active_replication_origins'), 'max_replication_slots'),
+            (SELECT count(*) FROM pg_replication_origin_status))),
+      risks (text) AS (
+        SELECT format('%s ends a copy that takes longer than %s ms: run ALTER ROLE %I SET %1$s = 0 on each node',
+          name, reset_val, current_user)
+        FROM pg_settings WHERE reset_val <> '0'
+          AND name IN ('statement_timeout', 'transaction_timeout', 'idle_in_transaction_session_timeout')
+        UNION SELECT format('%s leaves no room to copy a table or repair rows: raise it by 2 in postgresql_conf', name)
+        FROM limits WHERE used + 2 > current_setting(name)::int
+        UNION SELECT 'with spock.exception_behaviour = sub_disable, a missed row stops replication, and with it the repair: '
+          'set it to transdiscard in postgresql_conf'
+        WHERE current_setting('spock.exception_behaviour', true) = 'sub_disable'
+        UNION SELECT 'Postgres synchronizes the slots of its replicas, so none of them can be promoted with a check for lost rows'
+        WHERE current_setting('sync_replication_slots', true) = 'on'
+        UNION SELECT format('%s is replicated, but its extension may fill it too: remove it from its set', id::regclass)
+        FROM copied JOIN pg_depend ON (classid, objid, deptype) = ('pg_class'::regclass, id, 'e'))
+    SELECT jsonb_build_object(
+      'obstacles', ARRAY(
+        SELECT jsonb_build_object('text', text, 'is_blocking', true) FROM blocking
+        UNION SELECT jsonb_build_object('text', text, 'is_blocking', false) FROM risks),
+      'needs', ('PostgreSQL ' || split_part(current_setting('server_version'), ' ', 1)) || ARRAY(
+        SELECT extname || ' ' || extversion FROM pg_extension WHERE extname <> 'plpgsql' ORDER BY extname))
+SQL
+}
+
+# == list-obstacles.jq
+
+# Reads a database, the host entries, and the answers of its instances to sql_find_obstacles. Prints the same for the
+# database, if a node is added next to $survivors others. $has_scripts is false before Control Plane 0.8.
+jq_list_obstacles() {
+  jq '
+    def blocking($text): {$text, is_blocking: true};
+    def risk($text): {$text, is_blocking: false};
+
+    input as {$id, $spec} | input as $hosts | [inputs | objects] as $answers
+
+    # The Control Plane puts the name into those of the slots that it creates on the nodes that are not the source.
+    | def judge_name: select($survivors > 1 and ($spec.database_name | test("^[a-z0-9_]+$") | not))
+        | blocking("with the name \($spec.database_name), the Control Plane can add nodes only next to a single survivor: "
+          + "use a name of a-z, 0-9 and _, or replace the other node too with --rebuild \($id)=NODE");
+
+      def judge_versions: ($spec | ., .nodes[] | .postgres_version | strings) as $version
+        | $hosts[] | select(IN(.id; $spec.nodes[].host_ids[]) and .supported_pgedge_versions[0])
+        | [.supported_pgedge_versions[] | select(.spock_version == ($spec.spock_version // .spock_version)).postgres_version] as $offered
+        | select(IN($version; $offered[]) | not)
+        | blocking("\(.id) lacks PostgreSQL \($version) with Spock \($spec.spock_version): install exactly that, and restart its Control Plane");
+
+      def judge_control_plane: select($has_scripts == false)
+        | risk("before 0.8, the Control Plane copies only the roles in database_users, and restores no partitioned table or row filter: upgrade it");
+
+      def judge_silence: select($survivors > 0 and $answers == [])
+        | risk("its schema could not be checked, because no instance answers \($host)");
+
+    {obstacles: ([judge_name, judge_versions, judge_control_plane, judge_silence, $answers[].obstacles[]]
+      | unique | sort_by(.is_blocking | not)), needs: ([$answers[].needs[]] | unique)}' "$@"
+}
+
 # ==== 15. Backup ======================================================================================================
 # Before an incident: takes backups of the Control Plane's state, copies them off the host, and rehearses a recovery.
 #
-# Sets: BACKUP_FILE, BACKUP_REVISION, CREDENTIALS_DIR, ETCDCTL_ENDPOINTS, EXIT_HOOKS, LIVE_KEYS, LIVE_REVISION,
-#   MISSING, REHEARSAL_RESULT, RESTORE_SECONDS, RUN_DIR, SOURCE, STAGING_DIR, SWARM_SETTINGS
+# Sets: BACKUP_FILE, BACKUP_REVISION, CREDENTIALS_DIR, ETCDCTL_ENDPOINTS, EXIT_HOOKS, HOST_ENTRIES, LIVE_KEYS,
+#   LIVE_REVISION, MISSING, REHEARSAL_RESULT, RESTORE_SECONDS, RUN_DIR, SOURCE, STAGING_DIR, SWARM_SETTINGS,
+#   UNREBUILDABLE
 # State in $RUN_DIR: copy, etcd.log, snapshot.db
-# State in plan-recovery/, on disk or in etcd: backup, exposure, off-host-copy, rehearsal, rehearsing, snapshots
+# State in plan-recovery/, on disk or in etcd: backup, exposure, obstacles, off-host-copy, rehearsal, rehearsing,
+#   snapshots
 
 # == create.sh
 # Writing backups. An archive is built in snapshots/.partial, and gets its name once it is verified and on disk.
@@ -2801,6 +3159,42 @@ pack_in_place() {
   fi
 }
 
+# == rebuilds.sh
+# The rehearsal's check of the databases. It only warns, because the Control Plane can be recovered regardless.
+
+# Sets UNREBUILDABLE to the databases that could not get a lost node back, and records the figures for watch.sh.
+check_rebuilds() {
+  local key database result figures=''
+  UNREBUILDABLE=''
+  HOST_ENTRIES=$(get_host_entries) || HOST_ENTRIES='[]'
+  for key in ${LIVE_KEYS}; do
+    if [[ "${key}" != /databases/* ]]; then continue; fi
+    database="${key##*/}"
+    if ! result=$(get_calm_obstacles "${database}"); then
+      warn "could not check whether a node of database ${database} could be rebuilt"
+      continue
+    fi
+    warn_of_obstacles "${database}" <<<"${result}"
+    if jq -e 'any(.obstacles[]; .is_blocking)' <<<"${result}" >/dev/null; then
+      UNREBUILDABLE+="${UNREBUILDABLE:+, }${database}"
+    elif jq -e '.needs[0]' <<<"${result}" >/dev/null; then
+      info "Database ${database} can be rebuilt on a host with $(jq -r '.needs | join(", ")' <<<"${result}")"
+    fi
+    figures+="${database} $(jq -r '.obstacles | "\(map(select(.is_blocking)) | length) \(length)"' <<<"${result}")"$'\n'
+  done
+  run mkdir -p -- plan-recovery
+  printf '%s' "${figures}" | run write_file plan-recovery/obstacles
+}
+
+# Prints the result of get_obstacles for the loss of any one node, or fails.
+get_calm_obstacles() {
+  local database="$1"
+  local database_file="${SCRATCH}/rehearsed.json" survivors
+  get_database "${database}" >"${database_file}" || return
+  survivors=$(jq '.spec.nodes | length - 1' "${database_file}") || return
+  get_obstacles "${database_file}" "${database_file}" "${survivors}"
+}
+
 # == rehearsal.sh
 # The rehearsal: restore the newest archive in a directory of its own, and compare it with the running cluster.
 
@@ -2919,7 +3313,7 @@ compare_with_cluster() {
 # A backup that is a whole revision bump behind was taken before the last recovery.
 finish_rehearsal() {
   local token_window="$1" revision_bump="$2"
-  local created now elapsed loss needs writes=$((LIVE_REVISION - BACKUP_REVISION))
+  local created now elapsed loss needs subject='This cluster' writes=$((LIVE_REVISION - BACKUP_REVISION))
   stop_temporary_etcd
   run rm -rf -- "${RUN_DIR:?}"
   created=$(jq -r .created "${CREDENTIALS_DIR}/manifest.json")
@@ -2932,7 +3326,11 @@ finish_rehearsal() {
     fail_rehearsal "is out of date: ${loss}"
   fi
   REHEARSAL_RESULT='passed' RESTORE_SECONDS=$((RESTORE_SECONDS + token_window))
-  info "This cluster could be recovered today: phases 2 and 3 would take ${RESTORE_SECONDS} s, and ${loss}"
+  if [[ -n "${UNREBUILDABLE}" ]]; then
+    warn "a lost node of ${UNREBUILDABLE} could NOT be rebuilt: see the warnings above"
+    subject='Its Control Plane'
+  fi
+  info "${subject} could be recovered today: phases 2 and 3 would take ${RESTORE_SECONDS} s, and ${loss}"
   needs=$(get_recorded '[.image, (.tools | to_entries[] | select(.value != "") | "\(.key) \(.value)")] - [null] | join(", ")')
   if [[ -n "${needs}" ]]; then info "Besides the bundle and the archive, a new machine needs: ${needs}"; fi
 }

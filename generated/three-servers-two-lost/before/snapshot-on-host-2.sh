@@ -89,7 +89,7 @@ preflight() {
 
 apply() {
   if is_log_large; then step 'Move the lines of earlier backups from plan-recovery/log to log.1' trim_log; fi
-  step "Record each database node's replication sets and sequences in etcd" record_baselines
+  step "Record each database node's replication sets, sequences and settings in etcd" record_baselines
   step "1.1 Save and verify a backup in ${DATA_DIR}/plan-recovery/snapshots" create_backup
   step 'Keep the newest 14 backups, within 10% of their disk' prune_backups 14 10
   require_complete_backup "${MISSING:-}"
@@ -1301,8 +1301,10 @@ get_instance_access() (
   exec {lock}>>"${access_file}"
   flock "${lock}" # instances are queried side by side
   if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}" 2>/dev/null; then return 0; fi
-  get_database_resources "${database}" | jq_list_instance_access -c >"${access_file}" \
-    && jq -nce --arg id "${instance}" 'input[$id]' "${access_file}"
+  get_database_resources "${database}" | jq_list_instance_access -c >"${access_file}" || return
+  if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}"; then return 0; fi
+  get_keys_below "/patroni/${database}:" 3>/dev/null | jq_list_new_instance_access -nc "${access_file}" - \
+    | jq -ce --arg id "${instance}" '.[$id]'
 )
 
 # == baseline.sh
@@ -1471,6 +1473,55 @@ sql_configure_session() {
 SQL
 }
 
+# == describe-instance.sql
+
+# What this instance has outside the database's schema, as {OBJECT: {definition, sql}}. `sql` gives a new node the same,
+# where that is safe. A setting of an application or an extension may be a secret, or belong to one node, so only a
+# hash of it leaves the server.
+sql_describe_instance() {
+  cat <<'SQL'
+    WITH own AS (SELECT * FROM pg_database WHERE datname = current_database()),
+      roles AS (SELECT * FROM pg_roles WHERE rolname !~ '^pg_'),
+      settings AS (
+        SELECT name, value,
+          concat_ws(' in ', 'role ' || nullif(setrole, 0)::regrole, 'database ' || quote_ident(datname)) AS scope,
+          CASE WHEN name !~ '[.]' AND setdatabase = own.oid THEN format('ALTER %sDATABASE %I SET %s TO %s',
+            'ROLE ' || nullif(setrole, 0)::regrole || ' IN ', datname, name, literals) END AS sql
+        FROM pg_db_role_setting LEFT JOIN own ON own.oid = setdatabase, pg_options_to_table(setconfig) AS option (name, value),
+          -- These lists are stored with quoted elements, and cannot be set from one literal.
+          coalesce((SELECT string_agg(quote_literal(coalesce(replace(part[1], '""', '"'), lower(part[2]))), ', ')
+            FROM regexp_matches(value, '"((?:[^"]|"")*)"|([^,\s]+)', 'g') AS part
+            WHERE name ~ '^(search_path|temp_tablespaces|.*_preload_libraries)$'), quote_literal(value)) AS literals
+        WHERE setdatabase = 0 OR own.oid IS NOT NULL),
+      grants AS (
+        SELECT grantee, string_agg(format('GRANT %s ON DATABASE %I TO %s%s;', privilege_type, datname,
+          CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END,
+          CASE WHEN is_grantable THEN ' WITH GRANT OPTION' END), ' ' ORDER BY privilege_type) AS sql
+        FROM own, aclexplode(coalesce(datacl, acldefault('d', datdba))) GROUP BY 1),
+      objects (name, definition, sql) AS (
+        SELECT format('the setting %s of %s', name, coalesce(nullif(scope, ''), 'all roles')), value, sql FROM settings
+        UNION ALL SELECT format('the privileges of %s on the database', grantee_name), coalesce(sql, ''),
+          format('REVOKE ALL ON DATABASE %I FROM %s; %s', current_database(), grantee_name, sql)
+        FROM grants FULL JOIN (VALUES (0::oid)) AS public (grantee) USING (grantee),
+          concat(CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END) AS grantee_name
+        UNION ALL SELECT 'the owner, locale or connection limit of the database',
+          ROW(datdba::regrole, encoding, datcollate, datconnlimit)::text, NULL FROM own
+        UNION ALL SELECT format('the database %I', datname), '', NULL FROM pg_database WHERE datname <> current_database()
+        UNION ALL SELECT format('the role %I', rolname),
+          ROW(rolsuper, rolinherit, rolcreaterole, rolcreatedb, rolcanlogin, rolreplication, rolbypassrls, rolconnlimit)::text, NULL
+        FROM roles
+        UNION ALL SELECT format('the membership of %s in %s', member::regrole, roleid::regrole), bool_or(admin_option)::text, NULL
+        FROM pg_auth_members WHERE member IN (SELECT oid FROM roles) GROUP BY member, roleid
+        -- pgBackRest, the Control Plane and these scripts write to that file too.
+        UNION ALL SELECT format('the ALTER SYSTEM setting %s', name), setting, NULL FROM pg_file_settings
+        WHERE sourcefile LIKE '%/postgresql.auto.conf'
+          AND name !~ '^(recovery_|restore_command|primary_|archive_mode|spock.readonly|default_transaction_read_only)')
+    SELECT jsonb_object_agg(name, jsonb_strip_nulls(jsonb_build_object(
+      'definition', encode(substr(sha256(textsend(definition)), 1, 6), 'hex'), 'sql', sql)))
+    FROM objects
+SQL
+}
+
 # == find-gaps.jq
 
 # Reads profiles (see add_baseline), and prints what the nodes lack, as an array in the order to fix it:
@@ -1619,6 +1670,18 @@ jq_list_instance_access() {
     | with_entries(select(.value.connection_info) | .value = .value.connection_info + $certificates[.key])' "$@"
 }
 
+# == list-new-instance-access.jq
+
+# Reads the result of jq_list_instance_access and the Patroni keys of the database, and adds the instances that a running
+# update has created. Any instance's certificate admits the superuser there.
+jq_list_new_instance_access() {
+  jq '
+    input as $known | input | to_entries
+    | map((.value.conn_url? | strings | capture("//\\[?(?<PeerHost>[^]/]+?)\\]?:(?<PeerPort>[0-9]+)/")) as $address
+      | {(.key | sub(".*/"; "")): (first($known[]) + $address)})
+    | add + $known' "$@"
+}
+
 # == node-profile.sql
 
 # What a Spock node keeps for itself, so that no other node can be relied on to have the same. A replica returns nothing.
@@ -1628,6 +1691,7 @@ jq_list_instance_access() {
 #   tables          {TABLE: [{set, columns, filter}]}; `parents` and `partitions` are {TABLE: true} for those of these kinds
 #   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
 #   copied_mb       what the running copies have received, or null
+#   slots           its valid replication slots; `idle_slots` are those of Spock that no subscriber is using
 #   sequences       {SEQUENCE: {...}} with the next value and the column that takes it. Numbers are text, which jq cannot round
 #   views           [{name, is_populated}] of the materialized views, in the order of their creation
 sql_node_profile() {
@@ -1649,7 +1713,8 @@ sql_node_profile() {
         WHERE relkind IN ('r', 'p', 'S', 'm') AND relpersistence <> 't'
           AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake', 'plan_recovery')),
       memberships AS (
-        SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name, 'columns', set_att_list,
+        SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name,
+          'columns', CASE WHEN set_att_list[1] = set_att_list[2] THEN NULL ELSE set_att_list END, -- see set-column-lists.sql
           'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
         FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
         -- Baselines spell a filter for the user's search path. This query has been parsed by the time that it is set.
@@ -1692,6 +1757,8 @@ sql_node_profile() {
         WHERE sync_relname IS NOT NULL AND sync_status NOT IN ('r', 'y')),
       'copied_mb', (SELECT floor(sum(bytes_processed) / 1e6) FROM pg_stat_progress_copy WHERE command = 'COPY FROM'),
       'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
+      'idle_slots', ARRAY(SELECT slot_name FROM pg_replication_slots
+        WHERE database = current_database() AND slot_name LIKE 'spk\_%' AND NOT active AND wal_status <> 'lost'),
       'sequences', (SELECT coalesce(jsonb_object_agg(name, entry), '{}') FROM sequences
         WHERE coalesce(expression, '') NOT LIKE '%snowflake.%'),
       'views', ARRAY(SELECT jsonb_build_object('name', name, 'is_populated', relispopulated) FROM relations
@@ -1713,6 +1780,136 @@ jq_list_query_options() {
       (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
         | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
       .ContainerSpec.Image' "$@"
+}
+
+# ==== 11. Rows ========================================================================================================
+# Finds out from positions and logs whether a node has missed anything, and compares the nodes' schemas. Only the repair script
+# reads or writes an application's rows. It changes one only if evidence ties it to a known loss, or the operator has approved.
+
+# == describe-schema.sql
+
+# This node's `schema`, as {OBJECT: {PART: DEFINITION}}, and the `local` tables that it does not replicate. It reads only
+# the catalogs. Materialized views and sequences belong to each node, and are left out. So are the objects of extensions.
+# `digests` has both in the short form that a baseline keeps, as {OBJECT: {definition}}.
+#
+# A copied node has parsed its expressions twice, which moves casts and parentheses, and nodes may generate different
+# names for constraints and indexes. So those go by their text, without the casts and parentheses.
+sql_describe_schema() {
+  cat <<'SQL'
+    SET TimeZone = UTC;
+    WITH schemas AS (
+        SELECT * FROM pg_namespace
+        WHERE nspname !~ '^(pg_.*|information_schema|spock|snowflake|plan_recovery|plan_comparison)$'),
+      of_extensions AS (SELECT classid, objid FROM pg_depend WHERE deptype = 'e'),
+      relations AS (
+        SELECT oid AS id, oid::regclass::text AS name, * FROM pg_class
+        WHERE relnamespace IN (SELECT oid FROM schemas) AND (tableoid, oid) NOT IN (TABLE of_extensions)
+          AND (relkind IN ('v', 'c')
+            OR relkind IN ('r', 'p') AND oid IN (SELECT set_reloid FROM spock.replication_set_table))),
+      routines AS (
+        SELECT oid::regprocedure::text AS name, * FROM pg_proc
+        WHERE pronamespace IN (SELECT oid FROM schemas) AND (tableoid, oid) NOT IN (TABLE of_extensions)),
+      types AS (
+        SELECT oid::regtype::text AS name, * FROM pg_type
+        WHERE typtype IN ('e', 'd') AND typnamespace IN (SELECT oid FROM schemas)
+          AND (tableoid, oid) NOT IN (TABLE of_extensions)),
+      lists AS (
+        SELECT name, coalesce(relacl, acldefault('r', relowner)) AS acl FROM relations
+        UNION ALL SELECT format('%s.%I', name, attname), attacl FROM relations JOIN pg_attribute ON attrelid = id
+        UNION ALL SELECT name, coalesce(proacl, acldefault('f', proowner)) FROM routines
+        UNION ALL SELECT format('schema %I', nspname), coalesce(nspacl, acldefault('n', nspowner)) FROM schemas),
+      objects (parent, part, definition) AS (
+        SELECT name, NULL, concat('owned by ', relowner::regrole, CASE WHEN relrowsecurity THEN ', with row security' END)
+        FROM relations
+        UNION ALL SELECT name, format('column %I', attname), concat_ws(' ', format_type(atttypid, atttypmod),
+          'COLLATE ' || nullif(nullif(attcollation, 0), 100)::regcollation, CASE WHEN attnotnull THEN 'NOT NULL' END,
+          CASE attgenerated WHEN '' THEN 'DEFAULT ' ELSE 'GENERATED AS ' END || translate(pg_get_expr(adbin, adrelid), '()', ''))
+        FROM relations JOIN pg_attribute ON attrelid = id AND attnum > 0 AND NOT attisdropped
+        LEFT JOIN pg_attrdef ON (adrelid, adnum) = (id, attnum) WHERE relkind <> 'v'
+        UNION ALL SELECT name, 'constraint ' || pg_get_constraintdef(c.oid), 'present'
+        FROM (SELECT id, name FROM relations UNION ALL SELECT oid, name FROM types) AS parents
+        JOIN pg_constraint AS c ON id = greatest(conrelid, contypid) WHERE contype NOT IN ('n', 't')
+        UNION ALL SELECT name, concat(CASE WHEN indisunique THEN 'unique ' END, 'index ',
+          substring(pg_get_indexdef(indexrelid) FROM ' USING (.*)')), 'present'
+        FROM relations JOIN pg_index ON indrelid = id
+        WHERE indisvalid AND indexrelid NOT IN (SELECT conindid FROM pg_constraint WHERE contype IN ('p', 'u', 'x'))
+        UNION ALL SELECT name, format('trigger %I', tgname), format('calling %s, mode %s%s', tgfoid::regproc, tgenabled, tgtype)
+        FROM relations JOIN pg_trigger ON tgrelid = id AND NOT tgisinternal
+        WHERE tgfoid NOT IN (SELECT oid FROM pg_proc WHERE pronamespace = 'spock'::regnamespace)
+        UNION ALL SELECT name, format('policy %I %s %s %s', polname, polcmd, pg_get_expr(polqual, id), pg_get_expr(polwithcheck, id)),
+          'for ' || array_to_string(ARRAY(SELECT role::regrole::text FROM unnest(polroles) AS role ORDER BY 1), ', ')
+        FROM relations JOIN pg_policy ON polrelid = id
+        UNION ALL SELECT name, NULL, 'version ' || to_hex(hashtext(prosrc)) FROM routines
+        UNION ALL SELECT name, NULL, coalesce((SELECT string_agg(quote_literal(enumlabel), ', ' ORDER BY enumsortorder)
+          FROM pg_enum WHERE enumtypid = types.oid), format_type(typbasetype, typtypmod)) FROM types
+        UNION ALL SELECT name, 'grant to ' || CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END,
+          string_agg(DISTINCT privilege_type, ', ')
+        FROM lists, aclexplode(nullif(acl, '{}')) WHERE privilege_type <> 'MAINTAIN' GROUP BY 1, 2),
+      parts AS (
+        SELECT parent, jsonb_object_agg(regexp_replace(coalesce(part, ''),
+          '::(character varying|double precision|[a-z_.]+)([[][]])?|[()]', '', 'g'), definition) AS parts
+        FROM objects GROUP BY 1),
+      local AS (
+        SELECT oid::regclass::text AS name FROM pg_class WHERE relkind IN ('r', 'p') AND oid NOT IN (SELECT id FROM relations)
+          AND relnamespace IN (SELECT oid FROM schemas))
+    SELECT jsonb_build_object('schema', coalesce(jsonb_object_agg(parent, parts), '{}'), 'local', ARRAY(TABLE local),
+      'digests', (SELECT coalesce(jsonb_object_agg(name, jsonb_build_object('definition', digest)), '{}') FROM (
+        SELECT parent, to_hex(hashtext(parts::text)) FROM parts UNION ALL SELECT name, 'local' FROM local) AS d (name, digest)))
+    FROM parts
+SQL
+}
+
+# ==== 13. Replacement =================================================================================================
+# Takes destroyed hosts out of their databases and the cluster, and gives their replacements the nodes back. A database without a
+# surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
+
+# == objects.sh
+# Spock copies one database's schema from the source. So a new node lacks what only the lost one had, and all that is
+# outside that schema: the database's settings and grants, and other databases. One comparison finds all of it.
+
+# Reads profiles as {NODE: PROFILE}, and adds the `objects` of each, or fails. See sql_describe_instance.
+add_objects() {
+  local database="$1" database_name="$2"
+  local profiles schema_sql instance_sql node instance
+  profiles=$(cat)
+  schema_sql=$(sql_describe_schema)
+  instance_sql=$(sql_describe_instance)
+  jq -r 'to_entries[] | "\(.key) \(.value.instance)"' <<<"${profiles}" | while read -r node instance; do
+    {
+      ask_instance "${database}" "${instance}" "${database_name}" "${schema_sql}" | jq -c .digests
+      ask_instance "${database}" "${instance}" "${database_name}" "${instance_sql}"
+    } | jq -sce --arg node "${node}" 'select(all) | {($node): {objects: add}}' || exit
+  done | jq -nc --slurpfile profiles <(echo "${profiles}") 'reduce inputs as $objects ($profiles[0]; . * $objects)'
+}
+
+# Records the nodes as they are now. From then on, a rebuilt node counts as an original one, so this records nothing
+# until it is complete.
+record_baseline() {
+  local database="$1"
+  local database_file="${SCRATCH}/baseline-database.json" name profiles gaps baseline
+  get_database "${database}" >"${database_file}" || return
+  can_query_database "${database_file}" || return 0
+  name=$(jq -r .spec.database_name "${database_file}")
+  profiles=$(get_profiles "${database}" "${database_file}" | add_objects "${database}" "${name}" \
+    | add_baseline "${database}") || return
+  jq -e '.profiles != {}' <<<"${profiles}" >/dev/null || return
+  gaps=$(jq_find_gaps -c <<<"${profiles}") || return
+  baseline=$(jq_merge_baseline -nc <<<"${profiles} ${gaps}") || return
+  if [[ -n "${baseline}" ]]; then save_baseline "${database}" <<<"${baseline}"; fi
+}
+
+# == merge-baseline.jq
+
+# Reads profiles and their gaps, and prints the new baseline, or nothing while a node that the old one knows has been
+# rebuilt and is not complete. What is recorded about a node that is away, and the subscriptions to it, are kept.
+jq_merge_baseline() {
+  jq '
+    input as {$profiles, $baseline} | input as $gaps
+    | [$profiles | to_entries[] | select($baseline[.key]) | .value.system == $baseline[.key].system] as $are_same
+    | if $are_same | any then $baseline else {} end
+    | select(. == {} or ($are_same | all) or ($gaps | any(.is_of_rebuilt) | not))
+    | reduce ($profiles | to_entries[]) as {$key, $value} (.;
+      .[$key] = $value + {subscriptions: (.[$key].subscriptions + $value.subscriptions)})' "$@"
 }
 
 # ==== 15. Backup ======================================================================================================
@@ -1748,19 +1945,6 @@ list_databases_to_record() {
   restoring=$(get_keys_below plan-recovery/restore/ | jq -r 'keys | join(",")') || return
   jq_list_databases_to_record -r --arg host "${HOST}" --arg servers "${SERVERS[*]}" --arg restoring "${restoring}" \
     <<<"${databases}"
-}
-
-# A rebuilt node that is not complete yet must not become its own model.
-record_baseline() {
-  local database="$1"
-  local database_file="${SCRATCH}/baseline-database.json" profiles gaps baseline
-  get_database "${database}" >"${database_file}" || return
-  can_query_database "${database_file}" || return 0
-  profiles=$(get_profiles "${database}" "${database_file}" | add_baseline "${database}") || return
-  jq -e '.profiles != {}' <<<"${profiles}" >/dev/null || return
-  gaps=$(jq_find_gaps -c <<<"${profiles}") || return
-  baseline=$(jq_merge_baseline -nc <<<"${profiles} ${gaps}") || return
-  if [[ -n "${baseline}" ]]; then save_baseline "${database}" <<<"${baseline}"; fi
 }
 
 # == create.sh
@@ -2183,20 +2367,6 @@ jq_list_databases_to_record() {
     | .[] | select(.state | IN("available", "degraded")) | select(IN(.id; $restoring / "," | .[]) | not)
     | .id as $id | [.instances[]?] | select(map(.node_name) | unique | length > 1)
     | select(any(.host_id == $host) or ($host == $servers[0] and all(.host_id | IN($servers[]) | not))) | $id' "$@"
-}
-
-# == merge-baseline.jq
-
-# Reads profiles and their gaps, and prints the new baseline, or nothing while a node that the old one knows has been
-# rebuilt and is not complete. What is recorded about a node that is away, and the subscriptions to it, are kept.
-jq_merge_baseline() {
-  jq '
-    input as {$profiles, $baseline} | input as $gaps
-    | [$profiles | to_entries[] | select($baseline[.key]) | .value.system == $baseline[.key].system] as $are_same
-    | if $are_same | any then $baseline else {} end
-    | select(. == {} or ($are_same | all) or ($gaps | any(.is_of_rebuilt) | not))
-    | reduce ($profiles | to_entries[]) as {$key, $value} (.;
-      .[$key] = $value + {subscriptions: (.[$key].subscriptions + $value.subscriptions)})' "$@"
 }
 
 # == swarm/render-stack-file.jq

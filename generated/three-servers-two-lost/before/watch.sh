@@ -61,6 +61,7 @@ main() {
   check_off_host_copy
   check_rehearsal
   check_exposure
+  check_obstacles
   check_node_pins 'plan-recovery/stack.yaml'
   if [[ "$*" == '--metrics' ]]; then
     print_metrics
@@ -187,7 +188,7 @@ is_responding() {
 # warns before one.
 #
 # Sets: HEALTH, HEALTHY_URL, HOST, MESSAGES, METRIC_NAMES, PERFORMANCE_DATA, SAMPLES_OF, UNKNOWN_MEMBERS, VOTERS
-# State in plan-recovery/, on disk or in etcd: closed, exposure, holds, log, snapshots
+# State in plan-recovery/, on disk or in etcd: closed, exposure, holds, log, obstacles, snapshots
 
 # == watch/etcd.sh
 # The etcd checks of watch.sh.
@@ -401,6 +402,18 @@ check_database_exposure() {
   if [[ "${off_host}" == 'yes' ]] && { [[ ! "${age}" =~ ^[0-9]+$ ]] || ((age > 8 * DAY)); }; then
     add_result "${WARNING}" "the last rehearsal found no backup of database ${database} from the 8 days before it"
   fi
+}
+
+check_obstacles() {
+  local database blocking all
+  if [[ ! -r plan-recovery/obstacles ]]; then return 0; fi
+  while read -r database blocking all; do
+    add_metric database_rebuild_obstacles "${blocking}" 'What keeps a lost node from being rebuilt.' "database=\"${database}\""
+    add_metric database_rebuild_risks "$((all - blocking))" 'What may make a rebuild fail.' "database=\"${database}\""
+    if ((blocking > 0)); then
+      add_result "${WARNING}" "a lost node of database ${database} could not be rebuilt: the rehearsal says why"
+    fi
+  done <plan-recovery/obstacles
 }
 
 # == watch/host.sh

@@ -72,14 +72,16 @@
 #       docker service rm plan-recovery-query-$database  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #     ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  @remove_database_hosts:19
-#     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]  @release_database:10
+#     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]  @cancel_task:4
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]  @mark_database_failed:6
 #       etcdctl put <key root>/resource_state/$database  (bypasses the API, to record what that task has changed)  [rarely, if the last update was cancelled]  @save_cancelled_work:17
 #       etcdctl put plan-recovery/removed/$database  @edit_removal_record:7
+#     ! GET http://192.168.104.1:3000/v1/databases/<database>/tasks/<task>/cancel  [rarely, if the copy of a node fails]  @cancel_task:4
 #       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied from an idle database]  @commit_empty_transaction:6
 #       psql CHECKPOINT  (on a primary, if the copy of a new replica is waiting for one)  [if a replica is copied]  @end_wait_for_checkpoint:8
+#     ! psql SELECT pg_drop_replication_slot(...)  (those that the Control Plane has left behind for these nodes)  [rarely, if Spock spells the database's name differently]  @drop_abandoned_slots:11
 #       etcdctl del /patroni/<node>/leader  [if a dropped node had replicas]  [rarely, if a held node has been removed from its database]  @drop_hold:8
 #       etcdctl del plan-recovery/holds/<node>  [if a dropped node had replicas]  @forget_hold:3
 #   revoke_removed_logins:
@@ -92,6 +94,7 @@
 #     ! DELETE http://192.168.104.1:3000/v1/hosts/host-3  @remove_host_entry:13
 #       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
+#     ! GET http://192.168.104.1:3000/v1/databases/<database>/tasks/<task>/cancel  [rarely, if the copy of a node fails]  @cancel_task:4
 #       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied from an idle database]  @commit_empty_transaction:6
@@ -1606,8 +1609,10 @@ get_instance_access() (
   exec {lock}>>"${access_file}"
   flock "${lock}" # instances are queried side by side
   if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}" 2>/dev/null; then return 0; fi
-  get_database_resources "${database}" | jq_list_instance_access -c >"${access_file}" \
-    && jq -nce --arg id "${instance}" 'input[$id]' "${access_file}"
+  get_database_resources "${database}" | jq_list_instance_access -c >"${access_file}" || return
+  if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}"; then return 0; fi
+  get_keys_below "/patroni/${database}:" 3>/dev/null | jq_list_new_instance_access -nc "${access_file}" - \
+    | jq -ce --arg id "${instance}" '.[$id]'
 )
 
 forget_instance_access() {
@@ -1820,6 +1825,8 @@ remove_database_services() {
   for service_id in ${service_ids}; do run docker_retry service rm "${service_id}"; done
 }
 
+can_query_database() { true; }
+
 # Prints the container of one of the database's instances on this host, or nothing.
 find_database_container() {
   local database="$1"
@@ -1961,6 +1968,8 @@ follow_task() {
         progressed="${elapsed}"
       fi
       LAST_STATE="${status}${progress:+, ${progress}}"
+      # Rarely: the copy of a node fails
+      check_node_copies "${path}" "${database}"
       if ((elapsed - progressed >= 60)); then
         LAST_STATE+=", no progress for $((elapsed - progressed)) s"
         # Rarely: the Control Plane has stopped working on a task
@@ -1979,21 +1988,61 @@ follow_task() {
 }
 
 # Prints the task's latest step, and how far it has got with whatever it copies. Fails if that could not
-# be read. Saves the end of its log to a file.
+# be read. Saves the end of its log, and the state of the new nodes, to files.
 get_task_progress() {
   local path="$1" database="$2"
-  local directory copied='[]' keys='{}' amounts
+  local keys amounts
+  echo '[]' >"${SCRATCH}/copies.json"
   api_get "${path}/log?limit=100" >"${SCRATCH}/task-log.json" 2>/dev/null || return
   if [[ -n "${database}" ]]; then
-    directory=$(get_database_directory "${database}")
-    copied=$(jq -c '.copied // []' "${directory}/record.json")
     keys=$(get_keys_below "/patroni/${database}:" 3>/dev/null) || return
+    get_node_copies "${database}" <<<"${keys}" >"${SCRATCH}/copies.json"
     amounts=$(describe_replica_copies "${database}" <<<"${keys}")
   else
     amounts=$(describe_pgbackrest_progress "${SCRATCH}/task.json") || return
   fi
-  jq_describe_task_progress -nr --argjson copied "${copied}" --arg amounts "${amounts}" \
-    "${SCRATCH}/task-log.json" - <<<"${keys}" 2>/dev/null
+  jq_describe_task_progress -nr --arg amounts "${amounts}" "${SCRATCH}"/{task-log,copies}.json 2>/dev/null
+}
+
+# Reads the Patroni keys of a database, and prints an array with each new `node` that answers: see sql_copy_state.
+get_node_copies() {
+  local database="$1"
+  local directory name sql node primary
+  directory=$(get_database_directory "${database}")
+  name=$(jq -r .spec.database_name "${directory}/database.json")
+  sql=$(sql_copy_state)
+  jq -nr 'input.copied as $nodes | input | $nodes[]? as $node | "\($node) \(.["\($node)/leader"] | values)"' \
+    "${directory}/record.json" - | while read -r node primary; do
+    ask_instance "${database}" "${primary}" "${name}" "${sql}" | jq -c --arg node "${node}" 'objects | .node = $node'
+  done | jq -sc .
+}
+
+# The Control Plane waits forever for a copy that has failed. Adds to LAST_STATE why a copy is interrupted, or exits if
+# Spock cannot go on with it.
+check_node_copies() {
+  local path="$1" database="$2"
+  local causes
+  causes=$(jq -r 'map(select(.is_down) | "\(.node) is not receiving, and has logged: \(.errors[0] // "no error")"
+    + (.errors[1:] | map("; " + .) | add // "")) | join(". ")' "${SCRATCH}/copies.json")
+  if [[ -z "${causes}" ]]; then return 0; fi
+  LAST_STATE+=". ${causes}"
+  if ! jq -e 'any(.has_failed)' "${SCRATCH}/copies.json" >/dev/null; then return 0; fi
+  warn "database ${database}: ${causes}"
+  cancel_task "${database}" "${path##*/}"
+  die 1 "the copy of a node of database ${database} has failed, for the reason above" \
+    'remove the cause, then run this script again, which deletes the new node and copies it again'
+}
+
+cancel_task() {
+  local database="$1" task="$2"
+  local path="/v1/databases/${database}/tasks/${task}"
+  # Irreversible: GET ${RECOVERY_API}/v1/databases/${database}/tasks/<task>/cancel
+  if run api_get "${path}/cancel"; then
+    info "Cancelled task ${task} of database ${database}"
+    poll_until "${DEADLINE_ETCD}" "task ${task} to stop" finished probe_task "${path}" "${SCRATCH}/task.json" || true
+  else
+    warn "could not cancel task ${task} of database ${database}. Check GET ${path} before a replacement joins"
+  fi
 }
 
 # Reads the Patroni keys of a database, and prints NODE PRIMARY for each node that is getting a new replica.
@@ -2166,10 +2215,12 @@ list_workflow_events() {
 # == backed-up-megabytes.sql
 
 # How much pgBackRest has backed up on an instance. It keeps that in its lock file, and logs nothing until the end.
+# Before Control Plane 0.9, an instance has no directory of its own for that.
 sql_backed_up_megabytes() {
   fill_sql "$@" <<'SQL'
     SELECT coalesce(floor(max(substring(content FROM '"szCplt":(\d+)')::bigint) / 1e6), 0)
-    FROM concat('/tmp/pgbackrest/', :'instance') AS directory, pg_ls_dir(directory, true, false) AS file,
+    FROM unnest(ARRAY['/tmp/pgbackrest', '/tmp/pgbackrest/' || :'instance']) AS directory,
+      pg_ls_dir(directory, true, false) AS file,
       pg_read_file(directory || '/' || file, 0, 4096, true) AS content
     WHERE file LIKE '%backup%.lock'
 SQL
@@ -2240,10 +2291,37 @@ sql_configure_session() {
 SQL
 }
 
+# == copy-state.sql
+
+# How far the copy of a new node has got:
+#   size_mb, applied_mb   the size of its database, and the WAL of other nodes that it has got past
+#   is_down               a subscription has no worker
+#   has_failed            that is in a step which Spock cannot repeat
+#   errors                the last three different ones in its log. Spock and pg_restore quote the cause inside their own
+sql_copy_state() {
+  cat <<'SQL'
+    WITH down AS (
+        SELECT sync_status FROM spock.sub_show_status() JOIN spock.subscription ON sub_name = subscription_name
+        JOIN spock.local_sync_status ON sync_subid = sub_id AND sync_relname IS NULL WHERE status = 'down'),
+      errors AS (
+        SELECT left(found[1], 200) AS text, min(number) AS first
+        FROM pg_current_logfile() AS file, pg_stat_file(file),
+          regexp_matches(encode(pg_read_binary_file(file, greatest(size - 1000000, 0), 1000000), 'escape'),
+            '^.*(?:ERROR|error): +(.*)$', 'gn') WITH ORDINALITY AS lines (found, number)
+        WHERE EXISTS (TABLE down) GROUP BY 1 ORDER BY first DESC LIMIT 3)
+    SELECT jsonb_build_object(
+      'size_mb', pg_database_size(current_database()) / 1000000,
+      'applied_mb', (SELECT floor(sum(remote_lsn - '0/0') / 1e6) FROM pg_replication_origin_status),
+      'is_down', EXISTS (TABLE down),
+      'has_failed', EXISTS (SELECT FROM down WHERE sync_status IN ('s', 'd', 'c')),
+      'errors', ARRAY(SELECT text FROM errors ORDER BY first))
+SQL
+}
+
 # == describe-task-progress.jq
 
-# Reads a task's log and then the Patroni keys of its database. Prints the latest step, and the amount of WAL of each of
-# the $copied nodes, which grows with the rows and indexes that arrive there, and the lines of $amounts.
+# Reads a task's log and the result of get_node_copies. Prints the latest step, how much has arrived on each new node,
+# and the lines of $amounts.
 # Only the names of resources are shown, because other messages quote the command lines of pgBackRest.
 jq_describe_task_progress() {
   jq '
@@ -2268,15 +2346,14 @@ jq_describe_task_progress() {
       elif .message == "refreshing current state" then "inspecting every instance since"
       else "last message at" end;
 
-    (input.entries // []) as $entries | $entries[-1] as $entry | (input | to_entries) as $keys
+    (input.entries // []) as $entries | $entries[-1] as $entry | input as $copies
     # Once its copy is over, a node that follows a busy source keeps writing, even if the task hangs.
     | [$entries[].fields | select(.resource_type | IN("database.subscription", "database.wait_for_sync_event",
       "database.peer_catchup"))]
     | any(group_by([.resource_type, .resource_id])[]; last.duration_ms == null) as $is_copying
     | [($entry | values | "\(describe_step) \(.timestamp)"),
-      (select($is_copying) | $copied[] as $node
-        | [$keys[] | select(.key | startswith("\($node)/members/")).value.xlog_location? | numbers] | max | values
-        | "\($node) has written \(. / 1000000 | floor) MB"),
+      (select($is_copying) | $copies[] | select(.is_down | not)
+        | "\(.node) has \(.size_mb) MB, and is \(.applied_mb // 0) MB into the WAL of the others"),
       ($amounts / "\n")[]]
     | join(", ")' "$@"
 }
@@ -2316,6 +2393,18 @@ jq_list_instance_access() {
     | with_entries(select(.value.connection_info) | .value = .value.connection_info + $certificates[.key])' "$@"
 }
 
+# == list-new-instance-access.jq
+
+# Reads the result of jq_list_instance_access and the Patroni keys of the database, and adds the instances that a running
+# update has created. Any instance's certificate admits the superuser there.
+jq_list_new_instance_access() {
+  jq '
+    input as $known | input | to_entries
+    | map((.value.conn_url? | strings | capture("//\\[?(?<PeerHost>[^]/]+?)\\]?:(?<PeerPort>[0-9]+)/")) as $address
+      | {(.key | sub(".*/"; "")): (first($known[]) + $address)})
+    | add + $known' "$@"
+}
+
 # == list-repositories.jq
 
 # Reads a database, and prints a line for each repository of each node, as seen from $host. See list_repositories.
@@ -2325,7 +2414,8 @@ jq_list_repositories() {
     | [($node.orchestrator_opts // $spec.orchestrator_opts // {})[].extra_volumes[]?] as $volumes
     | ($node.backup_config // $spec.backup_config).repositories // [] | to_entries[] | (.key + 1) as $number | .value
     | (if .type | IN("posix", "cifs") | not then
-         "//" + (.s3_endpoint // .gcs_endpoint // .azure_endpoint // .type | sub("^.*//"; ""))
+         "//" + (if .azure_endpoint and .azure_account then "\(.azure_account)." else "" end) # its endpoint is a suffix
+         + (.s3_endpoint // .gcs_endpoint // .azure_endpoint // .type | sub("^.*//"; ""))
        else (.base_path // "/") as $path
          | [$volumes[] | select(.destination_path as $target | "\($path)/" | startswith("\($target)/"))]
          | max_by(.destination_path | length)
@@ -2842,11 +2932,57 @@ announce_replacement() {
   run etcdctl_timed put plan-recovery "${RUN_DIR##*/}.${suffix}"
 }
 
+# == obstacles.sh
+# Could a node of this database be rebuilt, or restored? The rehearsal asks that on a calm day, the removal before it
+# drops a node, and the addition before it copies one.
+
+# Prints {obstacles, needs}: see sql_find_obstacles. Only the instances on the hosts of the request are asked.
+get_obstacles() {
+  local database_file="$1" request_file="$2" survivors="$3"
+  local database name instances='' instance sql has_scripts
+  database=$(jq -r .id "${database_file}")
+  name=$(jq -r .spec.database_name "${database_file}")
+  if ((survivors > 0)) && can_query_database "${database_file}"; then
+    instances=$(jq -nr 'input.spec.nodes as $nodes | input.instances[]? | . as $instance
+      | select(any($nodes[]; .name == $instance.node_name and .source_node == null and IN(.host_ids[]; $instance.host_id))).id' \
+      "${request_file}" "${database_file}")
+  fi
+  has_scripts=$(api_query /v1/openapi.json 'any(.. | objects; has("post_init"))' 2>/dev/null) || has_scripts=null
+  sql=$(sql_find_obstacles)
+  {
+    jq -c --arg id "${database}" '{$id, spec}' "${request_file}"
+    echo "${HOST_ENTRIES}"
+    for instance in ${instances}; do ask_instance "${database}" "${instance}" "${name}" "${sql}"; done
+  } | jq_list_obstacles -nc --argjson survivors "${survivors}" --argjson has_scripts "${has_scripts}" --arg host "${HOST}"
+}
+
+# Reads the result of get_obstacles.
+warn_of_obstacles() {
+  local database="$1"
+  local text
+  jq -r '(.obstacles[:10][] | "\(if .is_blocking then "cannot" else "may fail to" end) rebuild a node: \(.text)"),
+    (.obstacles[10:] | select(. != []) | "has \(length) more obstacles")' \
+    | while read -r text; do warn "database ${database} ${text}"; done
+}
+
+# Refuses unless a node could be copied from those that the request keeps.
+require_copyable_database() {
+  local database="$1" request_file="$2" fix="$3"
+  local directory survivors result
+  directory=$(get_database_directory "${database}")
+  survivors=$(jq '.spec.nodes | map(select(.source_node | not)) | length' "${request_file}")
+  result=$(get_obstacles "${directory}/database.json" "${request_file}" "${survivors}")
+  warn_of_obstacles "${database}" <<<"${result}"
+  if jq -e 'any(.obstacles[]; .is_blocking)' <<<"${result}" >/dev/null; then
+    die 78 "a new node of database ${database} could not be copied" "follow the warnings above, then run this script again. ${fix}"
+  fi
+}
+
 # == opening.sh
-# A copied node is added in two updates. The first creates it, closed to clients by a rule in its pg_hba_conf. The second,
-# the opening, takes the rule out again and adds what had to wait:
+# A copied node is added in two updates. The first creates it, closed to clients by a rule in its pg_hba_conf and by
+# another port. The second, the opening, undoes both and adds what had to wait:
 #   services   they cannot start while their node rejects them
-#   replicas   see back_up_before_replicas
+#   replicas   see jq_build_first_update and back_up_before_replicas
 # A restored node is closed and opened in the same way.
 
 # triage.sh and watch.sh read this file, which needs no etcd.
@@ -3099,6 +3235,22 @@ plan_removal() {
   # Rarely: --rebuild is given
   if [[ -n "${rebuilt}" ]]; then require_rebuildable_node "${database}" "${rebuilt}"; fi
   require_valid_update "${database}" "${directory}/removal.json" "${hosts}" "${fix_for_lost_host}"
+  require_way_back "${database}" "${hosts}"
+}
+
+# Dropping a node cannot be undone, so a copy has to be able to take its place, unless its hosts are retired.
+require_way_back() {
+  local database="$1" hosts="$2"
+  local directory nodes rebuilt host replaced=''
+  directory=$(get_database_directory "${database}")
+  nodes=$(get_dropped_nodes "${directory}")
+  rebuilt=$(get_node_to_rebuild "${database}")
+  for host in ${hosts//,/ }; do
+    if ! is_listed "${host}" "${OPTIONS[--retire]:-}"; then replaced+="${replaced:+,}${host}"; fi
+  done
+  if [[ -z "${nodes}" || -z "${replaced}${rebuilt}" ]]; then return 0; fi
+  require_copyable_database "${database}" "${directory}/removal.json" \
+    "Nothing has been removed.${replaced:+ If no machine will replace it, add --retire ${replaced}}"
 }
 
 is_awaiting_promotion() {
@@ -3228,6 +3380,8 @@ remove_database_hosts() {
   if [[ -n "${rebuilt}" ]]; then run touch -- "${RUN_DIR}/dropped.${database}.${rebuilt}"; fi
   edit_removal_record "${database}" 'del(.update)'
   nodes=$(get_dropped_nodes "${directory}")
+  # Rarely: Spock spells the database's name differently
+  drop_abandoned_slots "${database}" "${nodes}"
   # When: a dropped node had replicas
   drop_holds "${database}" "${nodes}"
 }
@@ -3653,20 +3807,40 @@ find_update_to_resume() {
 # cancelling without that host either, but a database that is marked as failed accepts a new operation.
 release_database() {
   local database="$1"
-  local tasks task path
+  local tasks task
   tasks=$(get_database_tasks "${database}" | jq -r '.[] | select(.status | IN("pending", "running")).task_id') \
     || die_unreadable "${database}"
-  for task in ${tasks}; do
-    path="/v1/databases/${database}/tasks/${task}"
-    # Irreversible: GET ${RECOVERY_API}/v1/databases/${database}/tasks/<task>/cancel
-    if run api_get "${path}/cancel"; then
-      info "Cancelled task ${task} of database ${database}"
-      poll_until "${DEADLINE_ETCD}" "task ${task} to stop" finished probe_task "${path}" "${SCRATCH}/task.json" || true
-    else
-      warn "could not cancel task ${task} of database ${database}. Check GET ${path} before a replacement joins"
-    fi
-  done
+  for task in ${tasks}; do cancel_task "${database}" "${task}"; done
   mark_database_failed "${database}"
+}
+
+# == workarounds.sh
+# Gets the Control Plane and Spock past a generated column, and past a database name that Spock spells differently.
+
+# Runs SQL on each instance. It has to return true on a primary, and do nothing on a replica. Fails if a node has none.
+change_primaries() {
+  local database="$1" sql="$2"
+  local database_file="${SCRATCH}/primaries.json" name node instance
+  get_database "${database}" >"${database_file}" || die_unreadable "${database}"
+  if ! can_query_database "${database_file}"; then return 0; fi
+  name=$(jq -r .spec.database_name "${database_file}")
+  jq -r '.instances[]? | "\(.node_name) \(.id)"' "${database_file}" | while read -r node instance; do
+    ask_instance "${database}" "${instance}" "${name}" "${sql}" | jq -c --arg node "${node}" '{$node, answer: .}'
+  done | jq -se 'group_by(.node) | all(any(.answer == true))' >/dev/null
+}
+
+# The nodes, separated by commas or lines, have just been removed or added.
+drop_abandoned_slots() {
+  local database="$1" nodes="$2"
+  local directory peers sql
+  directory=$(get_database_directory "${database}")
+  if [[ -z "${nodes}" ]] || jq -e '.spec.database_name | test("^[a-z0-9_]{1,16}$")' "${directory}/database.json" >/dev/null; then
+    return 0
+  fi
+  peers=$(jq -Rsc '[scan("[^,\n]+")]' <<<"${nodes}")
+  sql=$(sql_drop_abandoned_slots peers="${peers}")
+  # Irreversible: psql SELECT pg_drop_replication_slot(...) (those that the Control Plane has left behind for these nodes)
+  change_primaries "${database}" "${sql}" || warn "could not drop the unused slots of database ${database}. Verification names them"
 }
 
 # == compare-progress.jq
@@ -3736,6 +3910,86 @@ sql_disk_usage() {
 SQL
 }
 
+# == drop-abandoned-slots.sql
+
+# The Control Plane puts the database's name into a slot's as it is, while Spock shortens it and replaces characters. So
+# it leaves the slot of a node that it removes, and one that it has created in vain for a node that it adds. This
+# drops both kinds for these nodes. A replica returns false.
+# Writes: pg_drop_replication_slot
+sql_drop_abandoned_slots() {
+  fill_sql "$@" <<'SQL'
+    SELECT pg_drop_replication_slot(slot_name)
+    FROM spock.local_node JOIN spock.node AS own USING (node_id), jsonb_array_elements_text(:'peers') AS peer,
+      format('sub_%s_%s', own.node_name, peer) AS subscription,
+      spock.spock_gen_slot_name(current_database(), own.node_name, subscription::name) AS proper, pg_replication_slots
+    WHERE NOT active AND NOT pg_is_in_recovery() AND CASE
+      WHEN slot_name = proper THEN peer NOT IN (SELECT node_name FROM spock.subscription JOIN spock.node ON node_id = sub_origin)
+      ELSE slot_name = format('spk_%s_%s_%s', current_database(), own.node_name, subscription) END;
+    SELECT to_jsonb(NOT pg_is_in_recovery())
+SQL
+}
+
+# == find-obstacles.sql
+
+# What would keep a new node from being copied from this one, as `obstacles`: [{text, is_blocking}]. One that is not
+# blocking may not strike. It reads only the catalogs. `needs` is what the new node's host has to have installed.
+sql_find_obstacles() {
+  cat <<'SQL'
+    WITH copied AS (
+        SELECT set_reloid::oid AS id, every(set_row_filter IS NOT NULL) AS has_filter
+        FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
+        WHERE set_name IN ('default', 'default_insert_only', 'ddl_sql') GROUP BY 1),
+      leaves AS (
+        SELECT oid AS root, coalesce(relid, oid) AS id
+        FROM pg_class LEFT JOIN pg_partition_tree(oid) ON isleaf WHERE relkind = 'r' OR relid IS NOT NULL),
+      blocking (text) AS (
+        SELECT format('%s is in the tablespace %I, which a new node lacks: move it to pg_default',
+          pg_class.oid::regclass, spcname)
+        FROM pg_class JOIN pg_tablespace ON pg_tablespace.oid = reltablespace
+        WHERE spcname NOT IN ('pg_default', 'pg_global') AND relkind <> 't' AND relpersistence <> 't'
+          AND relnamespace <> 'pg_toast'::regnamespace
+        -- Spock creates the foreign keys as soon as it has copied the default sets.
+        UNION ALL SELECT format('the foreign key %I of %s refers to %s, which is not copied with it: add all of that '
+          'table to the set default, or create the key as NOT VALID', conname, conrelid::regclass, confrelid::regclass)
+        FROM pg_constraint WHERE contype = 'f' AND convalidated AND conparentid = 0
+          AND conrelid IN (SELECT root FROM leaves JOIN copied USING (id))
+          AND confrelid IN (SELECT root FROM leaves LEFT JOIN copied USING (id) WHERE has_filter IS NOT false)
+        UNION ALL SELECT format('the column list of %s names the generated column %I: add the table to its set without it',
+          set_reloid, attname)
+        FROM spock.replication_set_table JOIN pg_attribute ON attrelid = set_reloid
+        WHERE attgenerated <> '' AND attname = ANY (set_att_list)
+        UNION ALL SELECT format('the extension %I is no longer installed on the host: install it, or drop it', extname)
+        FROM pg_extension WHERE extname NOT IN (SELECT name FROM pg_available_extensions)
+        UNION ALL SELECT 'output_plugin_libraries lacks spock_output: add it in postgresql_conf'
+        WHERE current_setting('output_plugin_libraries', true) !~ 'spock_output'),
+      limits (name, used) AS (
+        VALUES ('max_replication_slots', (SELECT count(*) FROM pg_replication_slots)),
+          ('max_wal_senders', (SELECT count(*) FROM pg_stat_replication)),
+          (coalesce((SELECT name FROM pg_settings WHERE name = 'max_active_replication_origins'), 'max_replication_slots'),
+            (SELECT count(*) FROM pg_replication_origin_status))),
+      risks (text) AS (
+        SELECT format('%s ends a copy that takes longer than %s ms: run ALTER ROLE %I SET %1$s = 0 on each node',
+          name, reset_val, current_user)
+        FROM pg_settings WHERE reset_val <> '0'
+          AND name IN ('statement_timeout', 'transaction_timeout', 'idle_in_transaction_session_timeout')
+        UNION SELECT format('%s leaves no room to copy a table or repair rows: raise it by 2 in postgresql_conf', name)
+        FROM limits WHERE used + 2 > current_setting(name)::int
+        UNION SELECT 'with spock.exception_behaviour = sub_disable, a missed row stops replication, and with it the repair: '
+          'set it to transdiscard in postgresql_conf'
+        WHERE current_setting('spock.exception_behaviour', true) = 'sub_disable'
+        UNION SELECT 'Postgres synchronizes the slots of its replicas, so none of them can be promoted with a check for lost rows'
+        WHERE current_setting('sync_replication_slots', true) = 'on'
+        UNION SELECT format('%s is replicated, but its extension may fill it too: remove it from its set', id::regclass)
+        FROM copied JOIN pg_depend ON (classid, objid, deptype) = ('pg_class'::regclass, id, 'e'))
+    SELECT jsonb_build_object(
+      'obstacles', ARRAY(
+        SELECT jsonb_build_object('text', text, 'is_blocking', true) FROM blocking
+        UNION SELECT jsonb_build_object('text', text, 'is_blocking', false) FROM risks),
+      'needs', ('PostgreSQL ' || split_part(current_setting('server_version'), ' ', 1)) || ARRAY(
+        SELECT extname || ' ' || extversion FROM pg_extension WHERE extname <> 'plpgsql' ORDER BY extname))
+SQL
+}
+
 # == find-update-to-resume.jq
 
 # Reads the current spec and a request. Prints the task of the noted $update if that has sent the same, and has not failed.
@@ -3785,6 +4039,38 @@ jq_keep_ports() {
       | first($resources | to_entries[] | select(.key | endswith(".service_instance_spec")).value[]
         | select($service.port == 0 and .service_spec.service_id == $service.service_id)
         | select(.host_id == $service.host_ids[0] and .port > 0) | $service + {port}) // $service)' "$@"
+}
+
+# == list-obstacles.jq
+
+# Reads a database, the host entries, and the answers of its instances to sql_find_obstacles. Prints the same for the
+# database, if a node is added next to $survivors others. $has_scripts is false before Control Plane 0.8.
+jq_list_obstacles() {
+  jq '
+    def blocking($text): {$text, is_blocking: true};
+    def risk($text): {$text, is_blocking: false};
+
+    input as {$id, $spec} | input as $hosts | [inputs | objects] as $answers
+
+    # The Control Plane puts the name into those of the slots that it creates on the nodes that are not the source.
+    | def judge_name: select($survivors > 1 and ($spec.database_name | test("^[a-z0-9_]+$") | not))
+        | blocking("with the name \($spec.database_name), the Control Plane can add nodes only next to a single survivor: "
+          + "use a name of a-z, 0-9 and _, or replace the other node too with --rebuild \($id)=NODE");
+
+      def judge_versions: ($spec | ., .nodes[] | .postgres_version | strings) as $version
+        | $hosts[] | select(IN(.id; $spec.nodes[].host_ids[]) and .supported_pgedge_versions[0])
+        | [.supported_pgedge_versions[] | select(.spock_version == ($spec.spock_version // .spock_version)).postgres_version] as $offered
+        | select(IN($version; $offered[]) | not)
+        | blocking("\(.id) lacks PostgreSQL \($version) with Spock \($spec.spock_version): install exactly that, and restart its Control Plane");
+
+      def judge_control_plane: select($has_scripts == false)
+        | risk("before 0.8, the Control Plane copies only the roles in database_users, and restores no partitioned table or row filter: upgrade it");
+
+      def judge_silence: select($survivors > 0 and $answers == [])
+        | risk("its schema could not be checked, because no instance answers \($host)");
+
+    {obstacles: ([judge_name, judge_versions, judge_control_plane, judge_silence, $answers[].obstacles[]]
+      | unique | sort_by(.is_blocking | not)), needs: ([$answers[].needs[]] | unique)}' "$@"
 }
 
 # == list-shared-repositories.jq

@@ -6,7 +6,7 @@
 #
 # Run it when host-2 has been replaced and all hosts have joined. It extends each database's current spec, copies
 # nodes from the most complete survivor, and updates the etcd members in every Patroni configuration.
-# Applications keep writing: a new node rejects clients until its replication is verified in both directions.
+# Applications keep writing: a new node is closed to clients until its replication is verified in both directions.
 #
 # Cannot be undone: deleting what a failed attempt has added.
 #
@@ -38,9 +38,9 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#       psql CREATE TEMP TABLE disk  (for the output of df, even in a dry run)  @get_disk_usage:7
 #       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
+#       psql CREATE TEMP TABLE disk  (for the output of df, even in a dry run)  @get_disk_usage:7
 #   extend_database:
 #       docker service rm plan-recovery-query-<database>  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
@@ -54,23 +54,26 @@
 #       docker service rm plan-recovery-query-$database  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #     ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  @remove_database_hosts:19
-#     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if --release is given]  @release_database:10
+#     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if --release is given]  @cancel_task:4
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if --release is given]  @mark_database_failed:6
 #       etcdctl put <key root>/resource_state/$database  (bypasses the API, to record what that task has changed)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if the last update was cancelled]  @save_cancelled_work:17
 #       etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine, or a node is rebuilt]  @edit_removal_record:7
+#     ! GET http://192.168.104.1:3000/v1/databases/<database>/tasks/<task>/cancel  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if the copy of a node fails]  @cancel_task:4
 #       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [if a node is copied from an idle database]  @commit_empty_transaction:6
 #       psql CHECKPOINT  (on a primary, if the copy of a new replica is waiting for one)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [if a replica is copied]  @end_wait_for_checkpoint:8
+#     ! psql SELECT pg_drop_replication_slot(...)  (those that the Control Plane has left behind for these nodes)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if Spock spells the database's name differently]  @drop_abandoned_slots:11
 #       etcdctl del /patroni/<node>/leader  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [if a dropped node had replicas]  [rarely, if a held node has been removed from its database]  @drop_hold:8
 #       etcdctl del plan-recovery/holds/<node>  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [if a dropped node had replicas]  @forget_hold:3
 #     ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]  @rebuild_database:9
-#     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]  @release_database:10
+#     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]  @cancel_task:4
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if --release is given]  @mark_database_failed:6
 #       etcdctl put <key root>/resource_state/$database  (bypasses the API, to record what that task has changed)  [rarely, if an earlier attempt has failed]  [rarely, if the last update was cancelled]  @save_cancelled_work:17
 #       etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]  @edit_removal_record:7
 #       docker service rm plan-recovery-query-<database>  [rarely, if an earlier attempt has failed]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if an earlier attempt has failed]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
+#     ! GET http://192.168.104.1:3000/v1/databases/<database>/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if the copy of a node fails]  @cancel_task:4
 #       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if an earlier attempt has failed]  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [rarely, if an earlier attempt has failed]  [if a node is copied from an idle database]  @commit_empty_transaction:6
@@ -79,6 +82,7 @@
 #       etcdctl put plan-recovery/removed/$database  [if the database has backups]  @edit_removal_record:7
 #       docker service rm plan-recovery-query-<database>  [if the database has backups]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [if the database has backups]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
+#     ! GET http://192.168.104.1:3000/v1/databases/<database>/tasks/<task>/cancel  [if the database has backups]  [rarely, if the copy of a node fails]  @cancel_task:4
 #       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [if the database has backups]  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [if the database has backups]  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if the database has backups]  [if a node is copied from an idle database]  @commit_empty_transaction:6
@@ -87,13 +91,15 @@
 #       psql UPDATE spock.node_interface ...  (adds a node's current instances to its own address)  [if a node is copied]  @extend_own_address:10
 #       docker service rm plan-recovery-query-$database  [if a node is copied]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [if a node is copied]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
+#       psql UPDATE spock.replication_set_table ...  (leaves out generated columns on the source, until the copy is complete)  [if a node is copied]  @omit_generated_columns:6
 #       etcdctl put <key root>/resource_state/$database  (bypasses the API, to record what that task has changed)  [rarely, if the last update was cancelled]  @save_cancelled_work:17
 #       etcdctl put <key root>/resource_state/$database  (bypasses the API, to have patroni.yaml rewritten)  @mark_patroni_configs:13
 #       POST http://192.168.104.1:3000/v1/databases/$database  (with force_update, if nothing could be marked)  @add_database_hosts:30
-#     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]  @release_database:10
+#     ! GET http://192.168.104.1:3000/v1/databases/$database/tasks/<task>/cancel  [rarely, if --release is given]  @cancel_task:4
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]  @mark_database_failed:6
 #       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
+#     ! GET http://192.168.104.1:3000/v1/databases/<database>/tasks/<task>/cancel  [rarely, if the copy of a node fails]  @cancel_task:4
 #       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied from an idle database]  @commit_empty_transaction:6
@@ -102,6 +108,8 @@
 #       psql DELETE FROM ...  (on the rebuilt node only: the rows of that copy, which starts over)  [if a node is copied]  [rarely, if an earlier run has left a table being copied]  [rarely, if Spock has failed to copy a table]  @restart_table_copies:9
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied]  [rarely, if an earlier run has left a table being copied]  @commit_empty_transaction:6
 #       etcdctl put plan-recovery/baselines/$database  [if a node is copied]  @save_baseline:6
+#       psql ALTER ... DATABASE ... SET ...  (on the rebuilt node: the settings of its database, and of roles in it)  [if a node is copied]  @restore_settings_and_grants:10
+#       psql REVOKE ALL ON DATABASE ...  (on the rebuilt node, and grants what it had)  [if a node is copied]  @restore_settings_and_grants:11
 #       psql ...  (the replication sets, subscriptions, extensions and materialized views that the rebuilt node had)  [if a node is copied]  @close_gaps:10
 #       psql SELECT spock.sub_disable(...)  (on the rebuilt node, until its tables are copied)  [if a node is copied]  @copy_own_sets:13
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data)  [if a node is copied]  @catch_up:6
@@ -112,6 +120,7 @@
 #       psql SELECT spock.sub_enable(...)  (on the rebuilt node)  [if a node is copied]  @copy_own_sets:26
 #       psql CREATE SCHEMA plan_sandbox ... ALTER ROLE  (to run a statement as the table's owner; never committed)  [if a node is copied]  @restore_sequences:7
 #       psql ALTER SEQUENCE ...  (on the rebuilt node only: its old range, after its last key)  [if a node is copied]  @restore_sequences:9
+#     ! psql SELECT pg_drop_replication_slot(...)  (those that the Control Plane has left behind for these nodes)  [if a node is copied]  [rarely, if Spock spells the database's name differently]  @drop_abandoned_slots:11
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
 #       POST http://192.168.104.1:3000/v1/databases/$database  (opens the new nodes, and adds their replicas and services)  [if a node is copied]  @open_database:14
@@ -241,7 +250,13 @@ finish_addition() {
     "${directory}"/{record,request}.json)
   # When: a node is copied
   complete_nodes "${database}" "${copied}"
+  # When: a node is copied
+  if [[ -n "${copied}" ]]; then end_workarounds "${database}" "${copied}"; fi
   require_verified_nodes "${database}"
+  # When: a node is copied
+  if [[ -n "${copied}" ]] && ! record_baseline "${database}"; then
+    warn "could not record the new nodes of database ${database} as complete. Take a backup, which does that"
+  fi
   edit_removal_record "${database}" 'del(.copied)'
   # When: a node is copied
   if needs_opening "${database}"; then
@@ -1295,8 +1310,10 @@ get_instance_access() (
   exec {lock}>>"${access_file}"
   flock "${lock}" # instances are queried side by side
   if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}" 2>/dev/null; then return 0; fi
-  get_database_resources "${database}" | jq_list_instance_access -c >"${access_file}" \
-    && jq -nce --arg id "${instance}" 'input[$id]' "${access_file}"
+  get_database_resources "${database}" | jq_list_instance_access -c >"${access_file}" || return
+  if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}"; then return 0; fi
+  get_keys_below "/patroni/${database}:" 3>/dev/null | jq_list_new_instance_access -nc "${access_file}" - \
+    | jq -ce --arg id "${instance}" '.[$id]'
 )
 
 forget_instance_access() {
@@ -1771,6 +1788,8 @@ follow_task() {
         progressed="${elapsed}"
       fi
       LAST_STATE="${status}${progress:+, ${progress}}"
+      # Rarely: the copy of a node fails
+      check_node_copies "${path}" "${database}"
       if ((elapsed - progressed >= 60)); then
         LAST_STATE+=", no progress for $((elapsed - progressed)) s"
         # Rarely: the Control Plane has stopped working on a task
@@ -1789,21 +1808,61 @@ follow_task() {
 }
 
 # Prints the task's latest step, and how far it has got with whatever it copies. Fails if that could not
-# be read. Saves the end of its log to a file.
+# be read. Saves the end of its log, and the state of the new nodes, to files.
 get_task_progress() {
   local path="$1" database="$2"
-  local directory copied='[]' keys='{}' amounts
+  local keys amounts
+  echo '[]' >"${SCRATCH}/copies.json"
   api_get "${path}/log?limit=100" >"${SCRATCH}/task-log.json" 2>/dev/null || return
   if [[ -n "${database}" ]]; then
-    directory=$(get_database_directory "${database}")
-    copied=$(jq -c '.copied // []' "${directory}/record.json")
     keys=$(get_keys_below "/patroni/${database}:" 3>/dev/null) || return
+    get_node_copies "${database}" <<<"${keys}" >"${SCRATCH}/copies.json"
     amounts=$(describe_replica_copies "${database}" <<<"${keys}")
   else
     amounts=$(describe_pgbackrest_progress "${SCRATCH}/task.json") || return
   fi
-  jq_describe_task_progress -nr --argjson copied "${copied}" --arg amounts "${amounts}" \
-    "${SCRATCH}/task-log.json" - <<<"${keys}" 2>/dev/null
+  jq_describe_task_progress -nr --arg amounts "${amounts}" "${SCRATCH}"/{task-log,copies}.json 2>/dev/null
+}
+
+# Reads the Patroni keys of a database, and prints an array with each new `node` that answers: see sql_copy_state.
+get_node_copies() {
+  local database="$1"
+  local directory name sql node primary
+  directory=$(get_database_directory "${database}")
+  name=$(jq -r .spec.database_name "${directory}/database.json")
+  sql=$(sql_copy_state)
+  jq -nr 'input.copied as $nodes | input | $nodes[]? as $node | "\($node) \(.["\($node)/leader"] | values)"' \
+    "${directory}/record.json" - | while read -r node primary; do
+    ask_instance "${database}" "${primary}" "${name}" "${sql}" | jq -c --arg node "${node}" 'objects | .node = $node'
+  done | jq -sc .
+}
+
+# The Control Plane waits forever for a copy that has failed. Adds to LAST_STATE why a copy is interrupted, or exits if
+# Spock cannot go on with it.
+check_node_copies() {
+  local path="$1" database="$2"
+  local causes
+  causes=$(jq -r 'map(select(.is_down) | "\(.node) is not receiving, and has logged: \(.errors[0] // "no error")"
+    + (.errors[1:] | map("; " + .) | add // "")) | join(". ")' "${SCRATCH}/copies.json")
+  if [[ -z "${causes}" ]]; then return 0; fi
+  LAST_STATE+=". ${causes}"
+  if ! jq -e 'any(.has_failed)' "${SCRATCH}/copies.json" >/dev/null; then return 0; fi
+  warn "database ${database}: ${causes}"
+  cancel_task "${database}" "${path##*/}"
+  die 1 "the copy of a node of database ${database} has failed, for the reason above" \
+    'remove the cause, then run this script again, which deletes the new node and copies it again'
+}
+
+cancel_task() {
+  local database="$1" task="$2"
+  local path="/v1/databases/${database}/tasks/${task}"
+  # Irreversible: GET ${RECOVERY_API}/v1/databases/${database}/tasks/<task>/cancel
+  if run api_get "${path}/cancel"; then
+    info "Cancelled task ${task} of database ${database}"
+    poll_until "${DEADLINE_ETCD}" "task ${task} to stop" finished probe_task "${path}" "${SCRATCH}/task.json" || true
+  else
+    warn "could not cancel task ${task} of database ${database}. Check GET ${path} before a replacement joins"
+  fi
 }
 
 # Reads the Patroni keys of a database, and prints NODE PRIMARY for each node that is getting a new replica.
@@ -1976,10 +2035,12 @@ list_workflow_events() {
 # == backed-up-megabytes.sql
 
 # How much pgBackRest has backed up on an instance. It keeps that in its lock file, and logs nothing until the end.
+# Before Control Plane 0.9, an instance has no directory of its own for that.
 sql_backed_up_megabytes() {
   fill_sql "$@" <<'SQL'
     SELECT coalesce(floor(max(substring(content FROM '"szCplt":(\d+)')::bigint) / 1e6), 0)
-    FROM concat('/tmp/pgbackrest/', :'instance') AS directory, pg_ls_dir(directory, true, false) AS file,
+    FROM unnest(ARRAY['/tmp/pgbackrest', '/tmp/pgbackrest/' || :'instance']) AS directory,
+      pg_ls_dir(directory, true, false) AS file,
       pg_read_file(directory || '/' || file, 0, 4096, true) AS content
     WHERE file LIKE '%backup%.lock'
 SQL
@@ -2030,6 +2091,54 @@ sql_commit_empty_transaction() {
 SQL
 }
 
+# == compare-objects.jq
+
+# Reads profiles with their objects, and prints what the copied node lacks or has differently, as {name, text, sql}. It
+# should be as its baseline says, unless the other nodes show that the object has been changed since. Then, or without
+# a baseline, it should be like its source.
+jq_compare_objects() {
+  jq '
+    # What each node should be like. The input is {profiles, baseline, rebuilt}: see add_baseline.
+    def nodes: .profiles | keys[];
+
+    # A baseline that no node comes from is of an earlier database with the same id.
+    def drop_foreign_baseline: if any(nodes as $node | .profiles[$node].system == .baseline[$node].system; .) then .
+      else .baseline = {} end;
+
+    # A node that kept its disk is what it was before the loss. A rebuilt one is only what the Control Plane made of it.
+    def is_rebuilt($node): .profiles[$node] as $now | .baseline[$node] as $before
+      | $node == .rebuilt or if $before then $before.system != $now.system else $now.source != null end;
+    def originals: nodes as $node | select(is_rebuilt($node) | not) | $node;
+    def rebuilt_nodes: nodes as $node | select(is_rebuilt($node)) | $node;
+
+    # What the baseline has for a rebuilt node, unless the other nodes show that it has been changed on purpose since.
+    def recorded($node; part):
+      select(all(originals as $other | (.baseline[$other] | part) as $before
+        | $before == null or $before == (.profiles[$other] | part); .))
+      | .baseline[$node] | part | values;
+
+    # The nodes that a rebuilt node is modelled on where the baseline does not tell, its source first.
+    def models($node): .profiles[$node].source as $source | [originals] | sort_by(. != $source)[];
+
+    def is_behind($before): ((.next | tonumber) - ($before.next | tonumber)) * (.increment | tonumber) < 0;
+
+    def expected_sequence($node; $name):
+      [recorded($node; .sequences[$name].definition), .profiles[$node].sequences[$name].definition][0] as $definition
+      | .baseline[$node].sequences[$name] | values | .definition = $definition;
+
+
+    drop_foreign_baseline | .rebuilt as $node | .profiles as $profiles | .baseline as $baseline
+    | $profiles[$node].source as $source | [originals | select($baseline[.].objects)] as $witnesses
+    | ($baseline[$node].objects + $profiles[$source].objects | keys[]) as $name
+    | if $baseline[$node].objects and all($witnesses[]; $baseline[.].objects[$name] == $profiles[.].objects[$name])
+      then {model: "the lost \($node)", expected: $baseline[$node].objects[$name]}
+      else {model: $source, expected: $profiles[$source].objects[$name]} end
+    | $profiles[$node].objects[$name] as $actual
+    | select(.expected and .expected.definition != $actual.definition)
+    | {$name, sql: .expected.sql, text: (if $actual then "\($node) differs from \(.model) in \($name)"
+      else "\($node) lacks \($name), unlike \(.model)" end)}' "$@"
+}
+
 # == configure-session.sql
 
 # Begins every session of these scripts, so that no setting of the user's applies to it. With the user's search path, a
@@ -2050,10 +2159,86 @@ sql_configure_session() {
 SQL
 }
 
+# == copy-state.sql
+
+# How far the copy of a new node has got:
+#   size_mb, applied_mb   the size of its database, and the WAL of other nodes that it has got past
+#   is_down               a subscription has no worker
+#   has_failed            that is in a step which Spock cannot repeat
+#   errors                the last three different ones in its log. Spock and pg_restore quote the cause inside their own
+sql_copy_state() {
+  cat <<'SQL'
+    WITH down AS (
+        SELECT sync_status FROM spock.sub_show_status() JOIN spock.subscription ON sub_name = subscription_name
+        JOIN spock.local_sync_status ON sync_subid = sub_id AND sync_relname IS NULL WHERE status = 'down'),
+      errors AS (
+        SELECT left(found[1], 200) AS text, min(number) AS first
+        FROM pg_current_logfile() AS file, pg_stat_file(file),
+          regexp_matches(encode(pg_read_binary_file(file, greatest(size - 1000000, 0), 1000000), 'escape'),
+            '^.*(?:ERROR|error): +(.*)$', 'gn') WITH ORDINALITY AS lines (found, number)
+        WHERE EXISTS (TABLE down) GROUP BY 1 ORDER BY first DESC LIMIT 3)
+    SELECT jsonb_build_object(
+      'size_mb', pg_database_size(current_database()) / 1000000,
+      'applied_mb', (SELECT floor(sum(remote_lsn - '0/0') / 1e6) FROM pg_replication_origin_status),
+      'is_down', EXISTS (TABLE down),
+      'has_failed', EXISTS (SELECT FROM down WHERE sync_status IN ('s', 'd', 'c')),
+      'errors', ARRAY(SELECT text FROM errors ORDER BY first))
+SQL
+}
+
+# == describe-instance.sql
+
+# What this instance has outside the database's schema, as {OBJECT: {definition, sql}}. `sql` gives a new node the same,
+# where that is safe. A setting of an application or an extension may be a secret, or belong to one node, so only a
+# hash of it leaves the server.
+sql_describe_instance() {
+  cat <<'SQL'
+    WITH own AS (SELECT * FROM pg_database WHERE datname = current_database()),
+      roles AS (SELECT * FROM pg_roles WHERE rolname !~ '^pg_'),
+      settings AS (
+        SELECT name, value,
+          concat_ws(' in ', 'role ' || nullif(setrole, 0)::regrole, 'database ' || quote_ident(datname)) AS scope,
+          CASE WHEN name !~ '[.]' AND setdatabase = own.oid THEN format('ALTER %sDATABASE %I SET %s TO %s',
+            'ROLE ' || nullif(setrole, 0)::regrole || ' IN ', datname, name, literals) END AS sql
+        FROM pg_db_role_setting LEFT JOIN own ON own.oid = setdatabase, pg_options_to_table(setconfig) AS option (name, value),
+          -- These lists are stored with quoted elements, and cannot be set from one literal.
+          coalesce((SELECT string_agg(quote_literal(coalesce(replace(part[1], '""', '"'), lower(part[2]))), ', ')
+            FROM regexp_matches(value, '"((?:[^"]|"")*)"|([^,\s]+)', 'g') AS part
+            WHERE name ~ '^(search_path|temp_tablespaces|.*_preload_libraries)$'), quote_literal(value)) AS literals
+        WHERE setdatabase = 0 OR own.oid IS NOT NULL),
+      grants AS (
+        SELECT grantee, string_agg(format('GRANT %s ON DATABASE %I TO %s%s;', privilege_type, datname,
+          CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END,
+          CASE WHEN is_grantable THEN ' WITH GRANT OPTION' END), ' ' ORDER BY privilege_type) AS sql
+        FROM own, aclexplode(coalesce(datacl, acldefault('d', datdba))) GROUP BY 1),
+      objects (name, definition, sql) AS (
+        SELECT format('the setting %s of %s', name, coalesce(nullif(scope, ''), 'all roles')), value, sql FROM settings
+        UNION ALL SELECT format('the privileges of %s on the database', grantee_name), coalesce(sql, ''),
+          format('REVOKE ALL ON DATABASE %I FROM %s; %s', current_database(), grantee_name, sql)
+        FROM grants FULL JOIN (VALUES (0::oid)) AS public (grantee) USING (grantee),
+          concat(CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END) AS grantee_name
+        UNION ALL SELECT 'the owner, locale or connection limit of the database',
+          ROW(datdba::regrole, encoding, datcollate, datconnlimit)::text, NULL FROM own
+        UNION ALL SELECT format('the database %I', datname), '', NULL FROM pg_database WHERE datname <> current_database()
+        UNION ALL SELECT format('the role %I', rolname),
+          ROW(rolsuper, rolinherit, rolcreaterole, rolcreatedb, rolcanlogin, rolreplication, rolbypassrls, rolconnlimit)::text, NULL
+        FROM roles
+        UNION ALL SELECT format('the membership of %s in %s', member::regrole, roleid::regrole), bool_or(admin_option)::text, NULL
+        FROM pg_auth_members WHERE member IN (SELECT oid FROM roles) GROUP BY member, roleid
+        -- pgBackRest, the Control Plane and these scripts write to that file too.
+        UNION ALL SELECT format('the ALTER SYSTEM setting %s', name), setting, NULL FROM pg_file_settings
+        WHERE sourcefile LIKE '%/postgresql.auto.conf'
+          AND name !~ '^(recovery_|restore_command|primary_|archive_mode|spock.readonly|default_transaction_read_only)')
+    SELECT jsonb_object_agg(name, jsonb_strip_nulls(jsonb_build_object(
+      'definition', encode(substr(sha256(textsend(definition)), 1, 6), 'hex'), 'sql', sql)))
+    FROM objects
+SQL
+}
+
 # == describe-task-progress.jq
 
-# Reads a task's log and then the Patroni keys of its database. Prints the latest step, and the amount of WAL of each of
-# the $copied nodes, which grows with the rows and indexes that arrive there, and the lines of $amounts.
+# Reads a task's log and the result of get_node_copies. Prints the latest step, how much has arrived on each new node,
+# and the lines of $amounts.
 # Only the names of resources are shown, because other messages quote the command lines of pgBackRest.
 jq_describe_task_progress() {
   jq '
@@ -2078,15 +2263,14 @@ jq_describe_task_progress() {
       elif .message == "refreshing current state" then "inspecting every instance since"
       else "last message at" end;
 
-    (input.entries // []) as $entries | $entries[-1] as $entry | (input | to_entries) as $keys
+    (input.entries // []) as $entries | $entries[-1] as $entry | input as $copies
     # Once its copy is over, a node that follows a busy source keeps writing, even if the task hangs.
     | [$entries[].fields | select(.resource_type | IN("database.subscription", "database.wait_for_sync_event",
       "database.peer_catchup"))]
     | any(group_by([.resource_type, .resource_id])[]; last.duration_ms == null) as $is_copying
     | [($entry | values | "\(describe_step) \(.timestamp)"),
-      (select($is_copying) | $copied[] as $node
-        | [$keys[] | select(.key | startswith("\($node)/members/")).value.xlog_location? | numbers] | max | values
-        | "\($node) has written \(. / 1000000 | floor) MB"),
+      (select($is_copying) | $copies[] | select(.is_down | not)
+        | "\(.node) has \(.size_mb) MB, and is \(.applied_mb // 0) MB into the WAL of the others"),
       ($amounts / "\n")[]]
     | join(", ")' "$@"
 }
@@ -2320,6 +2504,18 @@ jq_list_instance_access() {
     | with_entries(select(.value.connection_info) | .value = .value.connection_info + $certificates[.key])' "$@"
 }
 
+# == list-new-instance-access.jq
+
+# Reads the result of jq_list_instance_access and the Patroni keys of the database, and adds the instances that a running
+# update has created. Any instance's certificate admits the superuser there.
+jq_list_new_instance_access() {
+  jq '
+    input as $known | input | to_entries
+    | map((.value.conn_url? | strings | capture("//\\[?(?<PeerHost>[^]/]+?)\\]?:(?<PeerPort>[0-9]+)/")) as $address
+      | {(.key | sub(".*/"; "")): (first($known[]) + $address)})
+    | add + $known' "$@"
+}
+
 # == list-stopped-instances.jq
 
 # Reads a database's tasks, oldest first, and prints the instances that were stopped and not started again. A crashed
@@ -2356,6 +2552,7 @@ jq_list_unhealthy_hosts() {
 #   tables          {TABLE: [{set, columns, filter}]}; `parents` and `partitions` are {TABLE: true} for those of these kinds
 #   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
 #   copied_mb       what the running copies have received, or null
+#   slots           its valid replication slots; `idle_slots` are those of Spock that no subscriber is using
 #   sequences       {SEQUENCE: {...}} with the next value and the column that takes it. Numbers are text, which jq cannot round
 #   views           [{name, is_populated}] of the materialized views, in the order of their creation
 sql_node_profile() {
@@ -2377,7 +2574,8 @@ sql_node_profile() {
         WHERE relkind IN ('r', 'p', 'S', 'm') AND relpersistence <> 't'
           AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake', 'plan_recovery')),
       memberships AS (
-        SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name, 'columns', set_att_list,
+        SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name,
+          'columns', CASE WHEN set_att_list[1] = set_att_list[2] THEN NULL ELSE set_att_list END, -- see set-column-lists.sql
           'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
         FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
         -- Baselines spell a filter for the user's search path. This query has been parsed by the time that it is set.
@@ -2420,6 +2618,8 @@ sql_node_profile() {
         WHERE sync_relname IS NOT NULL AND sync_status NOT IN ('r', 'y')),
       'copied_mb', (SELECT floor(sum(bytes_processed) / 1e6) FROM pg_stat_progress_copy WHERE command = 'COPY FROM'),
       'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
+      'idle_slots', ARRAY(SELECT slot_name FROM pg_replication_slots
+        WHERE database = current_database() AND slot_name LIKE 'spk\_%' AND NOT active AND wal_status <> 'lost'),
       'sequences', (SELECT coalesce(jsonb_object_agg(name, entry), '{}') FROM sequences
         WHERE coalesce(expression, '') NOT LIKE '%snowflake.%'),
       'views', ARRAY(SELECT jsonb_build_object('name', name, 'is_populated', relispopulated) FROM relations
@@ -2781,6 +2981,7 @@ jq_compare_schemas() {
 
 # This node's `schema`, as {OBJECT: {PART: DEFINITION}}, and the `local` tables that it does not replicate. It reads only
 # the catalogs. Materialized views and sequences belong to each node, and are left out. So are the objects of extensions.
+# `digests` has both in the short form that a baseline keeps, as {OBJECT: {definition}}.
 #
 # A copied node has parsed its expressions twice, which moves casts and parentheses, and nodes may generate different
 # names for constraints and indexes. So those go by their text, without the casts and parentheses.
@@ -2838,10 +3039,13 @@ sql_describe_schema() {
       parts AS (
         SELECT parent, jsonb_object_agg(regexp_replace(coalesce(part, ''),
           '::(character varying|double precision|[a-z_.]+)([[][]])?|[()]', '', 'g'), definition) AS parts
-        FROM objects GROUP BY 1)
-    SELECT jsonb_build_object('schema', coalesce(jsonb_object_agg(parent, parts), '{}'), 'local', ARRAY(
-      SELECT oid::regclass::text FROM pg_class WHERE relkind IN ('r', 'p') AND oid NOT IN (SELECT id FROM relations)
-        AND relnamespace IN (SELECT oid FROM schemas)))
+        FROM objects GROUP BY 1),
+      local AS (
+        SELECT oid::regclass::text AS name FROM pg_class WHERE relkind IN ('r', 'p') AND oid NOT IN (SELECT id FROM relations)
+          AND relnamespace IN (SELECT oid FROM schemas))
+    SELECT jsonb_build_object('schema', coalesce(jsonb_object_agg(parent, parts), '{}'), 'local', ARRAY(TABLE local),
+      'digests', (SELECT coalesce(jsonb_object_agg(name, jsonb_build_object('definition', digest)), '{}') FROM (
+        SELECT parent, to_hex(hashtext(parts::text)) FROM parts UNION ALL SELECT name, 'local' FROM local) AS d (name, digest)))
     FROM parts
 SQL
 }
@@ -3039,12 +3243,14 @@ complete_node() {
   # Rarely: an earlier run has left a table being copied
   if [[ "${LAST_STATE}" != 'ready' ]]; then wait_for_table_copies "${database}" "${node}"; fi
   mark_as_rebuilt "${database}" "${node}"
+  restore_settings_and_grants "${database}" "${node}"
   close_gaps "${database}" "${node}" extension,set,table
   copy_own_sets "${database}" "${node}"
   close_gaps "${database}" "${node}" subscription
   restore_sequences "${database}" "${node}"
   refresh_views "${database}" "${node}"
   report_uncopied_data "${database}" "${node}"
+  report_missing_objects "${database}" "${node}"
 }
 
 # Prints ready if every node has answered, and has copied all its tables. Writes their profiles to a file.
@@ -3277,11 +3483,135 @@ check_room_for_wal() {
   while read -r finding; do warn "${finding}"; done <<<"${findings}"
 }
 
+# == objects.sh
+# Spock copies one database's schema from the source. So a new node lacks what only the lost one had, and all that is
+# outside that schema: the database's settings and grants, and other databases. One comparison finds all of it.
+
+# Reads profiles as {NODE: PROFILE}, and adds the `objects` of each, or fails. See sql_describe_instance.
+add_objects() {
+  local database="$1" database_name="$2"
+  local profiles schema_sql instance_sql node instance
+  profiles=$(cat)
+  schema_sql=$(sql_describe_schema)
+  instance_sql=$(sql_describe_instance)
+  jq -r 'to_entries[] | "\(.key) \(.value.instance)"' <<<"${profiles}" | while read -r node instance; do
+    {
+      ask_instance "${database}" "${instance}" "${database_name}" "${schema_sql}" | jq -c .digests
+      ask_instance "${database}" "${instance}" "${database_name}" "${instance_sql}"
+    } | jq -sce --arg node "${node}" 'select(all) | {($node): {objects: add}}' || exit
+  done | jq -nc --slurpfile profiles <(echo "${profiles}") 'reduce inputs as $objects ($profiles[0]; . * $objects)'
+}
+
+# Prints a line for each object in which a copied node differs: see jq_compare_objects.
+compare_objects() {
+  local database="$1" node="$2"
+  local name
+  name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
+  read_profiles "${node}" .profiles | add_objects "${database}" "${name}" | add_baseline "${database}" "${node}" \
+    | jq_compare_objects -c \
+    || die 75 "could not compare node ${node} of database ${database} with its source" 'run this script again'
+}
+
+is_copy() {
+  local node="$1"
+  jq -e '.profiles[.profiles[.rebuilt].source // ""]' "${SCRATCH}/profiles-${node}.json" >/dev/null
+}
+
+restore_settings_and_grants() {
+  local database="$1" node="$2"
+  local statements sql
+  if ! is_copy "${node}"; then return 0; fi
+  statements=$(compare_objects "${database}" "${node}" | jq -c '.sql | values')
+  if [[ -z "${statements}" ]]; then return 0; fi
+  info "Giving ${node} in database ${database} the settings and grants of its database back"
+  while read -r sql; do
+    sql=$(jq -r . <<<"${sql}")
+    # Change: psql ALTER ... DATABASE ... SET ... (on the rebuilt node: the settings of its database, and of roles in it)
+    # Change: psql REVOKE ALL ON DATABASE ... (on the rebuilt node, and grants what it had)
+    change_node "${database}" "${node}" "${node}" "${sql}" || warn_failed_statement "${database}" "${node}"
+  done <<<"${statements}"
+}
+
+# What is left needs a decision or a secret. It does not keep the node closed.
+report_missing_objects() {
+  local database="$1" node="$2"
+  local findings text
+  if ! is_copy "${node}"; then return 0; fi
+  findings=$(compare_objects "${database}" "${node}" | jq -r .text)
+  if [[ -z "${findings}" ]]; then return 0; fi
+  while read -r text; do
+    warn "database ${database}: ${text}"
+    add_repair_note "${database}" "${text}"
+  done <<<"${findings}"
+}
+
+# Records the nodes as they are now. From then on, a rebuilt node counts as an original one, so this records nothing
+# until it is complete.
+record_baseline() {
+  local database="$1"
+  local database_file="${SCRATCH}/baseline-database.json" name profiles gaps baseline
+  get_database "${database}" >"${database_file}" || return
+  can_query_database "${database_file}" || return 0
+  name=$(jq -r .spec.database_name "${database_file}")
+  profiles=$(get_profiles "${database}" "${database_file}" | add_objects "${database}" "${name}" \
+    | add_baseline "${database}") || return
+  jq -e '.profiles != {}' <<<"${profiles}" >/dev/null || return
+  gaps=$(jq_find_gaps -c <<<"${profiles}") || return
+  baseline=$(jq_merge_baseline -nc <<<"${profiles} ${gaps}") || return
+  if [[ -n "${baseline}" ]]; then save_baseline "${database}" <<<"${baseline}"; fi
+}
+
+# == obstacles.sh
+# Could a node of this database be rebuilt, or restored? The rehearsal asks that on a calm day, the removal before it
+# drops a node, and the addition before it copies one.
+
+# Prints {obstacles, needs}: see sql_find_obstacles. Only the instances on the hosts of the request are asked.
+get_obstacles() {
+  local database_file="$1" request_file="$2" survivors="$3"
+  local database name instances='' instance sql has_scripts
+  database=$(jq -r .id "${database_file}")
+  name=$(jq -r .spec.database_name "${database_file}")
+  if ((survivors > 0)) && can_query_database "${database_file}"; then
+    instances=$(jq -nr 'input.spec.nodes as $nodes | input.instances[]? | . as $instance
+      | select(any($nodes[]; .name == $instance.node_name and .source_node == null and IN(.host_ids[]; $instance.host_id))).id' \
+      "${request_file}" "${database_file}")
+  fi
+  has_scripts=$(api_query /v1/openapi.json 'any(.. | objects; has("post_init"))' 2>/dev/null) || has_scripts=null
+  sql=$(sql_find_obstacles)
+  {
+    jq -c --arg id "${database}" '{$id, spec}' "${request_file}"
+    echo "${HOST_ENTRIES}"
+    for instance in ${instances}; do ask_instance "${database}" "${instance}" "${name}" "${sql}"; done
+  } | jq_list_obstacles -nc --argjson survivors "${survivors}" --argjson has_scripts "${has_scripts}" --arg host "${HOST}"
+}
+
+# Reads the result of get_obstacles.
+warn_of_obstacles() {
+  local database="$1"
+  local text
+  jq -r '(.obstacles[:10][] | "\(if .is_blocking then "cannot" else "may fail to" end) rebuild a node: \(.text)"),
+    (.obstacles[10:] | select(. != []) | "has \(length) more obstacles")' \
+    | while read -r text; do warn "database ${database} ${text}"; done
+}
+
+# Refuses unless a node could be copied from those that the request keeps.
+require_copyable_database() {
+  local database="$1" request_file="$2" fix="$3"
+  local directory survivors result
+  directory=$(get_database_directory "${database}")
+  survivors=$(jq '.spec.nodes | map(select(.source_node | not)) | length' "${request_file}")
+  result=$(get_obstacles "${directory}/database.json" "${request_file}" "${survivors}")
+  warn_of_obstacles "${database}" <<<"${result}"
+  if jq -e 'any(.obstacles[]; .is_blocking)' <<<"${result}" >/dev/null; then
+    die 78 "a new node of database ${database} could not be copied" "follow the warnings above, then run this script again. ${fix}"
+  fi
+}
+
 # == opening.sh
-# A copied node is added in two updates. The first creates it, closed to clients by a rule in its pg_hba_conf. The second,
-# the opening, takes the rule out again and adds what had to wait:
+# A copied node is added in two updates. The first creates it, closed to clients by a rule in its pg_hba_conf and by
+# another port. The second, the opening, undoes both and adds what had to wait:
 #   services   they cannot start while their node rejects them
-#   replicas   see back_up_before_replicas
+#   replicas   see jq_build_first_update and back_up_before_replicas
 # A restored node is closed and opened in the same way.
 
 # The Control Plane puts the rules for its own users, which Spock and Patroni connect as, ahead of this one.
@@ -3399,7 +3729,7 @@ plan_opening() {
   directory=$(get_database_directory "${database}")
   rule=$(get_closing_rule)
   build_addition_request "${hosts}" "${directory}/record.json" <"${directory}/request.json" \
-    | jq -c --arg rule "${rule}" '(.spec.nodes[].pg_hba_conf | arrays) -= [$rule]' >"${directory}/opening.json"
+    | jq_open_nodes -c --arg rule "${rule}" >"${directory}/opening.json"
   require_valid_update "${database}" "${directory}/opening.json" '' 'run recover.sh --gone'
 }
 
@@ -3418,7 +3748,7 @@ open_database() {
   edit_removal_record "${database}" --arg closed "${closed}" '.closed = $closed / ","'
   # Change: POST ${RECOVERY_API}/v1/databases/${database} (opens the new nodes, and adds their replicas and services)
   update_database "${database}" opening ''
-  if [[ -n "${hosts}" ]]; then extend_own_addresses "${database}"; fi
+  extend_own_addresses "${database}"
   report_reset_services "${database}" "${hosts}" "${directory}/opening.json"
   forget_closed_nodes "${database}" "${hosts}"
 }
@@ -3515,7 +3845,9 @@ plan_addition() {
     | assign_new_repositories >"${directory}/goal.json"
   build_first_update "${database}" "${base_file}" >"${directory}/addition.json"
   require_valid_update "${database}" "${directory}/addition.json" '' 'run recover.sh --gone'
-  if has_nodes_to_copy "${database}"; then require_source_node "${database}" "${directory}/addition.json"; fi
+  if ! has_nodes_to_copy "${database}"; then return 0; fi
+  require_source_node "${database}" "${directory}/addition.json"
+  require_copyable_database "${database}" "${directory}/addition.json" 'To go on with other databases, name them with --database'
 }
 
 has_outdated_etcd_members() {
@@ -3572,8 +3904,7 @@ require_safe_copies() {
   done
   if [[ -z "${copied}" ]]; then return 0; fi
   if [[ -z "${OPTIONS['--writes-paused']:-}" ]] && can_close_nodes; then
-    warn "the new nodes of ${copied} stay closed until they are verified, but not to clients on their own hosts: \
-stop any application or connection pooler that runs there"
+    info "The new nodes of ${copied} stay closed to clients until they are verified"
     return 0
   fi
   warn "pause writes to ${copied} until this script finishes: rows written while a node is added may never replicate"
@@ -3669,7 +4000,7 @@ add_database_hosts() {
   show_closed_nodes "${database}" "${closed}"
   resumed=$(find_update_to_resume "${database}" addition)
   # When: a node is copied
-  if [[ -z "${resumed}" ]] && has_nodes_to_copy "${database}"; then extend_own_addresses "${database}"; fi
+  if [[ -z "${resumed}" ]] && has_nodes_to_copy "${database}"; then prepare_sources "${database}"; fi
   if [[ -z "${resumed}" ]] && ! mark_patroni_configs "${database}"; then
     info "This update changes Patroni's etcd passwords in database ${database}. If it stalls, the primaries step down"
     query='force_update=true'
@@ -3677,6 +4008,15 @@ add_database_hosts() {
   # Change: POST ${RECOVERY_API}/v1/databases/${database} (with force_update, if nothing could be marked)
   update_database "${database}" addition "${query}"
   record_addition "${database}" "${hosts}" "${voters}"
+}
+
+prepare_sources() {
+  local database="$1"
+  local directory sources
+  directory=$(get_database_directory "${database}")
+  sources=$(jq -c '[.spec.nodes[].source_node | strings]' "${directory}/addition.json")
+  extend_own_addresses "${database}"
+  omit_generated_columns "${database}" "${sources}"
 }
 
 # Makes the next update rewrite each patroni.yaml, which would otherwise keep its old list of etcd members. force_update
@@ -3960,6 +4300,8 @@ remove_database_hosts() {
   if [[ -n "${rebuilt}" ]]; then run touch -- "${RUN_DIR}/dropped.${database}.${rebuilt}"; fi
   edit_removal_record "${database}" 'del(.update)'
   nodes=$(get_dropped_nodes "${directory}")
+  # Rarely: Spock spells the database's name differently
+  drop_abandoned_slots "${database}" "${nodes}"
   # When: a dropped node had replicas
   drop_holds "${database}" "${nodes}"
 }
@@ -4334,20 +4676,57 @@ find_update_to_resume() {
 # cancelling without that host either, but a database that is marked as failed accepts a new operation.
 release_database() {
   local database="$1"
-  local tasks task path
+  local tasks task
   tasks=$(get_database_tasks "${database}" | jq -r '.[] | select(.status | IN("pending", "running")).task_id') \
     || die_unreadable "${database}"
-  for task in ${tasks}; do
-    path="/v1/databases/${database}/tasks/${task}"
-    # Irreversible: GET ${RECOVERY_API}/v1/databases/${database}/tasks/<task>/cancel
-    if run api_get "${path}/cancel"; then
-      info "Cancelled task ${task} of database ${database}"
-      poll_until "${DEADLINE_ETCD}" "task ${task} to stop" finished probe_task "${path}" "${SCRATCH}/task.json" || true
-    else
-      warn "could not cancel task ${task} of database ${database}. Check GET ${path} before a replacement joins"
-    fi
-  done
+  for task in ${tasks}; do cancel_task "${database}" "${task}"; done
   mark_database_failed "${database}"
+}
+
+# == workarounds.sh
+# Gets the Control Plane and Spock past a generated column, and past a database name that Spock spells differently.
+
+# Runs SQL on each instance. It has to return true on a primary, and do nothing on a replica. Fails if a node has none.
+change_primaries() {
+  local database="$1" sql="$2"
+  local database_file="${SCRATCH}/primaries.json" name node instance
+  get_database "${database}" >"${database_file}" || die_unreadable "${database}"
+  if ! can_query_database "${database_file}"; then return 0; fi
+  name=$(jq -r .spec.database_name "${database_file}")
+  jq -r '.instances[]? | "\(.node_name) \(.id)"' "${database_file}" | while read -r node instance; do
+    ask_instance "${database}" "${instance}" "${name}" "${sql}" | jq -c --arg node "${node}" '{$node, answer: .}'
+  done | jq -se 'group_by(.node) | all(any(.answer == true))' >/dev/null
+}
+
+# Leaves the generated columns out of the replication sets of these nodes (a JSON array), and of no others.
+omit_generated_columns() {
+  local database="$1" sources="$2"
+  local sql
+  sql=$(sql_set_column_lists sources="${sources}")
+  # Change: psql UPDATE spock.replication_set_table ... (leaves out generated columns on the source, until the copy is complete)
+  change_primaries "${database}" "${sql}" \
+    || warn "not every node of database ${database} has taken the column lists of its generated columns: plan-recovery/log says why"
+}
+
+# The nodes, separated by commas or lines, have just been removed or added.
+drop_abandoned_slots() {
+  local database="$1" nodes="$2"
+  local directory peers sql
+  directory=$(get_database_directory "${database}")
+  if [[ -z "${nodes}" ]] || jq -e '.spec.database_name | test("^[a-z0-9_]{1,16}$")' "${directory}/database.json" >/dev/null; then
+    return 0
+  fi
+  peers=$(jq -Rsc '[scan("[^,\n]+")]' <<<"${nodes}")
+  sql=$(sql_drop_abandoned_slots peers="${peers}")
+  # Irreversible: psql SELECT pg_drop_replication_slot(...) (those that the Control Plane has left behind for these nodes)
+  change_primaries "${database}" "${sql}" || warn "could not drop the unused slots of database ${database}. Verification names them"
+}
+
+end_workarounds() {
+  local database="$1" copied="$2"
+  omit_generated_columns "${database}" '[]'
+  # Rarely: Spock spells the database's name differently
+  drop_abandoned_slots "${database}" "${copied}"
 }
 
 # == add-hosts.jq
@@ -4418,16 +4797,33 @@ jq_batch_statements() {
 # == build-first-update.jq
 
 # Reads a removal record, the current spec, and the request that gives some hosts everything back. Prints the part of that
-# request that can be sent first. If $is_closing, each new node gets $rule ahead of the user's own rules.
+# request that can be sent first. If $is_closing, each new node is closed. Its replicas then have to wait, because the
+# Control Plane would switch over to one when the node gets its port back.
 jq_build_first_update() {
   jq '
-    input as $record | input.spec as $current | input
+    # Closes and opens the nodes of a request. A closed node has $rule ahead of the user'\''s own rules, and any free port instead
+    # of its own: libpq passes over a host that refuses connections, but gives up at a rejection. A comment keeps its port.
+    def port_comment: "# port until plan-recovery closed this node: ";
+
+    def open_node:
+      reduce (.pg_hba_conf[]? | select(startswith(port_comment)) | ltrimstr(port_comment) | fromjson) as $port (.;
+        if $port then .port = $port else del(.port) end)
+      | (.pg_hba_conf | arrays) |= map(select(. != $rule and (startswith(port_comment) | not)));
+
+    # To the API'\''s check for duplicates, port 0 means that of the database.
+    def can_move($spec): (.port // $spec.port // 0) > 0
+      and ($spec.port == null or (.host_ids[0] as $host | [$spec.nodes[] | select(IN(.host_ids[]; $host))] | length == 1));
+
+    def close_node($spec): open_node | .pg_hba_conf = [$rule] + .pg_hba_conf
+      | if can_move($spec) then .pg_hba_conf += [port_comment + (.port | tojson)] | .port = 0 else . end;
+
+
+    input as $record | input.spec as $current | input | .spec as $goal
     | .spec.nodes |= map(.name as $name
       | if has("source_node") then
-          if $is_closing then .pg_hba_conf = [$rule] + ((.pg_hba_conf // []) - [$rule])
-          else (.pg_hba_conf | arrays) -= [$rule] end
-          | if .backup_config.repositories[0] then .host_ids |= .[:1] else . end
-        elif IN($record.copied[]?; $name) and IN($record.first_backups[]?; $name) then
+          if $is_closing then close_node($goal) else open_node end
+          | if $is_closing or .backup_config.repositories[0] then .host_ids |= .[:1] else . end
+        elif IN(.pg_hba_conf[]?; $rule) or (IN($record.copied[]?; $name) and IN($record.first_backups[]?; $name)) then
           .host_ids = ($current.nodes[] | select(.name == $name).host_ids)
         else . end)
     | if any(.spec.nodes[]; IN(.pg_hba_conf[]?; $rule)) then .spec.services = $current.services else . end' "$@"
@@ -4535,7 +4931,7 @@ jq_describe_uncopied_data() {
 
     .rebuilt as $node | .baseline[$node] as $before | .profiles as $profiles | $profiles[$node] | select(.source)
     | (.tables | map_values(select(. == [])) | keys | select(. != [])
-        | "note the rows of \(list) were only on the lost \($node), because no other node replicates them"),
+        | "note the rows of \(list) are only in the backups of the lost \($node), if it had any, because no other node replicates them"),
       (select((.has_large_objects | not) and first($before, $profiles[.source] | .has_large_objects | values))
         | "repair \($node) has no large objects, which Spock does not copy: take them from a backup with pg_dump --large-objects")' "$@"
 }
@@ -4552,6 +4948,25 @@ sql_disk_usage() {
       'free', (SELECT max(substring(line FROM '(\d+) +\d+% ')::numeric) * 1024 FROM disk),
       'wal_rate', round(wal_bytes / greatest(extract(epoch FROM now() - stats_reset), 600)))
     FROM pg_stat_wal
+SQL
+}
+
+# == drop-abandoned-slots.sql
+
+# The Control Plane puts the database's name into a slot's as it is, while Spock shortens it and replaces characters. So
+# it leaves the slot of a node that it removes, and one that it has created in vain for a node that it adds. This
+# drops both kinds for these nodes. A replica returns false.
+# Writes: pg_drop_replication_slot
+sql_drop_abandoned_slots() {
+  fill_sql "$@" <<'SQL'
+    SELECT pg_drop_replication_slot(slot_name)
+    FROM spock.local_node JOIN spock.node AS own USING (node_id), jsonb_array_elements_text(:'peers') AS peer,
+      format('sub_%s_%s', own.node_name, peer) AS subscription,
+      spock.spock_gen_slot_name(current_database(), own.node_name, subscription::name) AS proper, pg_replication_slots
+    WHERE NOT active AND NOT pg_is_in_recovery() AND CASE
+      WHEN slot_name = proper THEN peer NOT IN (SELECT node_name FROM spock.subscription JOIN spock.node ON node_id = sub_origin)
+      ELSE slot_name = format('spk_%s_%s_%s', current_database(), own.node_name, subscription) END;
+    SELECT to_jsonb(NOT pg_is_in_recovery())
 SQL
 }
 
@@ -4600,6 +5015,67 @@ jq_find_full_disks() {
       elif $wal <= .free then empty
       else "\(.id) has \(.free | megabytes) free, but may have to retain \($wal | megabytes) of WAL during the copy. "
         + "Make room first" end' "$@"
+}
+
+# == find-obstacles.sql
+
+# What would keep a new node from being copied from this one, as `obstacles`: [{text, is_blocking}]. One that is not
+# blocking may not strike. It reads only the catalogs. `needs` is what the new node's host has to have installed.
+sql_find_obstacles() {
+  cat <<'SQL'
+    WITH copied AS (
+        SELECT set_reloid::oid AS id, every(set_row_filter IS NOT NULL) AS has_filter
+        FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
+        WHERE set_name IN ('default', 'default_insert_only', 'ddl_sql') GROUP BY 1),
+      leaves AS (
+        SELECT oid AS root, coalesce(relid, oid) AS id
+        FROM pg_class LEFT JOIN pg_partition_tree(oid) ON isleaf WHERE relkind = 'r' OR relid IS NOT NULL),
+      blocking (text) AS (
+        SELECT format('%s is in the tablespace %I, which a new node lacks: move it to pg_default',
+          pg_class.oid::regclass, spcname)
+        FROM pg_class JOIN pg_tablespace ON pg_tablespace.oid = reltablespace
+        WHERE spcname NOT IN ('pg_default', 'pg_global') AND relkind <> 't' AND relpersistence <> 't'
+          AND relnamespace <> 'pg_toast'::regnamespace
+        -- Spock creates the foreign keys as soon as it has copied the default sets.
+        UNION ALL SELECT format('the foreign key %I of %s refers to %s, which is not copied with it: add all of that '
+          'table to the set default, or create the key as NOT VALID', conname, conrelid::regclass, confrelid::regclass)
+        FROM pg_constraint WHERE contype = 'f' AND convalidated AND conparentid = 0
+          AND conrelid IN (SELECT root FROM leaves JOIN copied USING (id))
+          AND confrelid IN (SELECT root FROM leaves LEFT JOIN copied USING (id) WHERE has_filter IS NOT false)
+        UNION ALL SELECT format('the column list of %s names the generated column %I: add the table to its set without it',
+          set_reloid, attname)
+        FROM spock.replication_set_table JOIN pg_attribute ON attrelid = set_reloid
+        WHERE attgenerated <> '' AND attname = ANY (set_att_list)
+        UNION ALL SELECT format('the extension %I is no longer installed on the host: install it, or drop it', extname)
+        FROM pg_extension WHERE extname NOT IN (SELECT name FROM pg_available_extensions)
+        UNION ALL SELECT 'output_plugin_libraries lacks spock_output: add it in postgresql_conf'
+        WHERE current_setting('output_plugin_libraries', true) !~ 'spock_output'),
+      limits (name, used) AS (
+        VALUES ('max_replication_slots', (SELECT count(*) FROM pg_replication_slots)),
+          ('max_wal_senders', (SELECT count(*) FROM pg_stat_replication)),
+          (coalesce((SELECT name FROM pg_settings WHERE name = 'max_active_replication_origins'), 'max_replication_slots'),
+            (SELECT count(*) FROM pg_replication_origin_status))),
+      risks (text) AS (
+        SELECT format('%s ends a copy that takes longer than %s ms: run ALTER ROLE %I SET %1$s = 0 on each node',
+          name, reset_val, current_user)
+        FROM pg_settings WHERE reset_val <> '0'
+          AND name IN ('statement_timeout', 'transaction_timeout', 'idle_in_transaction_session_timeout')
+        UNION SELECT format('%s leaves no room to copy a table or repair rows: raise it by 2 in postgresql_conf', name)
+        FROM limits WHERE used + 2 > current_setting(name)::int
+        UNION SELECT 'with spock.exception_behaviour = sub_disable, a missed row stops replication, and with it the repair: '
+          'set it to transdiscard in postgresql_conf'
+        WHERE current_setting('spock.exception_behaviour', true) = 'sub_disable'
+        UNION SELECT 'Postgres synchronizes the slots of its replicas, so none of them can be promoted with a check for lost rows'
+        WHERE current_setting('sync_replication_slots', true) = 'on'
+        UNION SELECT format('%s is replicated, but its extension may fill it too: remove it from its set', id::regclass)
+        FROM copied JOIN pg_depend ON (classid, objid, deptype) = ('pg_class'::regclass, id, 'e'))
+    SELECT jsonb_build_object(
+      'obstacles', ARRAY(
+        SELECT jsonb_build_object('text', text, 'is_blocking', true) FROM blocking
+        UNION SELECT jsonb_build_object('text', text, 'is_blocking', false) FROM risks),
+      'needs', ('PostgreSQL ' || split_part(current_setting('server_version'), ' ', 1)) || ARRAY(
+        SELECT extname || ' ' || extversion FROM pg_extension WHERE extname <> 'plpgsql' ORDER BY extname))
+SQL
 }
 
 # == find-update-to-resume.jq
@@ -4658,6 +5134,38 @@ jq_list_missing_redundancy() {
         | "\(.) has no backup yet: run bash recover.sh here")' "$@"
 }
 
+# == list-obstacles.jq
+
+# Reads a database, the host entries, and the answers of its instances to sql_find_obstacles. Prints the same for the
+# database, if a node is added next to $survivors others. $has_scripts is false before Control Plane 0.8.
+jq_list_obstacles() {
+  jq '
+    def blocking($text): {$text, is_blocking: true};
+    def risk($text): {$text, is_blocking: false};
+
+    input as {$id, $spec} | input as $hosts | [inputs | objects] as $answers
+
+    # The Control Plane puts the name into those of the slots that it creates on the nodes that are not the source.
+    | def judge_name: select($survivors > 1 and ($spec.database_name | test("^[a-z0-9_]+$") | not))
+        | blocking("with the name \($spec.database_name), the Control Plane can add nodes only next to a single survivor: "
+          + "use a name of a-z, 0-9 and _, or replace the other node too with --rebuild \($id)=NODE");
+
+      def judge_versions: ($spec | ., .nodes[] | .postgres_version | strings) as $version
+        | $hosts[] | select(IN(.id; $spec.nodes[].host_ids[]) and .supported_pgedge_versions[0])
+        | [.supported_pgedge_versions[] | select(.spock_version == ($spec.spock_version // .spock_version)).postgres_version] as $offered
+        | select(IN($version; $offered[]) | not)
+        | blocking("\(.id) lacks PostgreSQL \($version) with Spock \($spec.spock_version): install exactly that, and restart its Control Plane");
+
+      def judge_control_plane: select($has_scripts == false)
+        | risk("before 0.8, the Control Plane copies only the roles in database_users, and restores no partitioned table or row filter: upgrade it");
+
+      def judge_silence: select($survivors > 0 and $answers == [])
+        | risk("its schema could not be checked, because no instance answers \($host)");
+
+    {obstacles: ([judge_name, judge_versions, judge_control_plane, judge_silence, $answers[].obstacles[]]
+      | unique | sort_by(.is_blocking | not)), needs: ([$answers[].needs[]] | unique)}' "$@"
+}
+
 # == mark-as-rebuilt.jq
 
 # Reads profiles, and prints a baseline in which the rebuilt node has an entry, or nothing if it has one. A baseline
@@ -4679,6 +5187,20 @@ jq_mark_patroni_configs() {
     select(any(configs; has("error"))) | configs.error = "plan-recovery: the etcd members have changed"' "$@"
 }
 
+# == merge-baseline.jq
+
+# Reads profiles and their gaps, and prints the new baseline, or nothing while a node that the old one knows has been
+# rebuilt and is not complete. What is recorded about a node that is away, and the subscriptions to it, are kept.
+jq_merge_baseline() {
+  jq '
+    input as {$profiles, $baseline} | input as $gaps
+    | [$profiles | to_entries[] | select($baseline[.key]) | .value.system == $baseline[.key].system] as $are_same
+    | if $are_same | any then $baseline else {} end
+    | select(. == {} or ($are_same | all) or ($gaps | any(.is_of_rebuilt) | not))
+    | reduce ($profiles | to_entries[]) as {$key, $value} (.;
+      .[$key] = $value + {subscriptions: (.[$key].subscriptions + $value.subscriptions)})' "$@"
+}
+
 # == note-new-nodes.jq
 
 # Reads a request and a removal record. Prints the record's lists of nodes as they are once the request has been sent.
@@ -4691,6 +5213,31 @@ jq_note_new_nodes() {
       closed: ((.closed | earlier) + [$nodes[] | select(IN(.pg_hba_conf[]?; $rule)).name] | unique),
       first_backups: ((.first_backups | earlier) + [$new[] | select(.backup_config.repositories[0]).name])
     }' "$@"
+}
+
+# == open-nodes.jq
+
+# Opens every node of a request.
+jq_open_nodes() {
+  jq '
+    # Closes and opens the nodes of a request. A closed node has $rule ahead of the user'\''s own rules, and any free port instead
+    # of its own: libpq passes over a host that refuses connections, but gives up at a rejection. A comment keeps its port.
+    def port_comment: "# port until plan-recovery closed this node: ";
+
+    def open_node:
+      reduce (.pg_hba_conf[]? | select(startswith(port_comment)) | ltrimstr(port_comment) | fromjson) as $port (.;
+        if $port then .port = $port else del(.port) end)
+      | (.pg_hba_conf | arrays) |= map(select(. != $rule and (startswith(port_comment) | not)));
+
+    # To the API'\''s check for duplicates, port 0 means that of the database.
+    def can_move($spec): (.port // $spec.port // 0) > 0
+      and ($spec.port == null or (.host_ids[0] as $host | [$spec.nodes[] | select(IN(.host_ids[]; $host))] | length == 1));
+
+    def close_node($spec): open_node | .pg_hba_conf = [$rule] + .pg_hba_conf
+      | if can_move($spec) then .pg_hba_conf += [port_comment + (.port | tojson)] | .port = 0 else . end;
+
+
+    .spec.nodes[] |= open_node' "$@"
 }
 
 # == plan-table-copy.jq
@@ -4804,6 +5351,28 @@ sql_restore_sequence() {
         PERFORM setval(s.name, (s.next + last_step * s.increment)::bigint);
       END IF;
     END $$
+SQL
+}
+
+# == set-column-lists.sql
+
+# Spock 5 cannot copy a generated column. On the nodes in `sources`, each table that has one gets a list of its other
+# columns, and subscribers compute the value themselves. On all other nodes, these lists are removed. They name their
+# first column twice, which tells them from the user's. A replica returns false.
+# Writes: UPDATE spock.replication_set_table
+sql_set_column_lists() {
+  fill_sql "$@" <<'SQL'
+    SELECT set_config('plan.sources', :'sources', false);
+    DO $$ BEGIN
+      IF pg_is_in_recovery() THEN RETURN; END IF;
+      UPDATE spock.replication_set_table SET set_att_list = NULL WHERE set_att_list[1] = set_att_list[2];
+      UPDATE spock.replication_set_table SET set_att_list = names[1] || names
+      FROM (SELECT attrelid, array_agg(attname::text ORDER BY attnum) FILTER (WHERE attgenerated = '') AS names
+        FROM pg_attribute WHERE attnum > 0 AND NOT attisdropped GROUP BY 1 HAVING bool_or(attgenerated <> '')) AS tables
+      WHERE set_reloid = attrelid AND set_att_list IS NULL AND names IS NOT NULL AND current_setting('plan.sources')::jsonb ? (
+        SELECT node_name::text FROM spock.local_node JOIN spock.node USING (node_id));
+    END $$;
+    SELECT to_jsonb(NOT pg_is_in_recovery())
 SQL
 }
 
@@ -5105,7 +5674,7 @@ build_database_report() {
       row=$(add_closed_nodes "${database}" "${row}") || die_etcd_unreadable
       repairs=$(list_repairs "${row}")
       row=$(jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
-        '.notes = .excuses + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}")
+        '.notes = .excuses + .chores + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}")
       add_schema_differences "${database}" "${row}" </dev/null
     done <<<"${rows}"
   fi
@@ -5196,7 +5765,7 @@ verify_databases() {
 get_database_row() {
   local database="$1"
   local file="${SCRATCH}/sampled-${database}.json" evidence gaps registered restart
-  local stopped='' lost='' quarantined='' held='' failed_before=''
+  local stopped='' lost='' quarantined='' held='' paused='' failed_before=''
   if [[ -e "${RUN_DIR}/failed-before" ]]; then failed_before=$(<"${RUN_DIR}/failed-before"); fi
   get_database "${database}" >"${SCRATCH}/sampled-${database}.json" || return
   if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
@@ -5213,6 +5782,8 @@ get_database_row() {
   fi
   if jq -e 'any(.[]; .state | not)' <<<"${evidence}" >/dev/null; then
     stopped=$(list_stopped_instances "${database}") || return
+    paused=$(get_keys_below "/patroni/${database}:" \
+      | jq -r 'to_entries[] | select(.value.pause? == true).key | select(endswith("/config")) | rtrimstr("/config")') || return
     lost=$(list_lost_instances "${database}") || return
     quarantined=$(get_quarantined_instances | jq -r --arg id "${database}" 'select(.database == $id).id') || return
   fi
@@ -5221,7 +5792,8 @@ get_database_row() {
   restart=$(describe_restarting_instance INSTANCE)
   jq_assess_database -nc --rawfile failed <(printf '%s' "${failed_before}") \
     --arg stopped "${stopped}" --arg lost "${lost}" --arg registered "${registered}" --arg restart "${restart}" \
-    --arg quarantined "${quarantined}" --arg held "${held}" --arg host "${HOST}" "${file}" - <<<"${evidence} ${gaps}"
+    --arg quarantined "${quarantined}" --arg held "${held}" --arg paused "${paused}" --arg host "${HOST}" \
+    "${file}" - <<<"${evidence} ${gaps}"
 }
 
 # Reads the evidence about a database, and prints what its nodes lack: see jq_find_gaps.
@@ -5328,7 +5900,7 @@ jq_add_verdict() {
 # == assess-database.jq
 
 # Reads a database, its evidence and its gaps, and prints its row of the final table. $failed, $stopped, $lost,
-# $registered, $quarantined and $held list ids, one per line. $restart says how to restart INSTANCE.
+# $registered, $quarantined, $held and $paused list ids, one per line. $restart says how to restart INSTANCE.
 jq_assess_database() {
   jq '
     # Judges one node'\''s instances. Each finding has a text and one of these kinds:
@@ -5349,6 +5921,8 @@ jq_assess_database() {
       elif listed($lost) and $has_primary then
         problem("\(.id) has no data on \($host): mount its disk, or rebuild it with bash recover.sh --database \(.database_id)")
       elif listed($lost) then problem("\(.id) has no data on \($host): mount its disk, or restore a database backup")
+      elif {id: .node_name} | listed($paused) then
+        problem("\(.id) does not answer, and a paused Patroni does not start Postgres: run patronictl resume on \(.host_id)")
       elif .status | IN("available", "backing_up") then
         unknown("could not query \(.id) from \($host): plan-recovery/log says why")
       else problem("\(.id) is \(.status)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)") end;
@@ -5414,6 +5988,12 @@ jq_assess_database() {
     def judge_copies:
       .node_name as $node | .spock.syncing[]? | problem("\($node) has not finished copying \(.): check its Postgres log");
 
+    # Reads the primaries of all nodes. A slot that no subscription names retains WAL until the disk is full.
+    def list_unused_slots:
+      select(all(.spock)) | . as $primaries | .[] | .node_name as $node
+      | ((.spock.idle_slots // []) - [$primaries[].spock.subscriptions[$node].slot])[]
+      | "the slot \(.) has no subscriber, and retains WAL: " + advise($node; "SELECT pg_drop_replication_slot(\u0027\(.)\u0027);");
+
     # See find-gaps.jq. Waiting closes a gap only if a replicated statement was on its way.
     def judge_gap:
       problem(if .sql then "\(.text): \(advise(.node; .sql))" else .text end)
@@ -5467,6 +6047,7 @@ jq_assess_database() {
       problems: ($findings | texts("problem")),
       unknowns: ($findings | texts("unknown")),
       excuses: ($findings | texts("excused")),
+      chores: [$primaries | select(length == $nodes) | list_unused_slots],
       is_final: any($findings[]; .is_final),
       new_repairs: [$findings[].repair | values]
     }' "$@"

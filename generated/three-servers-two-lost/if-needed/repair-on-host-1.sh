@@ -1440,8 +1440,10 @@ get_instance_access() (
   exec {lock}>>"${access_file}"
   flock "${lock}" # instances are queried side by side
   if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}" 2>/dev/null; then return 0; fi
-  get_database_resources "${database}" | jq_list_instance_access -c >"${access_file}" \
-    && jq -nce --arg id "${instance}" 'input[$id]' "${access_file}"
+  get_database_resources "${database}" | jq_list_instance_access -c >"${access_file}" || return
+  if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}"; then return 0; fi
+  get_keys_below "/patroni/${database}:" 3>/dev/null | jq_list_new_instance_access -nc "${access_file}" - \
+    | jq -ce --arg id "${instance}" '.[$id]'
 )
 
 # Prints what earlier scripts recorded about a database, or an empty record:
@@ -1683,6 +1685,18 @@ jq_list_instance_access() {
     | with_entries(select(.value.connection_info) | .value = .value.connection_info + $certificates[.key])' "$@"
 }
 
+# == list-new-instance-access.jq
+
+# Reads the result of jq_list_instance_access and the Patroni keys of the database, and adds the instances that a running
+# update has created. Any instance's certificate admits the superuser there.
+jq_list_new_instance_access() {
+  jq '
+    input as $known | input | to_entries
+    | map((.value.conn_url? | strings | capture("//\\[?(?<PeerHost>[^]/]+?)\\]?:(?<PeerPort>[0-9]+)/")) as $address
+      | {(.key | sub(".*/"; "")): (first($known[]) + $address)})
+    | add + $known' "$@"
+}
+
 # == node-profile.sql
 
 # What a Spock node keeps for itself, so that no other node can be relied on to have the same. A replica returns nothing.
@@ -1692,6 +1706,7 @@ jq_list_instance_access() {
 #   tables          {TABLE: [{set, columns, filter}]}; `parents` and `partitions` are {TABLE: true} for those of these kinds
 #   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
 #   copied_mb       what the running copies have received, or null
+#   slots           its valid replication slots; `idle_slots` are those of Spock that no subscriber is using
 #   sequences       {SEQUENCE: {...}} with the next value and the column that takes it. Numbers are text, which jq cannot round
 #   views           [{name, is_populated}] of the materialized views, in the order of their creation
 sql_node_profile() {
@@ -1713,7 +1728,8 @@ sql_node_profile() {
         WHERE relkind IN ('r', 'p', 'S', 'm') AND relpersistence <> 't'
           AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake', 'plan_recovery')),
       memberships AS (
-        SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name, 'columns', set_att_list,
+        SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name,
+          'columns', CASE WHEN set_att_list[1] = set_att_list[2] THEN NULL ELSE set_att_list END, -- see set-column-lists.sql
           'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
         FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
         -- Baselines spell a filter for the user's search path. This query has been parsed by the time that it is set.
@@ -1756,6 +1772,8 @@ sql_node_profile() {
         WHERE sync_relname IS NOT NULL AND sync_status NOT IN ('r', 'y')),
       'copied_mb', (SELECT floor(sum(bytes_processed) / 1e6) FROM pg_stat_progress_copy WHERE command = 'COPY FROM'),
       'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
+      'idle_slots', ARRAY(SELECT slot_name FROM pg_replication_slots
+        WHERE database = current_database() AND slot_name LIKE 'spk\_%' AND NOT active AND wal_status <> 'lost'),
       'sequences', (SELECT coalesce(jsonb_object_agg(name, entry), '{}') FROM sequences
         WHERE coalesce(expression, '') NOT LIKE '%snowflake.%'),
       'views', ARRAY(SELECT jsonb_build_object('name', name, 'is_populated', relispopulated) FROM relations
@@ -2375,18 +2393,23 @@ sql_connect_nodes() {
 
     -- Returns once every node has applied all that the others have committed so far.
     CREATE FUNCTION pg_temp.catch_up() RETURNS void LANGUAGE plpgsql AS $$
-    DECLARE events jsonb; behind text; deadline timestamptz := clock_timestamp() + patience * interval '1 s' FROM request;
+    DECLARE events jsonb; behind text; is_final boolean;
+      deadline timestamptz := clock_timestamp() + patience * interval '1 s' FROM request;
     BEGIN
       SELECT jsonb_object_agg(id, lsn) INTO events FROM nodes, pg_temp.query(node, 'SELECT spock.sync_event()') AS (lsn pg_lsn);
       LOOP
-        SELECT format('%s does not catch up with %s', node, provider) INTO behind FROM nodes, pg_temp.query(node, $sql$
-          SELECT node_id, node_name, coalesce(remote_lsn, '0/0')
+        SELECT CASE WHEN is_enabled THEN format('%s does not catch up with %s', node, provider)
+          ELSE format('the subscription of %s to %s is disabled. If spock.exception_behaviour is sub_disable, set it to '
+            'transdiscard until the rows are repaired. Then run on %1$s: SELECT spock.sub_enable(%3$L);', node, provider, name) END,
+          NOT is_enabled
+        INTO behind, is_final FROM nodes, pg_temp.query(node, $sql$
+          SELECT node_id, node_name, sub_name, sub_enabled, coalesce(remote_lsn, '0/0')
           FROM spock.subscription JOIN spock.node ON node_id = sub_origin
           LEFT JOIN pg_replication_origin_status ON external_id = sub_slot_name $sql$)
-          AS (origin text, provider text, lsn pg_lsn)
-        WHERE lsn < (events->>origin)::pg_lsn;
+          AS (origin text, provider text, name text, is_enabled boolean, lsn pg_lsn)
+        WHERE lsn < (events->>origin)::pg_lsn ORDER BY is_enabled;
         EXIT WHEN behind IS NULL;
-        IF clock_timestamp() > deadline THEN RAISE connection_exception USING MESSAGE = behind; END IF;
+        IF is_final OR clock_timestamp() > deadline THEN RAISE connection_exception USING MESSAGE = behind; END IF;
         PERFORM pg_sleep(0.02);
       END LOOP;
     END $$;
@@ -3017,6 +3040,7 @@ SQL
 
 # This node's `schema`, as {OBJECT: {PART: DEFINITION}}, and the `local` tables that it does not replicate. It reads only
 # the catalogs. Materialized views and sequences belong to each node, and are left out. So are the objects of extensions.
+# `digests` has both in the short form that a baseline keeps, as {OBJECT: {definition}}.
 #
 # A copied node has parsed its expressions twice, which moves casts and parentheses, and nodes may generate different
 # names for constraints and indexes. So those go by their text, without the casts and parentheses.
@@ -3074,10 +3098,13 @@ sql_describe_schema() {
       parts AS (
         SELECT parent, jsonb_object_agg(regexp_replace(coalesce(part, ''),
           '::(character varying|double precision|[a-z_.]+)([[][]])?|[()]', '', 'g'), definition) AS parts
-        FROM objects GROUP BY 1)
-    SELECT jsonb_build_object('schema', coalesce(jsonb_object_agg(parent, parts), '{}'), 'local', ARRAY(
-      SELECT oid::regclass::text FROM pg_class WHERE relkind IN ('r', 'p') AND oid NOT IN (SELECT id FROM relations)
-        AND relnamespace IN (SELECT oid FROM schemas)))
+        FROM objects GROUP BY 1),
+      local AS (
+        SELECT oid::regclass::text AS name FROM pg_class WHERE relkind IN ('r', 'p') AND oid NOT IN (SELECT id FROM relations)
+          AND relnamespace IN (SELECT oid FROM schemas))
+    SELECT jsonb_build_object('schema', coalesce(jsonb_object_agg(parent, parts), '{}'), 'local', ARRAY(TABLE local),
+      'digests', (SELECT coalesce(jsonb_object_agg(name, jsonb_build_object('definition', digest)), '{}') FROM (
+        SELECT parent, to_hex(hashtext(parts::text)) FROM parts UNION ALL SELECT name, 'local' FROM local) AS d (name, digest)))
     FROM parts
 SQL
 }

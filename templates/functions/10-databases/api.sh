@@ -43,8 +43,10 @@ get_instance_access() (
   exec {lock}>>"${access_file}"
   flock "${lock}" # instances are queried side by side
   if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}" 2>/dev/null; then return 0; fi
-  get_database_resources "${database}" | jq_list_instance_access -c >"${access_file}" \
-    && jq -nce --arg id "${instance}" 'input[$id]' "${access_file}"
+  get_database_resources "${database}" | jq_list_instance_access -c >"${access_file}" || return
+  if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}"; then return 0; fi
+  get_keys_below "/patroni/${database}:" 3>/dev/null | jq_list_new_instance_access -nc "${access_file}" - \
+    | jq -ce --arg id "${instance}" '.[$id]'
 )
 
 # Writes the superuser's certificates from get_instance_access to PREFIX.NAME, which has to be in memory.

@@ -1,5 +1,5 @@
-# Reads a task's log and then the Patroni keys of its database. Prints the latest step, and the amount of WAL of each of
-# the $copied nodes, which grows with the rows and indexes that arrive there, and the lines of $amounts.
+# Reads a task's log and the result of get_node_copies. Prints the latest step, how much has arrived on each new node,
+# and the lines of $amounts.
 # Only the names of resources are shown, because other messages quote the command lines of pgBackRest.
 def describe_resource: {
     postgres_service: "a Postgres service", unit: "a systemd unit", instance: "an instance", node: "a node's primary",
@@ -22,14 +22,13 @@ def describe_step:
   elif .message == "refreshing current state" then "inspecting every instance since"
   else "last message at" end;
 
-(input.entries // []) as $entries | $entries[-1] as $entry | (input | to_entries) as $keys
+(input.entries // []) as $entries | $entries[-1] as $entry | input as $copies
 # Once its copy is over, a node that follows a busy source keeps writing, even if the task hangs.
 | [$entries[].fields | select(.resource_type | IN("database.subscription", "database.wait_for_sync_event",
   "database.peer_catchup"))]
 | any(group_by([.resource_type, .resource_id])[]; last.duration_ms == null) as $is_copying
 | [($entry | values | "\(describe_step) \(.timestamp)"),
-  (select($is_copying) | $copied[] as $node
-    | [$keys[] | select(.key | startswith("\($node)/members/")).value.xlog_location? | numbers] | max | values
-    | "\($node) has written \(. / 1000000 | floor) MB"),
+  (select($is_copying) | $copies[] | select(.is_down | not)
+    | "\(.node) has \(.size_mb) MB, and is \(.applied_mb // 0) MB into the WAL of the others"),
   ($amounts / "\n")[]]
 | join(", ")

@@ -3,7 +3,8 @@
 | [($node.orchestrator_opts // $spec.orchestrator_opts // {})[].extra_volumes[]?] as $volumes
 | ($node.backup_config // $spec.backup_config).repositories // [] | to_entries[] | (.key + 1) as $number | .value
 | (if .type | IN("posix", "cifs") | not then
-     "//" + (.s3_endpoint // .gcs_endpoint // .azure_endpoint // .type | sub("^.*//"; ""))
+     "//" + (if .azure_endpoint and .azure_account then "\(.azure_account)." else "" end) # its endpoint is a suffix
+     + (.s3_endpoint // .gcs_endpoint // .azure_endpoint // .type | sub("^.*//"; ""))
    else (.base_path // "/") as $path
      | [$volumes[] | select(.destination_path as $target | "\($path)/" | startswith("\($target)/"))]
      | max_by(.destination_path | length)

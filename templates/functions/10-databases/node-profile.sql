@@ -5,6 +5,7 @@
 --   tables          {TABLE: [{set, columns, filter}]}; `parents` and `partitions` are {TABLE: true} for those of these kinds
 --   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
 --   copied_mb       what the running copies have received, or null
+--   slots           its valid replication slots; `idle_slots` are those of Spock that no subscriber is using
 --   sequences       {SEQUENCE: {...}} with the next value and the column that takes it. Numbers are text, which jq cannot round
 --   views           [{name, is_populated}] of the materialized views, in the order of their creation
 DO $$ DECLARE sequence regclass; state jsonb; states jsonb[] := '{}';
@@ -24,7 +25,8 @@ WITH relations AS (
     WHERE relkind IN ('r', 'p', 'S', 'm') AND relpersistence <> 't'
       AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake', 'plan_recovery')),
   memberships AS (
-    SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name, 'columns', set_att_list,
+    SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name,
+      'columns', CASE WHEN set_att_list[1] = set_att_list[2] THEN NULL ELSE set_att_list END, -- see set-column-lists.sql
       'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
     FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
     -- Baselines spell a filter for the user's search path. This query has been parsed by the time that it is set.
@@ -67,6 +69,8 @@ SELECT jsonb_build_object(
     WHERE sync_relname IS NOT NULL AND sync_status NOT IN ('r', 'y')),
   'copied_mb', (SELECT floor(sum(bytes_processed) / 1e6) FROM pg_stat_progress_copy WHERE command = 'COPY FROM'),
   'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
+  'idle_slots', ARRAY(SELECT slot_name FROM pg_replication_slots
+    WHERE database = current_database() AND slot_name LIKE 'spk\_%' AND NOT active AND wal_status <> 'lost'),
   'sequences', (SELECT coalesce(jsonb_object_agg(name, entry), '{}') FROM sequences
     WHERE coalesce(expression, '') NOT LIKE '%snowflake.%'),
   'views', ARRAY(SELECT jsonb_build_object('name', name, 'is_populated', relispopulated) FROM relations

@@ -53,6 +53,8 @@ follow_task() {
         progressed="${elapsed}"
       fi
       LAST_STATE="${status}${progress:+, ${progress}}"
+      # Rarely: the copy of a node fails
+      check_node_copies "${path}" "${database}"
       if ((elapsed - progressed >= 60)); then
         LAST_STATE+=", no progress for $((elapsed - progressed)) s"
         # Rarely: the Control Plane has stopped working on a task
@@ -71,21 +73,61 @@ follow_task() {
 }
 
 # Prints the task's latest step, and how far it has got with whatever it copies. Fails if that could not
-# be read. Saves the end of its log to a file.
+# be read. Saves the end of its log, and the state of the new nodes, to files.
 get_task_progress() {
   local path="$1" database="$2"
-  local directory copied='[]' keys='{}' amounts
+  local keys amounts
+  echo '[]' >"${SCRATCH}/copies.json"
   api_get "${path}/log?limit=100" >"${SCRATCH}/task-log.json" 2>/dev/null || return
   if [[ -n "${database}" ]]; then
-    directory=$(get_database_directory "${database}")
-    copied=$(jq -c '.copied // []' "${directory}/record.json")
     keys=$(get_keys_below "/patroni/${database}:" 3>/dev/null) || return
+    get_node_copies "${database}" <<<"${keys}" >"${SCRATCH}/copies.json"
     amounts=$(describe_replica_copies "${database}" <<<"${keys}")
   else
     amounts=$(describe_pgbackrest_progress "${SCRATCH}/task.json") || return
   fi
-  jq_describe_task_progress -nr --argjson copied "${copied}" --arg amounts "${amounts}" \
-    "${SCRATCH}/task-log.json" - <<<"${keys}" 2>/dev/null
+  jq_describe_task_progress -nr --arg amounts "${amounts}" "${SCRATCH}"/{task-log,copies}.json 2>/dev/null
+}
+
+# Reads the Patroni keys of a database, and prints an array with each new `node` that answers: see sql_copy_state.
+get_node_copies() {
+  local database="$1"
+  local directory name sql node primary
+  directory=$(get_database_directory "${database}")
+  name=$(jq -r .spec.database_name "${directory}/database.json")
+  sql=$(sql_copy_state)
+  jq -nr 'input.copied as $nodes | input | $nodes[]? as $node | "\($node) \(.["\($node)/leader"] | values)"' \
+    "${directory}/record.json" - | while read -r node primary; do
+    ask_instance "${database}" "${primary}" "${name}" "${sql}" | jq -c --arg node "${node}" 'objects | .node = $node'
+  done | jq -sc .
+}
+
+# The Control Plane waits forever for a copy that has failed. Adds to LAST_STATE why a copy is interrupted, or exits if
+# Spock cannot go on with it.
+check_node_copies() {
+  local path="$1" database="$2"
+  local causes
+  causes=$(jq -r 'map(select(.is_down) | "\(.node) is not receiving, and has logged: \(.errors[0] // "no error")"
+    + (.errors[1:] | map("; " + .) | add // "")) | join(". ")' "${SCRATCH}/copies.json")
+  if [[ -z "${causes}" ]]; then return 0; fi
+  LAST_STATE+=". ${causes}"
+  if ! jq -e 'any(.has_failed)' "${SCRATCH}/copies.json" >/dev/null; then return 0; fi
+  warn "database ${database}: ${causes}"
+  cancel_task "${database}" "${path##*/}"
+  die 1 "the copy of a node of database ${database} has failed, for the reason above" \
+    'remove the cause, then run this script again, which deletes the new node and copies it again'
+}
+
+cancel_task() {
+  local database="$1" task="$2"
+  local path="/v1/databases/${database}/tasks/${task}"
+  # Irreversible: GET ${RECOVERY_API}/v1/databases/${database}/tasks/<task>/cancel
+  if run api_get "${path}/cancel"; then
+    info "Cancelled task ${task} of database ${database}"
+    poll_until "${DEADLINE_ETCD}" "task ${task} to stop" finished probe_task "${path}" "${SCRATCH}/task.json" || true
+  else
+    warn "could not cancel task ${task} of database ${database}. Check GET ${path} before a replacement joins"
+  fi
 }
 
 # Reads the Patroni keys of a database, and prints NODE PRIMARY for each node that is getting a new replica.

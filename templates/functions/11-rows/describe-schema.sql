@@ -1,5 +1,6 @@
 -- This node's `schema`, as {OBJECT: {PART: DEFINITION}}, and the `local` tables that it does not replicate. It reads only
 -- the catalogs. Materialized views and sequences belong to each node, and are left out. So are the objects of extensions.
+-- `digests` has both in the short form that a baseline keeps, as {OBJECT: {definition}}.
 --
 -- A copied node has parsed its expressions twice, which moves casts and parentheses, and nodes may generate different
 -- names for constraints and indexes. So those go by their text, without the casts and parentheses.
@@ -55,8 +56,11 @@ WITH schemas AS (
   parts AS (
     SELECT parent, jsonb_object_agg(regexp_replace(coalesce(part, ''),
       '::(character varying|double precision|[a-z_.]+)([[][]])?|[()]', '', 'g'), definition) AS parts
-    FROM objects GROUP BY 1)
-SELECT jsonb_build_object('schema', coalesce(jsonb_object_agg(parent, parts), '{}'), 'local', ARRAY(
-  SELECT oid::regclass::text FROM pg_class WHERE relkind IN ('r', 'p') AND oid NOT IN (SELECT id FROM relations)
-    AND relnamespace IN (SELECT oid FROM schemas)))
+    FROM objects GROUP BY 1),
+  local AS (
+    SELECT oid::regclass::text AS name FROM pg_class WHERE relkind IN ('r', 'p') AND oid NOT IN (SELECT id FROM relations)
+      AND relnamespace IN (SELECT oid FROM schemas))
+SELECT jsonb_build_object('schema', coalesce(jsonb_object_agg(parent, parts), '{}'), 'local', ARRAY(TABLE local),
+  'digests', (SELECT coalesce(jsonb_object_agg(name, jsonb_build_object('definition', digest)), '{}') FROM (
+    SELECT parent, to_hex(hashtext(parts::text)) FROM parts UNION ALL SELECT name, 'local' FROM local) AS d (name, digest)))
 FROM parts

@@ -17,6 +17,11 @@ park_slots() {
   local database="${scope%%:*}" name sql peers progress record
   name=$(get_database "${database}" | jq -r '.spec | select(.nodes[1]).database_name') || return
   if [[ -z "${name}" ]]; then return 0; fi
+  sql=$(sql_has_synced_slots)
+  if [[ "$(ask_instance "${database}" "${instance}" "${name}" "${sql}")" == 'true' ]]; then
+    warn "Postgres synchronizes the slots of ${instance}, as it does with Spock 6, and these scripts cannot check those"
+    return 1
+  fi
   sql=$(sql_park_slots)
   # When: the database has other nodes
   # Change: psql SELECT pg_copy_logical_replication_slot(...) (renames each Spock slot to plan_recovery_<subscriber>)

@@ -1,11 +1,12 @@
 # Turns a database's old spec into a request that restores $node from its first repository, on one of the $healthy hosts.
 # The services follow with the other hosts. The user's scripts have already run on this data.
-# If $is_closing, $rule keeps clients out: a restore that fails late starts over, without the rows that they have written.
+# If $is_closing, clients are kept out: a restore that fails late starts over, without the rows that they have written.
+include "closing";
+
 .id = $id | .spec as $spec | del(.spec | .services, .scripts, .restore_config)
 | .spec.nodes |= map(select(.name == $node)
   | .host_ids |= map(select(IN($healthy[])))[:1]
-  | (.pg_hba_conf | arrays) -= [$rule]
-  | if $is_closing then .pg_hba_conf = [$rule] + .pg_hba_conf else . end
+  | if $is_closing then close_node($spec + {nodes: [.]}) else open_node end
   | .restore_config = {source_database_id: $id, source_node_name: $node, source_database_name: $spec.database_name,
     repository: ((.backup_config // $spec.backup_config).repositories[0] | del(.retention_full, .retention_full_type))})
 | select(.spec.nodes[0].host_ids != [])

@@ -10,12 +10,14 @@ complete_node() {
   # Rarely: an earlier run has left a table being copied
   if [[ "${LAST_STATE}" != 'ready' ]]; then wait_for_table_copies "${database}" "${node}"; fi
   mark_as_rebuilt "${database}" "${node}"
+  restore_settings_and_grants "${database}" "${node}"
   close_gaps "${database}" "${node}" extension,set,table
   copy_own_sets "${database}" "${node}"
   close_gaps "${database}" "${node}" subscription
   restore_sequences "${database}" "${node}"
   refresh_views "${database}" "${node}"
   report_uncopied_data "${database}" "${node}"
+  report_missing_objects "${database}" "${node}"
 }
 
 # Prints ready if every node has answered, and has copied all its tables. Writes their profiles to a file.

@@ -29,11 +29,12 @@ check_room_for_wal() {
 
 # Runs on a new machine, because no other host can see its disk. The removal has recorded the size of each database.
 check_room_for_instances() {
-  local needed free
+  local needed directory free
   needed=$(get_keys_below plan-recovery/removed/ \
     | jq --arg host "${HOST}" '[.[] | (.size // 0) * (.hosts[$host].instances | length)] | add // 0 | . / 1048576 | ceil')
-  free=$(df --output=avail --block-size=1M -- "${DATA_DIR}" | tail -n 1)
+  directory=$(get_instance_storage)
+  free=$(df --output=avail --block-size=1M -- "${directory}" | tail -n 1)
   if ((needed > free)); then
-    warn "the databases of ${HOST} need ${needed} MB, but ${DATA_DIR} has ${free// /} MB free. Make room before they are copied"
+    warn "the databases of ${HOST} need ${needed} MB, but ${directory} has ${free// /} MB free. Make room before they are copied"
   fi
 }

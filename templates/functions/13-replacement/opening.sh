@@ -1,7 +1,7 @@
-# A copied node is added in two updates. The first creates it, closed to clients by a rule in its pg_hba_conf. The second,
-# the opening, takes the rule out again and adds what had to wait:
+# A copied node is added in two updates. The first creates it, closed to clients by a rule in its pg_hba_conf and by
+# another port. The second, the opening, undoes both and adds what had to wait:
 #   services   they cannot start while their node rejects them
-#   replicas   see back_up_before_replicas
+#   replicas   see jq_build_first_update and back_up_before_replicas
 # A restored node is closed and opened in the same way.
 
 # The Control Plane puts the rules for its own users, which Spock and Patroni connect as, ahead of this one.
@@ -119,7 +119,7 @@ plan_opening() {
   directory=$(get_database_directory "${database}")
   rule=$(get_closing_rule)
   build_addition_request "${hosts}" "${directory}/record.json" <"${directory}/request.json" \
-    | jq -c --arg rule "${rule}" '(.spec.nodes[].pg_hba_conf | arrays) -= [$rule]' >"${directory}/opening.json"
+    | jq_open_nodes -c --arg rule "${rule}" >"${directory}/opening.json"
   require_valid_update "${database}" "${directory}/opening.json" '' 'run recover.sh --gone'
 }
 
@@ -138,7 +138,7 @@ open_database() {
   edit_removal_record "${database}" --arg closed "${closed}" '.closed = $closed / ","'
   # Change: POST ${RECOVERY_API}/v1/databases/${database} (opens the new nodes, and adds their replicas and services)
   update_database "${database}" opening ''
-  if [[ -n "${hosts}" ]]; then extend_own_addresses "${database}"; fi
+  extend_own_addresses "${database}"
   report_reset_services "${database}" "${hosts}" "${directory}/opening.json"
   forget_closed_nodes "${database}" "${hosts}"
 }

@@ -78,7 +78,9 @@ plan_addition() {
     | assign_new_repositories >"${directory}/goal.json"
   build_first_update "${database}" "${base_file}" >"${directory}/addition.json"
   require_valid_update "${database}" "${directory}/addition.json" '' 'run recover.sh --gone'
-  if has_nodes_to_copy "${database}"; then require_source_node "${database}" "${directory}/addition.json"; fi
+  if ! has_nodes_to_copy "${database}"; then return 0; fi
+  require_source_node "${database}" "${directory}/addition.json"
+  require_copyable_database "${database}" "${directory}/addition.json" 'To go on with other databases, name them with --database'
 }
 
 has_outdated_etcd_members() {
@@ -135,8 +137,7 @@ require_safe_copies() {
   done
   if [[ -z "${copied}" ]]; then return 0; fi
   if [[ -z "${OPTIONS['--writes-paused']:-}" ]] && can_close_nodes; then
-    warn "the new nodes of ${copied} stay closed until they are verified, but not to clients on their own hosts: \
-stop any application or connection pooler that runs there"
+    info "The new nodes of ${copied} stay closed to clients until they are verified"
     return 0
   fi
   warn "pause writes to ${copied} until this script finishes: rows written while a node is added may never replicate"
@@ -232,7 +233,7 @@ add_database_hosts() {
   show_closed_nodes "${database}" "${closed}"
   resumed=$(find_update_to_resume "${database}" addition)
   # When: a node is copied
-  if [[ -z "${resumed}" ]] && has_nodes_to_copy "${database}"; then extend_own_addresses "${database}"; fi
+  if [[ -z "${resumed}" ]] && has_nodes_to_copy "${database}"; then prepare_sources "${database}"; fi
   if [[ -z "${resumed}" ]] && ! mark_patroni_configs "${database}"; then
     info "This update changes Patroni's etcd passwords in database ${database}. If it stalls, the primaries step down"
     query='force_update=true'
@@ -240,6 +241,15 @@ add_database_hosts() {
   # Change: POST ${RECOVERY_API}/v1/databases/${database} (with force_update, if nothing could be marked)
   update_database "${database}" addition "${query}"
   record_addition "${database}" "${hosts}" "${voters}"
+}
+
+prepare_sources() {
+  local database="$1"
+  local directory sources
+  directory=$(get_database_directory "${database}")
+  sources=$(jq -c '[.spec.nodes[].source_node | strings]' "${directory}/addition.json")
+  extend_own_addresses "${database}"
+  omit_generated_columns "${database}" "${sources}"
 }
 
 # Makes the next update rewrite each patroni.yaml, which would otherwise keep its old list of etcd members. force_update

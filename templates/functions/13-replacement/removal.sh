@@ -142,6 +142,22 @@ plan_removal() {
   # Rarely: --rebuild is given
   if [[ -n "${rebuilt}" ]]; then require_rebuildable_node "${database}" "${rebuilt}"; fi
   require_valid_update "${database}" "${directory}/removal.json" "${hosts}" "${fix_for_lost_host}"
+  require_way_back "${database}" "${hosts}"
+}
+
+# Dropping a node cannot be undone, so a copy has to be able to take its place, unless its hosts are retired.
+require_way_back() {
+  local database="$1" hosts="$2"
+  local directory nodes rebuilt host replaced=''
+  directory=$(get_database_directory "${database}")
+  nodes=$(get_dropped_nodes "${directory}")
+  rebuilt=$(get_node_to_rebuild "${database}")
+  for host in ${hosts//,/ }; do
+    if ! is_listed "${host}" "${OPTIONS[--retire]:-}"; then replaced+="${replaced:+,}${host}"; fi
+  done
+  if [[ -z "${nodes}" || -z "${replaced}${rebuilt}" ]]; then return 0; fi
+  require_copyable_database "${database}" "${directory}/removal.json" \
+    "Nothing has been removed.${replaced:+ If no machine will replace it, add --retire ${replaced}}"
 }
 
 is_awaiting_promotion() {
@@ -271,6 +287,8 @@ remove_database_hosts() {
   if [[ -n "${rebuilt}" ]]; then run touch -- "${RUN_DIR}/dropped.${database}.${rebuilt}"; fi
   edit_removal_record "${database}" 'del(.update)'
   nodes=$(get_dropped_nodes "${directory}")
+  # Rarely: Spock spells the database's name differently
+  drop_abandoned_slots "${database}" "${nodes}"
   # When: a dropped node had replicas
   drop_holds "${database}" "${nodes}"
 }

@@ -1,9 +1,14 @@
--- Runs plan_recovery.statements in plan_recovery.database, because a post_init script is connected to postgres.
-DO $$ BEGIN
-  IF NOT EXISTS (SELECT FROM pg_database WHERE datname = current_setting('plan_recovery.database')) THEN RETURN; END IF;
+-- Runs plan_recovery.statements in plan_recovery.database, because a post_init script is connected to postgres. It logs
+-- in by trust or certificate, or else as a peer on the socket.
+DO $$ DECLARE db text := current_setting('plan_recovery.database');
+  certs text := regexp_replace(current_setting('ssl_ca_file'), '[^/]*$', '');
+BEGIN
+  IF NOT EXISTS (SELECT FROM pg_database WHERE datname = db) THEN RETURN; END IF;
   EXECUTE format('COPY (SELECT string_to_table(%L, chr(10))) TO PROGRAM %L',
     current_setting('plan_recovery.statements'),
-    format('PGDATABASE=''%s'' ''%s/psql'' -Xqw -v ON_ERROR_STOP=1 -h localhost -p %s -U pgedge',
-      replace(current_setting('plan_recovery.database'), '''', '''"''"'''),
-      (SELECT setting FROM pg_config WHERE name = 'BINDIR'), current_setting('port')));
+    format($sh$export PGDATABASE='%s' PGPORT=%s PGSSLCERT='%ssuperuser.crt' PGSSLKEY='%3$ssuperuser.key'
+      p() { '%s/psql' -Xqw -v ON_ERROR_STOP=1 -U pgedge -h "$1"; }; p localhost || { [ $? = 2 ] && p '%s'; }$sh$,
+      replace(db, '''', '''"''"'''), current_setting('port'), certs,
+      (SELECT setting FROM pg_config AS c WHERE c.name = 'BINDIR'),
+      split_part(current_setting('unix_socket_directories'), ',', 1)));
 END $$

@@ -133,18 +133,9 @@ find_update_to_resume() {
 # cancelling without that host either, but a database that is marked as failed accepts a new operation.
 release_database() {
   local database="$1"
-  local tasks task path
+  local tasks task
   tasks=$(get_database_tasks "${database}" | jq -r '.[] | select(.status | IN("pending", "running")).task_id') \
     || die_unreadable "${database}"
-  for task in ${tasks}; do
-    path="/v1/databases/${database}/tasks/${task}"
-    # Irreversible: GET ${RECOVERY_API}/v1/databases/${database}/tasks/<task>/cancel
-    if run api_get "${path}/cancel"; then
-      info "Cancelled task ${task} of database ${database}"
-      poll_until "${DEADLINE_ETCD}" "task ${task} to stop" finished probe_task "${path}" "${SCRATCH}/task.json" || true
-    else
-      warn "could not cancel task ${task} of database ${database}. Check GET ${path} before a replacement joins"
-    fi
-  done
+  for task in ${tasks}; do cancel_task "${database}" "${task}"; done
   mark_database_failed "${database}"
 }

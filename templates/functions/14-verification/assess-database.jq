@@ -1,5 +1,5 @@
 # Reads a database, its evidence and its gaps, and prints its row of the final table. $failed, $stopped, $lost,
-# $registered, $quarantined and $held list ids, one per line. $restart says how to restart INSTANCE.
+# $registered, $quarantined, $held and $paused list ids, one per line. $restart says how to restart INSTANCE.
 include "instance-rules";
 include "replication-rules";
 
@@ -50,6 +50,7 @@ input | . as $database | input as $evidence | input as $gaps
   problems: ($findings | texts("problem")),
   unknowns: ($findings | texts("unknown")),
   excuses: ($findings | texts("excused")),
+  chores: [$primaries | select(length == $nodes) | list_unused_slots],
   is_final: any($findings[]; .is_final),
   new_repairs: [$findings[].repair | values]
 }

@@ -16,6 +16,8 @@ def judge_silence($has_primary):
   elif listed($lost) and $has_primary then
     problem("\(.id) has no data on \($host): mount its disk, or rebuild it with bash recover.sh --database \(.database_id)")
   elif listed($lost) then problem("\(.id) has no data on \($host): mount its disk, or restore a database backup")
+  elif {id: .node_name} | listed($paused) then
+    problem("\(.id) does not answer, and a paused Patroni does not start Postgres: run patronictl resume on \(.host_id)")
   elif .status | IN("available", "backing_up") then
     unknown("could not query \(.id) from \($host): plan-recovery/log says why")
   else problem("\(.id) is \(.status)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)") end;

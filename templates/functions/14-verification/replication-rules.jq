@@ -39,6 +39,12 @@ def judge_writability:
 def judge_copies:
   .node_name as $node | .spock.syncing[]? | problem("\($node) has not finished copying \(.): check its Postgres log");
 
+# Reads the primaries of all nodes. A slot that no subscription names retains WAL until the disk is full.
+def list_unused_slots:
+  select(all(.spock)) | . as $primaries | .[] | .node_name as $node
+  | ((.spock.idle_slots // []) - [$primaries[].spock.subscriptions[$node].slot])[]
+  | "the slot \(.) has no subscriber, and retains WAL: " + advise($node; "SELECT pg_drop_replication_slot(\u0027\(.)\u0027);");
+
 # See find-gaps.jq. Waiting closes a gap only if a replicated statement was on its way.
 def judge_gap:
   problem(if .sql then "\(.text): \(advise(.node; .sql))" else .text end)

@@ -43,7 +43,7 @@ build_database_report() {
       row=$(add_closed_nodes "${database}" "${row}") || die_etcd_unreadable
       repairs=$(list_repairs "${row}")
       row=$(jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
-        '.notes = .excuses + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}")
+        '.notes = .excuses + .chores + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}")
       add_schema_differences "${database}" "${row}" </dev/null
     done <<<"${rows}"
   fi

@@ -4,7 +4,7 @@
 get_database_row() {
   local database="$1"
   local file="${SCRATCH}/sampled-${database}.json" evidence gaps registered restart
-  local stopped='' lost='' quarantined='' held='' failed_before=''
+  local stopped='' lost='' quarantined='' held='' paused='' failed_before=''
   if [[ -e "${RUN_DIR}/failed-before" ]]; then failed_before=$(<"${RUN_DIR}/failed-before"); fi
   get_database "${database}" >"${SCRATCH}/sampled-${database}.json" || return
   if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
@@ -21,6 +21,8 @@ get_database_row() {
   fi
   if jq -e 'any(.[]; .state | not)' <<<"${evidence}" >/dev/null; then
     stopped=$(list_stopped_instances "${database}") || return
+    paused=$(get_keys_below "/patroni/${database}:" \
+      | jq -r 'to_entries[] | select(.value.pause? == true).key | select(endswith("/config")) | rtrimstr("/config")') || return
     lost=$(list_lost_instances "${database}") || return
     quarantined=$(get_quarantined_instances | jq -r --arg id "${database}" 'select(.database == $id).id') || return
   fi
@@ -29,7 +31,8 @@ get_database_row() {
   restart=$(describe_restarting_instance INSTANCE)
   jq_assess_database -nc --rawfile failed <(printf '%s' "${failed_before}") \
     --arg stopped "${stopped}" --arg lost "${lost}" --arg registered "${registered}" --arg restart "${restart}" \
-    --arg quarantined "${quarantined}" --arg held "${held}" --arg host "${HOST}" "${file}" - <<<"${evidence} ${gaps}"
+    --arg quarantined "${quarantined}" --arg held "${held}" --arg paused "${paused}" --arg host "${HOST}" \
+    "${file}" - <<<"${evidence} ${gaps}"
 }
 
 # Reads the evidence about a database, and prints what its nodes lack: see jq_find_gaps.

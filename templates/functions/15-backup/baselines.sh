@@ -25,16 +25,3 @@ list_databases_to_record() {
   jq_list_databases_to_record -r --arg host "${HOST}" --arg servers "${SERVERS[*]}" --arg restoring "${restoring}" \
     <<<"${databases}"
 }
-
-# A rebuilt node that is not complete yet must not become its own model.
-record_baseline() {
-  local database="$1"
-  local database_file="${SCRATCH}/baseline-database.json" profiles gaps baseline
-  get_database "${database}" >"${database_file}" || return
-  can_query_database "${database_file}" || return 0
-  profiles=$(get_profiles "${database}" "${database_file}" | add_baseline "${database}") || return
-  jq -e '.profiles != {}' <<<"${profiles}" >/dev/null || return
-  gaps=$(jq_find_gaps -c <<<"${profiles}") || return
-  baseline=$(jq_merge_baseline -nc <<<"${profiles} ${gaps}") || return
-  if [[ -n "${baseline}" ]]; then save_baseline "${database}" <<<"${baseline}"; fi
-}

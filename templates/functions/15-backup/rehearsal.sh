@@ -115,7 +115,7 @@ compare_with_cluster() {
 # A backup that is a whole revision bump behind was taken before the last recovery.
 finish_rehearsal() {
   local token_window="$1" revision_bump="$2"
-  local created now elapsed loss needs writes=$((LIVE_REVISION - BACKUP_REVISION))
+  local created now elapsed loss needs subject='This cluster' writes=$((LIVE_REVISION - BACKUP_REVISION))
   stop_temporary_etcd
   run rm -rf -- "${RUN_DIR:?}"
   created=$(jq -r .created "${CREDENTIALS_DIR}/manifest.json")
@@ -128,7 +128,11 @@ finish_rehearsal() {
     fail_rehearsal "is out of date: ${loss}"
   fi
   REHEARSAL_RESULT='passed' RESTORE_SECONDS=$((RESTORE_SECONDS + token_window))
-  info "This cluster could be recovered today: phases 2 and 3 would take ${RESTORE_SECONDS} s, and ${loss}"
+  if [[ -n "${UNREBUILDABLE}" ]]; then
+    warn "a lost node of ${UNREBUILDABLE} could NOT be rebuilt: see the warnings above"
+    subject='Its Control Plane'
+  fi
+  info "${subject} could be recovered today: phases 2 and 3 would take ${RESTORE_SECONDS} s, and ${loss}"
   needs=$(get_recorded '[.image, (.tools | to_entries[] | select(.value != "") | "\(.key) \(.value)")] - [null] | join(", ")')
   if [[ -n "${needs}" ]]; then info "Besides the bundle and the archive, a new machine needs: ${needs}"; fi
 }

@@ -68,7 +68,11 @@ test('a copied node gets back what the last backup recorded, and continues after
 
   // A backup must not take the incomplete node for the model.
   expectExit(await backUp(), 0);
-  expectExit(await complete('n2'), 0, 'the rows of public.cache were only on the lost n2');
+  expectExit(
+    await complete('n2'),
+    0,
+    'the rows of public.cache are only in the backups of the lost n2',
+  );
   expectExit(await verify(), 0, /db1 +ok +3\/3 +- +6\/6 +nothing/u);
   expect(sql('n2', showSets)).toBe(sets);
   expect(sql('n2', 'INSERT INTO orders DEFAULT VALUES RETURNING id')).toBe('2000010');
@@ -194,4 +198,50 @@ test('a table whose copy has died is copied again, and no node loses a row', asy
   // Only Spock copies the table again.
   expect(sql('n2', 'SELECT id FROM ONLY offers ORDER BY id')).toBe(hasSpock ? '1\n3' : '3');
   expect(sql('n2', 'SELECT id FROM old_offers')).toBe('4');
+});
+
+test('a copy gets its settings and grants back, and what else only the lost node had is named', async () => {
+  const { sql, replicate, rebuild, call, verify, read } = await startNodes('n1', 'n2');
+  await replicate('n1', 'CREATE TABLE t (id int PRIMARY KEY, note text)');
+  const locally = 'SET spock.enable_ddl_replication = off;';
+  for (const node of ['n1', 'n2'] as const) {
+    sql(
+      node,
+      `${locally} ALTER DATABASE app SET search_path = "$user", "My, Schema", public, spock;
+      ALTER ROLE pgedge IN DATABASE app SET work_mem = '${node.slice(1)}MB'; ALTER DATABASE app SET lock_timeout = '7s';
+      ALTER DATABASE app SET app.token = 'secret-1'; REVOKE CONNECT ON DATABASE app FROM PUBLIC`,
+    );
+  }
+  sql('n1', `${locally} CREATE DATABASE only_n1; ALTER DATABASE app SET jit = off`);
+  sql(
+    'n2',
+    `${locally} CREATE DATABASE reports; CREATE ROLE auditor; CREATE INDEX ON t (note); ALTER SYSTEM SET jit = off`,
+  );
+  expectExit(await call('snapshot', 'record_baselines'), 0);
+  sql('n1', `${locally} ALTER DATABASE app SET lock_timeout = '8s'`);
+  await rebuild('n2');
+
+  expectExit(await call('re-add-host-1', 'complete_node db1 n2'), 0);
+  expect(sql('n2', 'SHOW search_path; SHOW work_mem; SHOW lock_timeout; SHOW jit')).toBe(
+    '"$user", "My, Schema", public, spock\n2MB\n8s\non',
+  );
+  expect(sql('n2', "SELECT has_database_privilege('public', 'app', 'CONNECT')")).toBe('f');
+  expect(read('plan-recovery/repairs/db1').trim().split('\n')).toEqual([
+    'n2 differs from the lost n2 in public.t',
+    'n2 lacks the ALTER SYSTEM setting jit, unlike the lost n2',
+    'n2 lacks the database reports, unlike the lost n2',
+    'n2 lacks the role auditor, unlike the lost n2',
+    'n2 lacks the setting app.token of database app, unlike the lost n2',
+  ]);
+  expectExit(await verify(), 0, /db1 +REPAIR/u);
+});
+
+test('a table that is created after a node has been completed is no alarm', async () => {
+  const { sql, replicate, rebuild, call, verify } = await startNodes('n1', 'n2');
+  await replicate('n1', 'CREATE TABLE t (id int PRIMARY KEY)');
+  await rebuild('n2');
+  expectExit(await call('re-add-host-1', 'complete_node db1 n2; record_baseline db1'), 0);
+  await replicate('n1', 'CREATE TABLE later (id serial PRIMARY KEY); INSERT INTO later VALUES (1)');
+  sql('n1', "SELECT nextval('later_id_seq')");
+  expectExit(await verify(), 0, /db1 +ok/u);
 });

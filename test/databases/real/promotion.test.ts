@@ -253,3 +253,40 @@ test('a node whose primary was added after it can connect to itself again', asyn
   );
   expect(connect()).toBe('1');
 });
+
+test('a parked slot that has lost its WAL is dropped, and stops no script', async () => {
+  const { sql, call } = await startNodes('n1');
+  sql(
+    'n1',
+    `SELECT pg_catalog.pg_create_logical_replication_slot('plan_recovery_n2', 'pgoutput');
+    ALTER SYSTEM SET max_slot_wal_keep_size = 0; SELECT pg_reload_conf(), pg_sleep(0.5);
+    SELECT pg_create_restore_point('x'), pg_switch_wal() FROM generate_series(1, 3); CHECKPOINT`,
+  );
+  expect(sql('n1', 'SELECT wal_status FROM pg_replication_slots')).toBe('lost');
+  const unpark = `query_instance db1 ${idOf('n1')} app "$(sql_unpark_slot peer=n2 slot=${slot})"`;
+  expectExit(await call('start', unpark), 0);
+  expect(sql('n1', 'SELECT count(*) FROM pg_replication_slots')).toBe('0');
+});
+
+test('a replica whose slots Postgres synchronizes is refused before any of them is touched', async (context) => {
+  const { sql, call, run, start, connectTo, describe } = await startNodes('n1', 'n2');
+  context.skip(Number(sql('n1', 'SHOW server_version_num')) < 170_000, 'needs Postgres 17');
+  const primary = connectTo('n1', 'postgres');
+  run('pg_basebackup', ['-D', 'n1b', '-d', primary, '-RC', '-S', 'replica', '-c', 'fast']);
+  start('n1b');
+  describe('n1b', 'n2');
+  sql(
+    'n1',
+    "SELECT pg_catalog.pg_create_logical_replication_slot('synced', 'pgoutput', failover => true)",
+  );
+  const sync = `SELECT pg_sync_replication_slots(); SELECT count(*) FROM pg_replication_slots WHERE synced`;
+  await expect.poll(() => sql('n1b', sync), { timeout: 20_000 }).toMatch(/1$/u);
+  expectExit(
+    await call('start', `park_slots db1:n1 ${idOf('n1b')} true || echo refused`),
+    0,
+    /as it does with Spock 6.*refused/su,
+  );
+  expect(sql('n1b', "SELECT count(*) FROM pg_replication_slots WHERE slot_name ~ 'plan'")).toBe(
+    '0',
+  );
+});

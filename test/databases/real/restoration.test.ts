@@ -1,7 +1,9 @@
 // @module-tag slow
 
 import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { $ } from 'zx';
 import { expectExit } from '../host.ts';
 import { startNodes } from './nodes.ts';
 
@@ -53,4 +55,30 @@ test('an instance reports its size, its free disk space and its rate of WAL', as
   Object.assign(cluster.database.instances[0] ?? {}, { postgres: { role: 'primary' } });
   const result = await call('re-add-host-1', 'load_databases; get_disk_usage db1');
   expectExit(result, 0, /"size":\d{8}/u, /"free":\d{7}/u, /"wal_rate":\d/u);
+});
+
+test.each([
+  ['a certificate', 'hostssl all pgedge all cert\nlocal app all reject'],
+  ['the socket', 'host all all all reject'],
+])("the restore's script needs no trusted address, and logs in by %s", async (_way, rules) => {
+  const { sql, call, stop, start, postgresDirectory } = await startNodes('n1');
+  await $({ cwd: join(postgresDirectory, 'n1'), quiet: true })`
+    openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=pgedge -keyout superuser.key -out superuser.crt
+    chown --reference . superuser.*
+    printf '%s\nlocal all all trust\n' ${rules} >pg_hba.conf`;
+  const certificate = join(postgresDirectory, 'n1', 'superuser');
+  sql(
+    'n1',
+    `ALTER SYSTEM SET listen_addresses = localhost; ALTER SYSTEM SET ssl = on;
+    ALTER SYSTEM SET ssl_ca_file = '${certificate}.crt'; ALTER SYSTEM SET ssl_cert_file = '${certificate}.crt';
+    ALTER SYSTEM SET ssl_key_file = '${certificate}.key'`,
+  );
+  stop('n1');
+  start('n1');
+  const statements = `sql_set_statements database=app statements='CREATE ROLE reached;'; echo ';'; sql_run_in_database`;
+  expectExit(
+    await call('re-add-host-1', `query_instance db1 db1-n1-n1 postgres "$(${statements})"`),
+    0,
+  );
+  expect(sql('n1', "SELECT to_regrole('reached')", 'postgres')).toBe('reached');
 });

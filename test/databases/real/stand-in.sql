@@ -51,6 +51,12 @@ BEGIN ATOMIC
   WHERE sub_name = $1 AND pg_class.oid = $2 RETURNING 1;
 END;
 
+CREATE FUNCTION sub_show_status() RETURNS TABLE (subscription_name text, status text)
+BEGIN ATOMIC
+  SELECT sub_name, CASE sync_status WHEN 'd' THEN 'down' ELSE 'replicating' END
+  FROM subscription JOIN local_sync_status ON sync_subid = sub_id AND sync_relname IS NULL;
+END;
+
 CREATE FUNCTION repair_mode(boolean) RETURNS pg_lsn RETURN pg_current_wal_lsn();
 
 -- Nothing delivers an event that another node has asked for, so that one has always arrived.

@@ -34,18 +34,23 @@ CREATE FUNCTION pg_temp.perform(connection text, call text) RETURNS void LANGUAG
 
 -- Returns once every node has applied all that the others have committed so far.
 CREATE FUNCTION pg_temp.catch_up() RETURNS void LANGUAGE plpgsql AS $$
-DECLARE events jsonb; behind text; deadline timestamptz := clock_timestamp() + patience * interval '1 s' FROM request;
+DECLARE events jsonb; behind text; is_final boolean;
+  deadline timestamptz := clock_timestamp() + patience * interval '1 s' FROM request;
 BEGIN
   SELECT jsonb_object_agg(id, lsn) INTO events FROM nodes, pg_temp.query(node, 'SELECT spock.sync_event()') AS (lsn pg_lsn);
   LOOP
-    SELECT format('%s does not catch up with %s', node, provider) INTO behind FROM nodes, pg_temp.query(node, $sql$
-      SELECT node_id, node_name, coalesce(remote_lsn, '0/0')
+    SELECT CASE WHEN is_enabled THEN format('%s does not catch up with %s', node, provider)
+      ELSE format('the subscription of %s to %s is disabled. If spock.exception_behaviour is sub_disable, set it to '
+        'transdiscard until the rows are repaired. Then run on %1$s: SELECT spock.sub_enable(%3$L);', node, provider, name) END,
+      NOT is_enabled
+    INTO behind, is_final FROM nodes, pg_temp.query(node, $sql$
+      SELECT node_id, node_name, sub_name, sub_enabled, coalesce(remote_lsn, '0/0')
       FROM spock.subscription JOIN spock.node ON node_id = sub_origin
       LEFT JOIN pg_replication_origin_status ON external_id = sub_slot_name $sql$)
-      AS (origin text, provider text, lsn pg_lsn)
-    WHERE lsn < (events->>origin)::pg_lsn;
+      AS (origin text, provider text, name text, is_enabled boolean, lsn pg_lsn)
+    WHERE lsn < (events->>origin)::pg_lsn ORDER BY is_enabled;
     EXIT WHEN behind IS NULL;
-    IF clock_timestamp() > deadline THEN RAISE connection_exception USING MESSAGE = behind; END IF;
+    IF is_final OR clock_timestamp() > deadline THEN RAISE connection_exception USING MESSAGE = behind; END IF;
     PERFORM pg_sleep(0.02);
   END LOOP;
 END $$;

@@ -54,7 +54,7 @@ reply_recorded() {
 # Of the API's description, the scripts only look for one field, which came with release 0.9.
 reply_openapi() {
   if [[ "${GENERATION}" == 0.6 ]]; then reply 200 '{"properties":{}}'; fi
-  reply 200 '{"properties":{"pg_hba_conf":{}}}'
+  reply 200 '{"properties":{"pg_hba_conf":{},"post_init":{}}}'
 }
 
 # reply_error STATUS NAME MESSAGE

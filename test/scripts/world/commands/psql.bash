@@ -29,7 +29,11 @@ respond() {
     *plan_comparison\ CASCADE*) echo true ;;
     *local_host*) jq -nc '[range(1; 10) | {"n\(.)": {id: ., dsn: "host=node"}}] | add' ;;
     *has_discards*) echo '{}' ;;
-    *of_extensions*) echo '{"schema":{},"local":[]}' ;;
+    *of_extensions*) echo '{"schema":{},"local":[],"digests":{}}' ;;
+    *pg_db_role_setting* | *has_failed*) echo '{}' ;;
+    *is_blocking*) echo '{"obstacles":[],"needs":[]}' ;;
+    *'"synced"'*) echo false ;;
+    *plan.sources*) echo true ;;
     *'df -Pk'*) echo '{"size":50331648,"free":1073741824,"wal_rate":1000}' ;;
     *is_replaying*) print_state ;;
     *jsonb_each_text*) compare_commits "${sql}" ;;

@@ -1,0 +1,26 @@
+# Reads a database, the host entries, and the answers of its instances to sql_find_obstacles. Prints the same for the
+# database, if a node is added next to $survivors others. $has_scripts is false before Control Plane 0.8.
+def blocking($text): {$text, is_blocking: true};
+def risk($text): {$text, is_blocking: false};
+
+input as {$id, $spec} | input as $hosts | [inputs | objects] as $answers
+
+# The Control Plane puts the name into those of the slots that it creates on the nodes that are not the source.
+| def judge_name: select($survivors > 1 and ($spec.database_name | test("^[a-z0-9_]+$") | not))
+    | blocking("with the name \($spec.database_name), the Control Plane can add nodes only next to a single survivor: "
+      + "use a name of a-z, 0-9 and _, or replace the other node too with --rebuild \($id)=NODE");
+
+  def judge_versions: ($spec | ., .nodes[] | .postgres_version | strings) as $version
+    | $hosts[] | select(IN(.id; $spec.nodes[].host_ids[]) and .supported_pgedge_versions[0])
+    | [.supported_pgedge_versions[] | select(.spock_version == ($spec.spock_version // .spock_version)).postgres_version] as $offered
+    | select(IN($version; $offered[]) | not)
+    | blocking("\(.id) lacks PostgreSQL \($version) with Spock \($spec.spock_version): install exactly that, and restart its Control Plane");
+
+  def judge_control_plane: select($has_scripts == false)
+    | risk("before 0.8, the Control Plane copies only the roles in database_users, and restores no partitioned table or row filter: upgrade it");
+
+  def judge_silence: select($survivors > 0 and $answers == [])
+    | risk("its schema could not be checked, because no instance answers \($host)");
+
+{obstacles: ([judge_name, judge_versions, judge_control_plane, judge_silence, $answers[].obstacles[]]
+  | unique | sort_by(.is_blocking | not)), needs: ([$answers[].needs[]] | unique)}

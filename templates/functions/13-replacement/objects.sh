@@ -1,0 +1,76 @@
+# Spock copies one database's schema from the source. So a new node lacks what only the lost one had, and all that is
+# outside that schema: the database's settings and grants, and other databases. One comparison finds all of it.
+
+# Reads profiles as {NODE: PROFILE}, and adds the `objects` of each, or fails. See sql_describe_instance.
+add_objects() {
+  local database="$1" database_name="$2"
+  local profiles schema_sql instance_sql node instance
+  profiles=$(cat)
+  schema_sql=$(sql_describe_schema)
+  instance_sql=$(sql_describe_instance)
+  jq -r 'to_entries[] | "\(.key) \(.value.instance)"' <<<"${profiles}" | while read -r node instance; do
+    {
+      ask_instance "${database}" "${instance}" "${database_name}" "${schema_sql}" | jq -c .digests
+      ask_instance "${database}" "${instance}" "${database_name}" "${instance_sql}"
+    } | jq -sce --arg node "${node}" 'select(all) | {($node): {objects: add}}' || exit
+  done | jq -nc --slurpfile profiles <(echo "${profiles}") 'reduce inputs as $objects ($profiles[0]; . * $objects)'
+}
+
+# Prints a line for each object in which a copied node differs: see jq_compare_objects.
+compare_objects() {
+  local database="$1" node="$2"
+  local name
+  name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
+  read_profiles "${node}" .profiles | add_objects "${database}" "${name}" | add_baseline "${database}" "${node}" \
+    | jq_compare_objects -c \
+    || die 75 "could not compare node ${node} of database ${database} with its source" 'run this script again'
+}
+
+is_copy() {
+  local node="$1"
+  jq -e '.profiles[.profiles[.rebuilt].source // ""]' "${SCRATCH}/profiles-${node}.json" >/dev/null
+}
+
+restore_settings_and_grants() {
+  local database="$1" node="$2"
+  local statements sql
+  if ! is_copy "${node}"; then return 0; fi
+  statements=$(compare_objects "${database}" "${node}" | jq -c '.sql | values')
+  if [[ -z "${statements}" ]]; then return 0; fi
+  info "Giving ${node} in database ${database} the settings and grants of its database back"
+  while read -r sql; do
+    sql=$(jq -r . <<<"${sql}")
+    # Change: psql ALTER ... DATABASE ... SET ... (on the rebuilt node: the settings of its database, and of roles in it)
+    # Change: psql REVOKE ALL ON DATABASE ... (on the rebuilt node, and grants what it had)
+    change_node "${database}" "${node}" "${node}" "${sql}" || warn_failed_statement "${database}" "${node}"
+  done <<<"${statements}"
+}
+
+# What is left needs a decision or a secret. It does not keep the node closed.
+report_missing_objects() {
+  local database="$1" node="$2"
+  local findings text
+  if ! is_copy "${node}"; then return 0; fi
+  findings=$(compare_objects "${database}" "${node}" | jq -r .text)
+  if [[ -z "${findings}" ]]; then return 0; fi
+  while read -r text; do
+    warn "database ${database}: ${text}"
+    add_repair_note "${database}" "${text}"
+  done <<<"${findings}"
+}
+
+# Records the nodes as they are now. From then on, a rebuilt node counts as an original one, so this records nothing
+# until it is complete.
+record_baseline() {
+  local database="$1"
+  local database_file="${SCRATCH}/baseline-database.json" name profiles gaps baseline
+  get_database "${database}" >"${database_file}" || return
+  can_query_database "${database_file}" || return 0
+  name=$(jq -r .spec.database_name "${database_file}")
+  profiles=$(get_profiles "${database}" "${database_file}" | add_objects "${database}" "${name}" \
+    | add_baseline "${database}") || return
+  jq -e '.profiles != {}' <<<"${profiles}" >/dev/null || return
+  gaps=$(jq_find_gaps -c <<<"${profiles}") || return
+  baseline=$(jq_merge_baseline -nc <<<"${profiles} ${gaps}") || return
+  if [[ -n "${baseline}" ]]; then save_baseline "${database}" <<<"${baseline}"; fi
+}

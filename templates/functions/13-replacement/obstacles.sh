@@ -1,0 +1,44 @@
+# Could a node of this database be rebuilt, or restored? The rehearsal asks that on a calm day, the removal before it
+# drops a node, and the addition before it copies one.
+
+# Prints {obstacles, needs}: see sql_find_obstacles. Only the instances on the hosts of the request are asked.
+get_obstacles() {
+  local database_file="$1" request_file="$2" survivors="$3"
+  local database name instances='' instance sql has_scripts
+  database=$(jq -r .id "${database_file}")
+  name=$(jq -r .spec.database_name "${database_file}")
+  if ((survivors > 0)) && can_query_database "${database_file}"; then
+    instances=$(jq -nr 'input.spec.nodes as $nodes | input.instances[]? | . as $instance
+      | select(any($nodes[]; .name == $instance.node_name and .source_node == null and IN(.host_ids[]; $instance.host_id))).id' \
+      "${request_file}" "${database_file}")
+  fi
+  has_scripts=$(api_query /v1/openapi.json 'any(.. | objects; has("post_init"))' 2>/dev/null) || has_scripts=null
+  sql=$(sql_find_obstacles)
+  {
+    jq -c --arg id "${database}" '{$id, spec}' "${request_file}"
+    echo "${HOST_ENTRIES}"
+    for instance in ${instances}; do ask_instance "${database}" "${instance}" "${name}" "${sql}"; done
+  } | jq_list_obstacles -nc --argjson survivors "${survivors}" --argjson has_scripts "${has_scripts}" --arg host "${HOST}"
+}
+
+# Reads the result of get_obstacles.
+warn_of_obstacles() {
+  local database="$1"
+  local text
+  jq -r '(.obstacles[:10][] | "\(if .is_blocking then "cannot" else "may fail to" end) rebuild a node: \(.text)"),
+    (.obstacles[10:] | select(. != []) | "has \(length) more obstacles")' \
+    | while read -r text; do warn "database ${database} ${text}"; done
+}
+
+# Refuses unless a node could be copied from those that the request keeps.
+require_copyable_database() {
+  local database="$1" request_file="$2" fix="$3"
+  local directory survivors result
+  directory=$(get_database_directory "${database}")
+  survivors=$(jq '.spec.nodes | map(select(.source_node | not)) | length' "${request_file}")
+  result=$(get_obstacles "${directory}/database.json" "${request_file}" "${survivors}")
+  warn_of_obstacles "${database}" <<<"${result}"
+  if jq -e 'any(.obstacles[]; .is_blocking)' <<<"${result}" >/dev/null; then
+    die 78 "a new node of database ${database} could not be copied" "follow the warnings above, then run this script again. ${fix}"
+  fi
+}

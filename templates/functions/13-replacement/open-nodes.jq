@@ -1,0 +1,4 @@
+# Opens every node of a request.
+include "closing";
+
+.spec.nodes[] |= open_node

@@ -1,0 +1,15 @@
+-- Spock 5 cannot copy a generated column. On the nodes in `sources`, each table that has one gets a list of its other
+-- columns, and subscribers compute the value themselves. On all other nodes, these lists are removed. They name their
+-- first column twice, which tells them from the user's. A replica returns false.
+-- Writes: UPDATE spock.replication_set_table
+SELECT set_config('plan.sources', :'sources', false);
+DO $$ BEGIN
+  IF pg_is_in_recovery() THEN RETURN; END IF;
+  UPDATE spock.replication_set_table SET set_att_list = NULL WHERE set_att_list[1] = set_att_list[2];
+  UPDATE spock.replication_set_table SET set_att_list = names[1] || names
+  FROM (SELECT attrelid, array_agg(attname::text ORDER BY attnum) FILTER (WHERE attgenerated = '') AS names
+    FROM pg_attribute WHERE attnum > 0 AND NOT attisdropped GROUP BY 1 HAVING bool_or(attgenerated <> '')) AS tables
+  WHERE set_reloid = attrelid AND set_att_list IS NULL AND names IS NOT NULL AND current_setting('plan.sources')::jsonb ? (
+    SELECT node_name::text FROM spock.local_node JOIN spock.node USING (node_id));
+END $$;
+SELECT to_jsonb(NOT pg_is_in_recovery())

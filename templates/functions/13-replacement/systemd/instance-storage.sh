@@ -1,0 +1,9 @@
+# Prints the directory below which this host will keep its instances, or its nearest parent that exists.
+get_instance_storage() {
+  local directory
+  directory=$(jq -r '.systemd.instance_data_dir // empty' "${CONFIG_FILE}") || directory=''
+  if [[ -z "${directory}" && -d /var/lib/postgresql ]]; then directory='/var/lib/postgresql'; fi
+  directory="${directory:-/var/lib/pgsql}"
+  until [[ -d "${directory}" ]]; do directory=$(dirname -- "${directory}"); done
+  echo "${directory}"
+}

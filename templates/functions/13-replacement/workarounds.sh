@@ -1,0 +1,44 @@
+# Gets the Control Plane and Spock past a generated column, and past a database name that Spock spells differently.
+
+# Runs SQL on each instance. It has to return true on a primary, and do nothing on a replica. Fails if a node has none.
+change_primaries() {
+  local database="$1" sql="$2"
+  local database_file="${SCRATCH}/primaries.json" name node instance
+  get_database "${database}" >"${database_file}" || die_unreadable "${database}"
+  if ! can_query_database "${database_file}"; then return 0; fi
+  name=$(jq -r .spec.database_name "${database_file}")
+  jq -r '.instances[]? | "\(.node_name) \(.id)"' "${database_file}" | while read -r node instance; do
+    ask_instance "${database}" "${instance}" "${name}" "${sql}" | jq -c --arg node "${node}" '{$node, answer: .}'
+  done | jq -se 'group_by(.node) | all(any(.answer == true))' >/dev/null
+}
+
+# Leaves the generated columns out of the replication sets of these nodes (a JSON array), and of no others.
+omit_generated_columns() {
+  local database="$1" sources="$2"
+  local sql
+  sql=$(sql_set_column_lists sources="${sources}")
+  # Change: psql UPDATE spock.replication_set_table ... (leaves out generated columns on the source, until the copy is complete)
+  change_primaries "${database}" "${sql}" \
+    || warn "not every node of database ${database} has taken the column lists of its generated columns: plan-recovery/log says why"
+}
+
+# The nodes, separated by commas or lines, have just been removed or added.
+drop_abandoned_slots() {
+  local database="$1" nodes="$2"
+  local directory peers sql
+  directory=$(get_database_directory "${database}")
+  if [[ -z "${nodes}" ]] || jq -e '.spec.database_name | test("^[a-z0-9_]{1,16}$")' "${directory}/database.json" >/dev/null; then
+    return 0
+  fi
+  peers=$(jq -Rsc '[scan("[^,\n]+")]' <<<"${nodes}")
+  sql=$(sql_drop_abandoned_slots peers="${peers}")
+  # Irreversible: psql SELECT pg_drop_replication_slot(...) (those that the Control Plane has left behind for these nodes)
+  change_primaries "${database}" "${sql}" || warn "could not drop the unused slots of database ${database}. Verification names them"
+}
+
+end_workarounds() {
+  local database="$1" copied="$2"
+  omit_generated_columns "${database}" '[]'
+  # Rarely: Spock spells the database's name differently
+  drop_abandoned_slots "${database}" "${copied}"
+}

@@ -1,0 +1,34 @@
+# The rehearsal's check of the databases. It only warns, because the Control Plane can be recovered regardless.
+
+# Sets UNREBUILDABLE to the databases that could not get a lost node back, and records the figures for watch.sh.
+check_rebuilds() {
+  local key database result figures=''
+  UNREBUILDABLE=''
+  HOST_ENTRIES=$(get_host_entries) || HOST_ENTRIES='[]'
+  for key in ${LIVE_KEYS}; do
+    if [[ "${key}" != /databases/* ]]; then continue; fi
+    database="${key##*/}"
+    if ! result=$(get_calm_obstacles "${database}"); then
+      warn "could not check whether a node of database ${database} could be rebuilt"
+      continue
+    fi
+    warn_of_obstacles "${database}" <<<"${result}"
+    if jq -e 'any(.obstacles[]; .is_blocking)' <<<"${result}" >/dev/null; then
+      UNREBUILDABLE+="${UNREBUILDABLE:+, }${database}"
+    elif jq -e '.needs[0]' <<<"${result}" >/dev/null; then
+      info "Database ${database} can be rebuilt on a host with $(jq -r '.needs | join(", ")' <<<"${result}")"
+    fi
+    figures+="${database} $(jq -r '.obstacles | "\(map(select(.is_blocking)) | length) \(length)"' <<<"${result}")"$'\n'
+  done
+  run mkdir -p -- plan-recovery
+  printf '%s' "${figures}" | run write_file plan-recovery/obstacles
+}
+
+# Prints the result of get_obstacles for the loss of any one node, or fails.
+get_calm_obstacles() {
+  local database="$1"
+  local database_file="${SCRATCH}/rehearsed.json" survivors
+  get_database "${database}" >"${database_file}" || return
+  survivors=$(jq '.spec.nodes | length - 1' "${database_file}") || return
+  get_obstacles "${database_file}" "${database_file}" "${survivors}"
+}

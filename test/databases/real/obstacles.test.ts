@@ -1,0 +1,138 @@
+// @module-tag slow
+// What can keep a node from being copied: it is worked around, or named before anything is dropped.
+
+import { expect, test } from 'vitest';
+import { expectExit } from '../host.ts';
+import { startSurvivors } from '../rows/survivors.ts';
+import { hasSpock, startNodes } from './nodes.ts';
+
+const locally = 'SET spock.enable_ddl_replication = off;';
+const rehearse = 'LIVE_KEYS=/databases/db1; check_rebuilds; echo "unrebuildable: $UNREBUILDABLE."';
+const films = `CREATE TABLE films (id int PRIMARY KEY, title text, upper text GENERATED ALWAYS AS (upper(title)) STORED);
+  INSERT INTO films VALUES (1, 'a')`;
+
+test('the rehearsal names each obstacle, and a healthy database has none', async () => {
+  const { sql, replicate, call, read } = await startNodes('n1', 'n2');
+  await replicate(
+    'n1',
+    `${films}; CREATE TABLE regions (id int PRIMARY KEY) PARTITION BY HASH (id);
+    CREATE TABLE regions_0 PARTITION OF regions FOR VALUES WITH (MODULUS 1, REMAINDER 0);
+    CREATE TABLE shops (id int PRIMARY KEY, region int REFERENCES regions)`,
+  );
+  const healthy = await call('rehearse', rehearse);
+  expectExit(healthy, 0, /db1 can be rebuilt on a host with PostgreSQL \d/u, 'unrebuildable: .');
+  expect(healthy.output).not.toContain('WARNING');
+
+  sql('n2', "ALTER DATABASE app SET idle_in_transaction_session_timeout = '1min'", 'postgres');
+  expectExit(await call('rehearse', rehearse), 0, 'longer than 60000 ms', 'unrebuildable: .');
+  expect(read('plan-recovery/obstacles')).toBe('db1 0 1\n');
+
+  sql(
+    'n1',
+    `${locally} SET allow_in_place_tablespaces = on; CREATE TABLESPACE fast LOCATION '';
+    ALTER TABLE shops SET TABLESPACE fast;
+    DELETE FROM spock.replication_set_table WHERE set_reloid = 'regions_0'::regclass;
+    UPDATE spock.replication_set_table SET set_att_list = '{id,upper}' WHERE set_reloid = 'films'::regclass`,
+  );
+  expectExit(
+    await call('rehearse', rehearse),
+    0,
+    'cannot rebuild a node: public.shops is in the tablespace fast',
+    'shops_region_fkey of public.shops refers to public.regions',
+    'the column list of public.films names the generated column upper',
+    'unrebuildable: db1.',
+  );
+  expect(read('plan-recovery/obstacles')).toBe('db1 3 4\n');
+});
+
+test('a node that could not be copied again is dropped only if its host is retired', async () => {
+  const { sql, loseN3, removeN3, cluster } = await startSurvivors(films);
+  sql(
+    'n1',
+    `${locally} SET allow_in_place_tablespaces = on; CREATE TABLESPACE fast LOCATION '';
+    ALTER INDEX films_pkey SET TABLESPACE fast`,
+  );
+  await loseN3();
+  expectExit(await removeN3(), 78, 'public.films_pkey is in the tablespace', '--retire host-3');
+  expect(cluster.changes).toEqual([]);
+  expectExit(await removeN3('--retire', 'host-3'), 0);
+});
+
+test('a generated column is left out while its table is copied, and no node misses its value', async () => {
+  const { sql, replicate, rebuild, call, verify } = await startNodes('n1', 'n2', 'n3');
+  await replicate('n1', films);
+  const lists = 'SELECT count(set_att_list) FROM spock.replication_set_table';
+  expectExit(await call('re-add-host-1', `omit_generated_columns db1 '["n1"]'`), 0);
+  expect([sql('n1', lists), sql('n3', lists)]).toEqual(['1', '0']);
+  await rebuild('n2');
+  await replicate(
+    'n1',
+    "INSERT INTO films VALUES (2, 'b'); UPDATE films SET title = 'c' WHERE id = 1",
+  );
+  const finish = 'load_databases; complete_node db1 n2; end_workarounds db1 n2';
+  expectExit(await call('re-add-host-1', finish), 0);
+  await replicate('n1', "INSERT INTO films VALUES (3, 'd')");
+  for (const node of ['n1', 'n2', 'n3'] as const) {
+    expect(sql(node, `${lists}; SELECT string_agg(upper, '' ORDER BY id) FROM films`)).toBe(
+      '0\nCBD',
+    );
+  }
+  expectExit(await verify(), 0, /db1 +ok/u);
+});
+
+test('a copy that Spock has given up shows its cause', async () => {
+  const { sql, replicate, rebuild, call, stop, start } = await startNodes('n1', 'n2');
+  await replicate('n1', 'CREATE TABLE t (id int PRIMARY KEY)');
+  await rebuild('n2');
+  const ask = () => call('re-add-host-1', 'ask_instance db1 db1-n2-n2 app "$(sql_copy_state)"');
+  expectExit(await ask(), 0, '"is_down":false', '"has_failed":false', /"size_mb":\d/u);
+
+  sql('n2', 'ALTER SYSTEM SET logging_collector = on');
+  sql('n2', "UPDATE spock.local_sync_status SET sync_status = 'd' WHERE sync_relname IS NULL");
+  stop('n2');
+  start('n2');
+  expect(() => sql('n2', "DO $$ BEGIN RAISE E'copy failed\\nERROR:  the cause'; END $$")).toThrow();
+  await expect
+    .poll(async () => (await ask()).output, { timeout: 30_000 })
+    .toMatch(/"errors":\[.*"the cause".*"has_failed":true/u);
+});
+
+test('a slot without a subscriber is reported, and dropped if the Control Plane has left it', async () => {
+  const { sql, loseN3, removeN3, verify, call, followAdvice, cluster } =
+    await startSurvivors(films);
+  await loseN3();
+  expectExit(await removeN3(), 0);
+  const result = await verify();
+  expectExit(result, 0, /db1 +ok .*the slot spk_app_n1_sub_n1_n3 has no subscriber/u);
+  followAdvice(result.output.replace(/run on n2.*/u, ''));
+
+  // The fake API says how Spock would spell the name, which is all that decides whether to look.
+  const drop = `load_databases; sed -i 's/"app"/"my-app"/' "$(get_database_directory db1)/database.json"
+    drop_abandoned_slots db1 n1,n3`;
+  expect(cluster.database.spec.database_name).toBe('app');
+  expectExit(await call('re-add-host-1', drop), 0);
+  expect(sql('n2', 'SELECT slot_name FROM pg_replication_slots')).toBe('spk_app_n2_sub_n2_n1');
+  expect((await verify()).output).not.toContain('no subscriber');
+});
+
+test.runIf(hasSpock)(
+  'a subscription that sub_disable has stopped is named, with the way on',
+  async () => {
+    const { sql, loseN3, removeN3, waitUntil, expectEqual } = await startSurvivors(films);
+    const setBehaviour = (value: string) =>
+      sql('n2', `ALTER SYSTEM SET spock.exception_behaviour = ${value}; SELECT pg_reload_conf()`);
+    setBehaviour('sub_disable');
+    await loseN3("INSERT INTO films VALUES (2, 'b')");
+    sql('n1', "UPDATE films SET title = 'c' WHERE id = 2");
+    await waitUntil(
+      'n2',
+      "SELECT sub_enabled FROM spock.subscription WHERE sub_name = 'sub_n1_n2'",
+      'f',
+    );
+    expectExit(await removeN3(), 75, 'is sub_disable', "spock.sub_enable('sub_n1_n2')");
+    setBehaviour('transdiscard');
+    sql('n2', "SELECT spock.sub_enable('sub_n1_n2')");
+    expectExit(await removeN3(), 0);
+    expectEqual('films');
+  },
+);
