@@ -590,3 +590,16 @@ test('a replacement that lacks the version of the database is told which to inst
   expectExit(await reAdd(), 78, 'host-2 lacks PostgreSQL 18.4 with Spock 5');
   expect(cluster.changes).toEqual([]);
 });
+
+test('a database whose name allows only one addition waits until all of its hosts have joined', async () => {
+  const { cluster, run } = await startHost();
+  const { hosts, members } = cluster;
+  cluster.database.spec.database_name = 'my-app';
+  for (const host of ['host-2', 'host-3']) setHostState(cluster, host, 'unreachable');
+  expectExit(await run('remove-host-2', '--apply', '--also', 'host-3'), 0);
+  Object.assign(cluster, { hosts, members });
+  setHostState(cluster, 'host-2', 'healthy');
+  expectExit(await run('re-add-host-2', '--all'), 0, 'once host-3 has joined too');
+  setHostState(cluster, 'host-3', 'healthy');
+  expectExit(await run('re-add-host-2', '--all'), 3, 'node n2, copied from n1', 'node n3, copied');
+});

@@ -81,7 +81,8 @@
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied from an idle database]  @commit_empty_transaction:6
 #       psql CHECKPOINT  (on a primary, if the copy of a new replica is waiting for one)  [if a replica is copied]  @end_wait_for_checkpoint:8
-#     ! psql SELECT pg_drop_replication_slot(...)  (those that the Control Plane has left behind for these nodes)  [rarely, if Spock spells the database's name differently]  @drop_abandoned_slots:11
+#       psql SELECT pg_copy_logical_replication_slot(...)  (gives a new node's slots the names that Spock asks for)  [rarely, if Spock spells the database's name differently]  @correct_slots:11
+#     ! psql SELECT pg_drop_replication_slot(...)  (those that the Control Plane has left behind for these nodes)  [rarely, if Spock spells the database's name differently]  @correct_slots:12
 #       etcdctl del /patroni/<node>/leader  [if a dropped node had replicas]  [rarely, if a held node has been removed from its database]  @drop_hold:8
 #       etcdctl del plan-recovery/holds/<node>  [if a dropped node had replicas]  @forget_hold:3
 #   revoke_removed_logins:
@@ -2744,7 +2745,7 @@ SQL
 #
 # Sets: DELETIONS, ETCDCTL_ENDPOINTS, IS_UNANNOUNCED, JOBS, REMOVALS
 # State in $RUN_DIR: dropped, dumped, quorum-intact, specs, specs.new
-# State in plan-recovery/, on disk or in etcd: closed, restore, retired
+# State in plan-recovery/, on disk or in etcd: closed, log, restore, retired
 
 # == deletion.sh
 # Deletes a database that has lost every node. The API keeps its hosts until it is gone, but cannot delete it: that
@@ -3381,7 +3382,7 @@ remove_database_hosts() {
   edit_removal_record "${database}" 'del(.update)'
   nodes=$(get_dropped_nodes "${directory}")
   # Rarely: Spock spells the database's name differently
-  drop_abandoned_slots "${database}" "${nodes}"
+  correct_slots "${database}" "${nodes}"
   # When: a dropped node had replicas
   drop_holds "${database}" "${nodes}"
 }
@@ -3830,7 +3831,7 @@ change_primaries() {
 }
 
 # The nodes, separated by commas or lines, have just been removed or added.
-drop_abandoned_slots() {
+correct_slots() {
   local database="$1" nodes="$2"
   local directory peers sql
   directory=$(get_database_directory "${database}")
@@ -3838,9 +3839,10 @@ drop_abandoned_slots() {
     return 0
   fi
   peers=$(jq -Rsc '[scan("[^,\n]+")]' <<<"${nodes}")
-  sql=$(sql_drop_abandoned_slots peers="${peers}")
+  sql=$(sql_correct_slots peers="${peers}")
+  # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a new node's slots the names that Spock asks for)
   # Irreversible: psql SELECT pg_drop_replication_slot(...) (those that the Control Plane has left behind for these nodes)
-  change_primaries "${database}" "${sql}" || warn "could not drop the unused slots of database ${database}. Verification names them"
+  change_primaries "${database}" "${sql}" || warn "could not correct the slots of database ${database}: plan-recovery/log says why"
 }
 
 # == compare-progress.jq
@@ -3884,6 +3886,37 @@ jq_compare_progress() {
       losses: (if any($results[]; .is_unknown) then null else [$results[].losses[]] end)}' "$@"
 }
 
+# == correct-slots.sql
+
+# The Control Plane puts the database's name into a slot's as it is, while Spock shortens it and replaces characters. So
+# it leaves the slot of a node that it removes, and gives a new node one that its subscription does not ask for. For
+# these nodes, this drops the first kind and renames the second. A replica returns false.
+# Writes: pg_copy_logical_replication_slot and pg_drop_replication_slot
+sql_correct_slots() {
+  fill_sql "$@" <<'SQL'
+    SELECT set_config('plan.peers', :'peers', false);
+    DO $$ DECLARE slot record;
+    BEGIN
+      FOR slot IN
+        SELECT spock.spock_gen_slot_name(current_database(), own.node_name, subscription::name) AS proper,
+          format('spk_%s_%s_%s', current_database(), own.node_name, subscription)::name AS literal,
+          peer IN (SELECT node_name FROM spock.subscription JOIN spock.node ON node_id = sub_origin) AS is_member
+        FROM spock.local_node JOIN spock.node AS own USING (node_id),
+          jsonb_array_elements_text(current_setting('plan.peers')::jsonb) AS peer,
+          format('sub_%s_%s', own.node_name, peer) AS subscription
+        WHERE NOT pg_is_in_recovery()
+      LOOP
+        PERFORM pg_copy_logical_replication_slot(slot_name, slot.proper) FROM pg_replication_slots
+        WHERE slot_name = slot.literal AND slot.is_member
+          AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = slot.proper);
+        PERFORM pg_drop_replication_slot(slot_name) FROM pg_replication_slots
+        WHERE NOT active AND CASE slot_name WHEN slot.proper THEN NOT slot.is_member ELSE slot_name = slot.literal END;
+      END LOOP;
+    END $$;
+    SELECT to_jsonb(NOT pg_is_in_recovery())
+SQL
+}
+
 # == describe-primaries.jq
 
 # Reads a database. Prints ready, or the nodes of the $request that have no primary on one of its hosts.
@@ -3907,25 +3940,6 @@ sql_disk_usage() {
       'free', (SELECT max(substring(line FROM '(\d+) +\d+% ')::numeric) * 1024 FROM disk),
       'wal_rate', round(wal_bytes / greatest(extract(epoch FROM now() - stats_reset), 600)))
     FROM pg_stat_wal
-SQL
-}
-
-# == drop-abandoned-slots.sql
-
-# The Control Plane puts the database's name into a slot's as it is, while Spock shortens it and replaces characters. So
-# it leaves the slot of a node that it removes, and one that it has created in vain for a node that it adds. This
-# drops both kinds for these nodes. A replica returns false.
-# Writes: pg_drop_replication_slot
-sql_drop_abandoned_slots() {
-  fill_sql "$@" <<'SQL'
-    SELECT pg_drop_replication_slot(slot_name)
-    FROM spock.local_node JOIN spock.node AS own USING (node_id), jsonb_array_elements_text(:'peers') AS peer,
-      format('sub_%s_%s', own.node_name, peer) AS subscription,
-      spock.spock_gen_slot_name(current_database(), own.node_name, subscription::name) AS proper, pg_replication_slots
-    WHERE NOT active AND NOT pg_is_in_recovery() AND CASE
-      WHEN slot_name = proper THEN peer NOT IN (SELECT node_name FROM spock.subscription JOIN spock.node ON node_id = sub_origin)
-      ELSE slot_name = format('spk_%s_%s_%s', current_database(), own.node_name, subscription) END;
-    SELECT to_jsonb(NOT pg_is_in_recovery())
 SQL
 }
 

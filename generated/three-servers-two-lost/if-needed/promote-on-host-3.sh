@@ -1479,7 +1479,8 @@ sql_node_profile() {
         JOIN relations s ON s.oid = id
         LEFT JOIN (consumers JOIN relations t ON t.oid = relation AND NOT relispartition
           JOIN pg_attribute ON attrelid = relation AND attnum = number
-            AND atttypid = ANY ('{int2,int4,int8,numeric}'::regtype[])) ON sequence = s.oid
+            AND atttypid IN (SELECT oid FROM pg_type
+              WHERE coalesce(nullif(typbasetype, 0), oid) = ANY ('{int2,int4,int8,numeric}'::regtype[]))) ON sequence = s.oid
         ORDER BY s.oid, t.oid),
       subscriptions AS (SELECT * FROM spock.subscription JOIN spock.node ON node_id = sub_origin),
       copies AS (SELECT * FROM spock.local_sync_status JOIN subscriptions ON sub_id = sync_subid)

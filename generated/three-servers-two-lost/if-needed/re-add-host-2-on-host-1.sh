@@ -63,7 +63,8 @@
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [if a node is copied from an idle database]  @commit_empty_transaction:6
 #       psql CHECKPOINT  (on a primary, if the copy of a new replica is waiting for one)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [if a replica is copied]  @end_wait_for_checkpoint:8
-#     ! psql SELECT pg_drop_replication_slot(...)  (those that the Control Plane has left behind for these nodes)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if Spock spells the database's name differently]  @drop_abandoned_slots:11
+#       psql SELECT pg_copy_logical_replication_slot(...)  (gives a new node's slots the names that Spock asks for)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if Spock spells the database's name differently]  @correct_slots:11
+#     ! psql SELECT pg_drop_replication_slot(...)  (those that the Control Plane has left behind for these nodes)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if Spock spells the database's name differently]  @correct_slots:12
 #       etcdctl del /patroni/<node>/leader  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [if a dropped node had replicas]  [rarely, if a held node has been removed from its database]  @drop_hold:8
 #       etcdctl del plan-recovery/holds/<node>  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [if a dropped node had replicas]  @forget_hold:3
 #     ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]  @rebuild_database:9
@@ -104,6 +105,10 @@
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied from an idle database]  @commit_empty_transaction:6
 #       psql CHECKPOINT  (on a primary, if the copy of a new replica is waiting for one)  [if a replica is copied]  @end_wait_for_checkpoint:8
+#       psql SELECT pg_copy_logical_replication_slot(...)  (gives a new node's slots the names that Spock asks for)  [rarely, if Spock spells the database's name differently]  @correct_slots:11
+#     ! psql SELECT pg_drop_replication_slot(...)  (those that the Control Plane has left behind for these nodes)  [rarely, if Spock spells the database's name differently]  @correct_slots:12
+#       docker service rm plan-recovery-query-$database  [rarely, if Spock spells the database's name differently]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
+#       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if Spock spells the database's name differently]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       psql CREATE SCHEMA plan_sandbox ... ALTER ROLE  (to run a statement as the table's owner; never committed)  [if a node is copied]  [rarely, if an earlier run has left a table being copied]  [rarely, if Spock has failed to copy a table]  @restart_table_copies:6
 #       psql DELETE FROM ...  (on the rebuilt node only: the rows of that copy, which starts over)  [if a node is copied]  [rarely, if an earlier run has left a table being copied]  [rarely, if Spock has failed to copy a table]  @restart_table_copies:9
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied]  [rarely, if an earlier run has left a table being copied]  @commit_empty_transaction:6
@@ -120,7 +125,6 @@
 #       psql SELECT spock.sub_enable(...)  (on the rebuilt node)  [if a node is copied]  @copy_own_sets:26
 #       psql CREATE SCHEMA plan_sandbox ... ALTER ROLE  (to run a statement as the table's owner; never committed)  [if a node is copied]  @restore_sequences:7
 #       psql ALTER SEQUENCE ...  (on the rebuilt node only: its old range, after its last key)  [if a node is copied]  @restore_sequences:9
-#     ! psql SELECT pg_drop_replication_slot(...)  (those that the Control Plane has left behind for these nodes)  [if a node is copied]  [rarely, if Spock spells the database's name differently]  @drop_abandoned_slots:11
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
 #       POST http://192.168.104.1:3000/v1/databases/$database  (opens the new nodes, and adds their replicas and services)  [if a node is copied]  @open_database:14
@@ -248,10 +252,12 @@ finish_addition() {
   load_database "${database}"
   copied=$(jq -rn 'input.copied as $nodes | input.spec.nodes[].name | select(IN($nodes[]?))' \
     "${directory}"/{record,request}.json)
+  # Rarely: Spock spells the database's name differently
+  correct_slots "${database}" "${copied}"
   # When: a node is copied
   complete_nodes "${database}" "${copied}"
   # When: a node is copied
-  if [[ -n "${copied}" ]]; then end_workarounds "${database}" "${copied}"; fi
+  if [[ -n "${copied}" ]]; then omit_generated_columns "${database}" '[]'; fi
   require_verified_nodes "${database}"
   # When: a node is copied
   if [[ -n "${copied}" ]] && ! record_baseline "${database}"; then
@@ -2598,7 +2604,8 @@ sql_node_profile() {
         JOIN relations s ON s.oid = id
         LEFT JOIN (consumers JOIN relations t ON t.oid = relation AND NOT relispartition
           JOIN pg_attribute ON attrelid = relation AND attnum = number
-            AND atttypid = ANY ('{int2,int4,int8,numeric}'::regtype[])) ON sequence = s.oid
+            AND atttypid IN (SELECT oid FROM pg_type
+              WHERE coalesce(nullif(typbasetype, 0), oid) = ANY ('{int2,int4,int8,numeric}'::regtype[]))) ON sequence = s.oid
         ORDER BY s.oid, t.oid),
       subscriptions AS (SELECT * FROM spock.subscription JOIN spock.node ON node_id = sub_origin),
       copies AS (SELECT * FROM spock.local_sync_status JOIN subscriptions ON sub_id = sync_subid)
@@ -3035,7 +3042,9 @@ sql_describe_schema() {
           FROM pg_enum WHERE enumtypid = types.oid), format_type(typbasetype, typtypmod)) FROM types
         UNION ALL SELECT name, 'grant to ' || CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END,
           string_agg(DISTINCT privilege_type, ', ')
-        FROM lists, aclexplode(nullif(acl, '{}')) WHERE privilege_type <> 'MAINTAIN' GROUP BY 1, 2),
+        -- Each update of the database grants the Control Plane's own roles whatever has been created since the last.
+        FROM lists, aclexplode(nullif(acl, '{}'))
+        WHERE privilege_type <> 'MAINTAIN' AND grantee::regrole::text !~ '^pgedge_' GROUP BY 1, 2),
       parts AS (
         SELECT parent, jsonb_object_agg(regexp_replace(coalesce(part, ''),
           '::(character varying|double precision|[a-z_.]+)([[][]])?|[()]', '', 'g'), definition) AS parts
@@ -3537,7 +3546,8 @@ report_missing_objects() {
   local database="$1" node="$2"
   local findings text
   if ! is_copy "${node}"; then return 0; fi
-  findings=$(compare_objects "${database}" "${node}" | jq -r .text)
+  findings=$(compare_objects "${database}" "${node}" \
+    | jq -sr --arg node "${node}" '.[:10][].text, (.[10:] | select(. != []) | "\($node) differs in \(length) more objects")')
   if [[ -z "${findings}" ]]; then return 0; fi
   while read -r text; do
     warn "database ${database}: ${text}"
@@ -3837,6 +3847,7 @@ plan_addition() {
   directory=$(get_database_directory "${database}")
   hosts=$(jq -r --arg candidates "${candidates}" '.hosts | with_entries(select(.value.is_postponed | not))
     | keys | map(select(IN($candidates / "\n" | .[]))) | join(",")' "${directory}/record.json")
+  if [[ -n "${hosts}" ]] && must_wait_for_hosts "${database}" "${hosts}"; then hosts=''; fi
   if [[ -z "${hosts}" ]] && ! has_outdated_etcd_members "${database}" "${voters}"; then return 0; fi
   echo "${hosts}" >"${directory}/added-hosts"
   plan_withdrawal "${database}"
@@ -4301,7 +4312,7 @@ remove_database_hosts() {
   edit_removal_record "${database}" 'del(.update)'
   nodes=$(get_dropped_nodes "${directory}")
   # Rarely: Spock spells the database's name differently
-  drop_abandoned_slots "${database}" "${nodes}"
+  correct_slots "${database}" "${nodes}"
   # When: a dropped node had replicas
   drop_holds "${database}" "${nodes}"
 }
@@ -4709,7 +4720,7 @@ omit_generated_columns() {
 }
 
 # The nodes, separated by commas or lines, have just been removed or added.
-drop_abandoned_slots() {
+correct_slots() {
   local database="$1" nodes="$2"
   local directory peers sql
   directory=$(get_database_directory "${database}")
@@ -4717,16 +4728,21 @@ drop_abandoned_slots() {
     return 0
   fi
   peers=$(jq -Rsc '[scan("[^,\n]+")]' <<<"${nodes}")
-  sql=$(sql_drop_abandoned_slots peers="${peers}")
+  sql=$(sql_correct_slots peers="${peers}")
+  # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a new node's slots the names that Spock asks for)
   # Irreversible: psql SELECT pg_drop_replication_slot(...) (those that the Control Plane has left behind for these nodes)
-  change_primaries "${database}" "${sql}" || warn "could not drop the unused slots of database ${database}. Verification names them"
+  change_primaries "${database}" "${sql}" || warn "could not correct the slots of database ${database}: plan-recovery/log says why"
 }
 
-end_workarounds() {
-  local database="$1" copied="$2"
-  omit_generated_columns "${database}" '[]'
-  # Rarely: Spock spells the database's name differently
-  drop_abandoned_slots "${database}" "${copied}"
+# Succeeds, and says so, if adding these hosts now would make it impossible to add another one later.
+must_wait_for_hosts() {
+  local database="$1" hosts="$2"
+  local directory retired awaited
+  directory=$(get_database_directory "${database}")
+  retired=$(read_etcd get --prefix --keys-only plan-recovery/retired/) || exit
+  awaited=$(jq_list_awaited_hosts -nr --arg hosts "${hosts}" --arg retired "${retired}" "${directory}"/{request,record}.json)
+  if [[ -z "${awaited}" ]]; then return 1; fi
+  info "Database ${database} gets its nodes back once ${awaited} has joined too: with its name, they can only be added together"
 }
 
 # == add-hosts.jq
@@ -4882,6 +4898,37 @@ sql_copy_tables() {
 SQL
 }
 
+# == correct-slots.sql
+
+# The Control Plane puts the database's name into a slot's as it is, while Spock shortens it and replaces characters. So
+# it leaves the slot of a node that it removes, and gives a new node one that its subscription does not ask for. For
+# these nodes, this drops the first kind and renames the second. A replica returns false.
+# Writes: pg_copy_logical_replication_slot and pg_drop_replication_slot
+sql_correct_slots() {
+  fill_sql "$@" <<'SQL'
+    SELECT set_config('plan.peers', :'peers', false);
+    DO $$ DECLARE slot record;
+    BEGIN
+      FOR slot IN
+        SELECT spock.spock_gen_slot_name(current_database(), own.node_name, subscription::name) AS proper,
+          format('spk_%s_%s_%s', current_database(), own.node_name, subscription)::name AS literal,
+          peer IN (SELECT node_name FROM spock.subscription JOIN spock.node ON node_id = sub_origin) AS is_member
+        FROM spock.local_node JOIN spock.node AS own USING (node_id),
+          jsonb_array_elements_text(current_setting('plan.peers')::jsonb) AS peer,
+          format('sub_%s_%s', own.node_name, peer) AS subscription
+        WHERE NOT pg_is_in_recovery()
+      LOOP
+        PERFORM pg_copy_logical_replication_slot(slot_name, slot.proper) FROM pg_replication_slots
+        WHERE slot_name = slot.literal AND slot.is_member
+          AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = slot.proper);
+        PERFORM pg_drop_replication_slot(slot_name) FROM pg_replication_slots
+        WHERE NOT active AND CASE slot_name WHEN slot.proper THEN NOT slot.is_member ELSE slot_name = slot.literal END;
+      END LOOP;
+    END $$;
+    SELECT to_jsonb(NOT pg_is_in_recovery())
+SQL
+}
+
 # == describe-addition.jq
 
 # Reads the request that adds $hosts to $database, and says what they get.
@@ -4948,25 +4995,6 @@ sql_disk_usage() {
       'free', (SELECT max(substring(line FROM '(\d+) +\d+% ')::numeric) * 1024 FROM disk),
       'wal_rate', round(wal_bytes / greatest(extract(epoch FROM now() - stats_reset), 600)))
     FROM pg_stat_wal
-SQL
-}
-
-# == drop-abandoned-slots.sql
-
-# The Control Plane puts the database's name into a slot's as it is, while Spock shortens it and replaces characters. So
-# it leaves the slot of a node that it removes, and one that it has created in vain for a node that it adds. This
-# drops both kinds for these nodes. A replica returns false.
-# Writes: pg_drop_replication_slot
-sql_drop_abandoned_slots() {
-  fill_sql "$@" <<'SQL'
-    SELECT pg_drop_replication_slot(slot_name)
-    FROM spock.local_node JOIN spock.node AS own USING (node_id), jsonb_array_elements_text(:'peers') AS peer,
-      format('sub_%s_%s', own.node_name, peer) AS subscription,
-      spock.spock_gen_slot_name(current_database(), own.node_name, subscription::name) AS proper, pg_replication_slots
-    WHERE NOT active AND NOT pg_is_in_recovery() AND CASE
-      WHEN slot_name = proper THEN peer NOT IN (SELECT node_name FROM spock.subscription JOIN spock.node ON node_id = sub_origin)
-      ELSE slot_name = format('spk_%s_%s_%s', current_database(), own.node_name, subscription) END;
-    SELECT to_jsonb(NOT pg_is_in_recovery())
 SQL
 }
 
@@ -5116,6 +5144,18 @@ jq_keep_ports() {
       | first($resources | to_entries[] | select(.key | endswith(".service_instance_spec")).value[]
         | select($service.port == 0 and .service_spec.service_id == $service.service_id)
         | select(.host_id == $service.host_ids[0] and .port > 0) | $service + {port}) // $service)' "$@"
+}
+
+# == list-awaited-hosts.jq
+
+# Reads a request and a removal record. With a name that the Control Plane cannot put into a slot's, all lost nodes have
+# to be added at once: see jq_list_obstacles. Prints the hosts that this has to wait for, besides $hosts and the $retired.
+jq_list_awaited_hosts() {
+  jq '
+    input.spec as $spec | input | select($spec.database_name | test("^[a-z0-9_]+$") | not)
+    | def has_lost_node($host): any(.nodes[]?; IN(.host_ids[]; $host) and (IN(.name; $spec.nodes[].name) | not));
+    [.hosts | to_entries[] | .key as $host | select(.value | has_lost_node($host)).key]
+    | . - $hosts / "," - ($retired / "\n" | map(sub(".*/"; ""))) | join(", ")' "$@"
 }
 
 # == list-missing-redundancy.jq

@@ -1752,7 +1752,8 @@ sql_node_profile() {
         JOIN relations s ON s.oid = id
         LEFT JOIN (consumers JOIN relations t ON t.oid = relation AND NOT relispartition
           JOIN pg_attribute ON attrelid = relation AND attnum = number
-            AND atttypid = ANY ('{int2,int4,int8,numeric}'::regtype[])) ON sequence = s.oid
+            AND atttypid IN (SELECT oid FROM pg_type
+              WHERE coalesce(nullif(typbasetype, 0), oid) = ANY ('{int2,int4,int8,numeric}'::regtype[]))) ON sequence = s.oid
         ORDER BY s.oid, t.oid),
       subscriptions AS (SELECT * FROM spock.subscription JOIN spock.node ON node_id = sub_origin),
       copies AS (SELECT * FROM spock.local_sync_status JOIN subscriptions ON sub_id = sync_subid)
@@ -3094,7 +3095,9 @@ sql_describe_schema() {
           FROM pg_enum WHERE enumtypid = types.oid), format_type(typbasetype, typtypmod)) FROM types
         UNION ALL SELECT name, 'grant to ' || CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END,
           string_agg(DISTINCT privilege_type, ', ')
-        FROM lists, aclexplode(nullif(acl, '{}')) WHERE privilege_type <> 'MAINTAIN' GROUP BY 1, 2),
+        -- Each update of the database grants the Control Plane's own roles whatever has been created since the last.
+        FROM lists, aclexplode(nullif(acl, '{}'))
+        WHERE privilege_type <> 'MAINTAIN' AND grantee::regrole::text !~ '^pgedge_' GROUP BY 1, 2),
       parts AS (
         SELECT parent, jsonb_object_agg(regexp_replace(coalesce(part, ''),
           '::(character varying|double precision|[a-z_.]+)([[][]])?|[()]', '', 'g'), definition) AS parts

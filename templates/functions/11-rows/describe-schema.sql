@@ -52,7 +52,9 @@ WITH schemas AS (
       FROM pg_enum WHERE enumtypid = types.oid), format_type(typbasetype, typtypmod)) FROM types
     UNION ALL SELECT name, 'grant to ' || CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END,
       string_agg(DISTINCT privilege_type, ', ')
-    FROM lists, aclexplode(nullif(acl, '{}')) WHERE privilege_type <> 'MAINTAIN' GROUP BY 1, 2),
+    -- Each update of the database grants the Control Plane's own roles whatever has been created since the last.
+    FROM lists, aclexplode(nullif(acl, '{}'))
+    WHERE privilege_type <> 'MAINTAIN' AND grantee::regrole::text !~ '^pgedge_' GROUP BY 1, 2),
   parts AS (
     SELECT parent, jsonb_object_agg(regexp_replace(coalesce(part, ''),
       '::(character varying|double precision|[a-z_.]+)([[][]])?|[()]', '', 'g'), definition) AS parts

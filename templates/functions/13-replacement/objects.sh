@@ -51,7 +51,8 @@ report_missing_objects() {
   local database="$1" node="$2"
   local findings text
   if ! is_copy "${node}"; then return 0; fi
-  findings=$(compare_objects "${database}" "${node}" | jq -r .text)
+  findings=$(compare_objects "${database}" "${node}" \
+    | jq -sr --arg node "${node}" '.[:10][].text, (.[10:] | select(. != []) | "\($node) differs in \(length) more objects")')
   if [[ -z "${findings}" ]]; then return 0; fi
   while read -r text; do
     warn "database ${database}: ${text}"

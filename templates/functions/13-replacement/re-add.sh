@@ -70,6 +70,7 @@ plan_addition() {
   directory=$(get_database_directory "${database}")
   hosts=$(jq -r --arg candidates "${candidates}" '.hosts | with_entries(select(.value.is_postponed | not))
     | keys | map(select(IN($candidates / "\n" | .[]))) | join(",")' "${directory}/record.json")
+  if [[ -n "${hosts}" ]] && must_wait_for_hosts "${database}" "${hosts}"; then hosts=''; fi
   if [[ -z "${hosts}" ]] && ! has_outdated_etcd_members "${database}" "${voters}"; then return 0; fi
   echo "${hosts}" >"${directory}/added-hosts"
   plan_withdrawal "${database}"

@@ -288,7 +288,7 @@ remove_database_hosts() {
   edit_removal_record "${database}" 'del(.update)'
   nodes=$(get_dropped_nodes "${directory}")
   # Rarely: Spock spells the database's name differently
-  drop_abandoned_slots "${database}" "${nodes}"
+  correct_slots "${database}" "${nodes}"
   # When: a dropped node had replicas
   drop_holds "${database}" "${nodes}"
 }

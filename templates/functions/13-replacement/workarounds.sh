@@ -23,7 +23,7 @@ omit_generated_columns() {
 }
 
 # The nodes, separated by commas or lines, have just been removed or added.
-drop_abandoned_slots() {
+correct_slots() {
   local database="$1" nodes="$2"
   local directory peers sql
   directory=$(get_database_directory "${database}")
@@ -31,14 +31,19 @@ drop_abandoned_slots() {
     return 0
   fi
   peers=$(jq -Rsc '[scan("[^,\n]+")]' <<<"${nodes}")
-  sql=$(sql_drop_abandoned_slots peers="${peers}")
+  sql=$(sql_correct_slots peers="${peers}")
+  # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a new node's slots the names that Spock asks for)
   # Irreversible: psql SELECT pg_drop_replication_slot(...) (those that the Control Plane has left behind for these nodes)
-  change_primaries "${database}" "${sql}" || warn "could not drop the unused slots of database ${database}. Verification names them"
+  change_primaries "${database}" "${sql}" || warn "could not correct the slots of database ${database}: plan-recovery/log says why"
 }
 
-end_workarounds() {
-  local database="$1" copied="$2"
-  omit_generated_columns "${database}" '[]'
-  # Rarely: Spock spells the database's name differently
-  drop_abandoned_slots "${database}" "${copied}"
+# Succeeds, and says so, if adding these hosts now would make it impossible to add another one later.
+must_wait_for_hosts() {
+  local database="$1" hosts="$2"
+  local directory retired awaited
+  directory=$(get_database_directory "${database}")
+  retired=$(read_etcd get --prefix --keys-only plan-recovery/retired/) || exit
+  awaited=$(jq_list_awaited_hosts -nr --arg hosts "${hosts}" --arg retired "${retired}" "${directory}"/{request,record}.json)
+  if [[ -z "${awaited}" ]]; then return 1; fi
+  info "Database ${database} gets its nodes back once ${awaited} has joined too: with its name, they can only be added together"
 }

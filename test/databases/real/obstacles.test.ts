@@ -69,7 +69,7 @@ test('a generated column is left out while its table is copied, and no node miss
     'n1',
     "INSERT INTO films VALUES (2, 'b'); UPDATE films SET title = 'c' WHERE id = 1",
   );
-  const finish = 'load_databases; complete_node db1 n2; end_workarounds db1 n2';
+  const finish = 'complete_node db1 n2; omit_generated_columns db1 "[]"';
   expectExit(await call('re-add-host-1', finish), 0);
   await replicate('n1', "INSERT INTO films VALUES (3, 'd')");
   for (const node of ['n1', 'n2', 'n3'] as const) {
@@ -108,7 +108,7 @@ test('a slot without a subscriber is reported, and dropped if the Control Plane 
 
   // The fake API says how Spock would spell the name, which is all that decides whether to look.
   const drop = `load_databases; sed -i 's/"app"/"my-app"/' "$(get_database_directory db1)/database.json"
-    drop_abandoned_slots db1 n1,n3`;
+    correct_slots db1 n1,n3`;
   expect(cluster.database.spec.database_name).toBe('app');
   expectExit(await call('re-add-host-1', drop), 0);
   expect(sql('n2', 'SELECT slot_name FROM pg_replication_slots')).toBe('spk_app_n2_sub_n2_n1');
@@ -136,3 +136,20 @@ test.runIf(hasSpock)(
     expectEqual('films');
   },
 );
+
+test('a slot that the Control Plane has misnamed gets the name that Spock asks for', async () => {
+  const { sql, call } = await startNodes('n1', 'n2');
+  // Spock also shortens the name of a node.
+  const [peer, literal] = ['a_long_name', 'spk_app_n1_sub_n1_a_long_name'];
+  sql(
+    'n1',
+    `UPDATE spock.node SET node_name = '${peer}' WHERE node_name = 'n2';
+    SELECT pg_catalog.pg_create_logical_replication_slot('${literal}', 'pgoutput')`,
+  );
+  const proper = sql('n1', `SELECT spock.spock_gen_slot_name('app', 'n1', 'sub_n1_${peer}')`);
+  expect(proper).not.toBe(literal);
+  const correct = `ask_instance db1 db1-n1-n1 app "$(sql_correct_slots peers='["${peer}"]')"`;
+  expectExit(await call('re-add-host-1', correct), 0, 'true');
+  const slots = sql('n1', 'SELECT slot_name FROM pg_replication_slots').split('\n');
+  expect(slots.sort()).toEqual([proper, 'spk_app_n1_sub_n1_n2'].sort());
+});

@@ -17,7 +17,7 @@ CREATE TABLE exception_log (remote_origin oid, remote_commit_ts timestamptz, tab
 CREATE TABLE queue (message text);
 
 CREATE FUNCTION spock_gen_slot_name(database name, provider name, subscription name) RETURNS name
-RETURN format('spk_%s_%s_%s', database, provider, subscription);
+RETURN format('spk_%s_%s_%s', database, provider, left(subscription, 16));
 
 CREATE FUNCTION repset_create(name, boolean = true, boolean = true, boolean = true, boolean = true) RETURNS void
 BEGIN ATOMIC INSERT INTO replication_set VALUES (DEFAULT, $1, $2, $3, $4, $5); END;

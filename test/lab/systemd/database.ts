@@ -44,8 +44,18 @@ export async function createDatabase(
 }
 
 /** The result of a statement on the instance of a host, or null if it failed. */
-export async function runSql({ machine }: Host, sql: string, port = 5432): Promise<string | null> {
-  const connection = `host=${machine.address} port=${port} dbname=shop user=admin connect_timeout=3`;
+export const runSql = (host: Host, sql: string, port = 5432): Promise<string | null> =>
+  runSqlOnAny(host, [host], sql, port);
+
+/** The same for a client on one host that tries a list of hosts. */
+export async function runSqlOnAny(
+  { machine }: Host,
+  hosts: readonly Host[],
+  sql: string,
+  port = 5432,
+): Promise<string | null> {
+  const addresses = hosts.map((host) => host.machine.address).join();
+  const connection = `host=${addresses} port=${port} dbname=shop user=admin connect_timeout=3`;
   const psql = [`${postgresPrefix}/bin/psql`, '-Atc', sql, connection];
   const { status, stdout } = await attempt(machine, psql, { env: { PGPASSWORD: password } });
   return status === 0 ? stdout.trim() : null;

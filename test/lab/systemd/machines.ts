@@ -20,21 +20,21 @@ export type Distribution = 'debian' | 'rhel';
 export const unit = 'pgedge-control-plane.service';
 export const configFile = '/etc/pgedge-control-plane/config.json';
 
-/** Installation prefix of PostgreSQL 17 with Spock and Patroni, for scenarios with a database. */
+/** Installation prefix of PostgreSQL 18 with Spock and Patroni, for scenarios with a database. */
 export const postgresPrefix = process.env.PLAN_LAB_POSTGRES;
 
 const layouts = {
   debian: {
     osRelease: 'ID=debian\nVERSION_ID=12\n',
-    programs: '/usr/lib/postgresql/17/bin',
+    programs: '/usr/lib/postgresql/18/bin',
     data: '/var/lib/postgresql',
-    packages: { 'pgedge-postgresql-17': '17.10', 'pgedge-postgresql-17-spock50': '5.0.10' },
+    packages: { 'pgedge-postgresql-18': '18.4', 'pgedge-postgresql-18-spock50': '5.0.10' },
   },
   rhel: {
     osRelease: 'ID=rocky\nID_LIKE="rhel centos fedora"\nVERSION_ID=9\n',
-    programs: '/usr/pgsql-17/bin',
+    programs: '/usr/pgsql-18/bin',
     data: '/var/lib/pgsql',
-    packages: { 'pgedge-postgresql17': '17.10', 'pgedge-spock50_17': '5.0.10' },
+    packages: { 'pgedge-postgresql18': '18.4', 'pgedge-spock50_18': '5.0.10' },
   },
 } as const;
 
@@ -116,7 +116,7 @@ export async function configureControlPlane(host: Host): Promise<void> {
 /** Registers empty Postgres and Spock packages with the real dpkg or rpm of a running machine. */
 export async function installPostgres(machine: Machine, distribution: Distribution): Promise<void> {
   const { packages, data } = layouts[distribution];
-  await run(machine, ['install', '--directory', '--owner=postgres', data, `${data}/17`]);
+  await run(machine, ['install', '--directory', '--owner=postgres', data, `${data}/18`]);
   await run(machine, ['usermod', '--home', data, 'postgres']);
   for (const [name, version] of Object.entries(packages)) {
     if (distribution === 'debian') {

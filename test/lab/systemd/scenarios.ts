@@ -22,6 +22,7 @@ import {
   runScript,
   verifyRecovery,
 } from './operator.ts';
+import { replaceHostWithNode } from './replaced-node.ts';
 import { addServerAndUpgrade } from './second-day.ts';
 
 export type Scenario = ClusterOptions & {
@@ -42,6 +43,7 @@ export const scenarios: readonly Scenario[] = [
   { name: 'second-day', distribution: 'debian', run: addServerAndUpgrade },
   { name: 'undo', distribution: 'debian', run: rollBack },
   { name: 'database', distribution: 'rhel', run: recoverWithDatabase },
+  { name: 'node-replaced', distribution: 'debian', run: replaceHostWithNode },
   { name: 'site-moved', distribution: 'debian', run: moveSiteWithDatabase },
   { name: 'moved-one-lost', distribution: 'debian', run: moveSiteAndLoseHost },
   { name: 'stale-backup', distribution: 'debian', run: restoreBackupFromBeforeFailover },
