@@ -2230,6 +2230,7 @@ repoint_subscriptions() { :; }
 sql_configure_session() {
   cat <<'SQL'
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+    SET ROLE NONE;
     SET search_path = pg_catalog, pg_temp;
     DO $$ BEGIN
       PERFORM set_config(name, value, false) FROM pg_settings JOIN (VALUES
@@ -2852,11 +2853,13 @@ sql_describe_schema() {
           '::(character varying|double precision|[a-z_.]+)([[][]])?|[()]', '', 'g'), definition) AS parts
         FROM objects GROUP BY 1),
       local AS (
-        SELECT oid::regclass::text AS name FROM pg_class WHERE relkind IN ('r', 'p') AND oid NOT IN (SELECT id FROM relations)
+        SELECT oid::regclass::text AS name FROM pg_class
+        WHERE relkind IN ('r', 'p') AND oid NOT IN (SELECT id FROM relations)
           AND relnamespace IN (SELECT oid FROM schemas))
     SELECT jsonb_build_object('schema', coalesce(jsonb_object_agg(parent, parts), '{}'), 'local', ARRAY(TABLE local),
       'digests', (SELECT coalesce(jsonb_object_agg(name, jsonb_build_object('definition', digest)), '{}') FROM (
-        SELECT parent, to_hex(hashtext(parts::text)) FROM parts UNION ALL SELECT name, 'local' FROM local) AS d (name, digest)))
+        SELECT parent, to_hex(hashtext(parts::text)) FROM parts
+        UNION ALL SELECT name, 'local' FROM local) AS d (name, digest)))
     FROM parts
 SQL
 }

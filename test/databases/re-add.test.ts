@@ -567,12 +567,7 @@ test('a copy that has failed is cancelled at once, with its cause, and the same 
     else if (request === withdrawal && cluster.changes[1]) cluster.task = { status: 'completed' };
   };
   const failure = await reAdd();
-  expectExit(
-    failure,
-    70,
-    'n2 is not receiving, and has logged: the cause; its effect',
-    'Cancelled',
-  );
+  expectExit(failure, 1, 'n2 is not receiving, and has logged: the cause; its effect', 'Cancelled');
   expect(failure.output).not.toContain('no progress');
   cluster.postgres = {};
   expectExit(await reAdd(), 0, 'Delete what the failed attempt has added', 'Opening node n2');

@@ -423,6 +423,8 @@ test('with systemd, the local psql runs the query', async () => {
   storeCertificates(cluster);
   expectExit(await run('remove-host-2'), 3);
   expect(cluster.commands.filter((command) => !command.startsWith('etcdctl'))).toEqual([
+    expect.stringMatching(/^psql .*-n1-.*obstacles/su),
+    expect.stringMatching(/^psql .*-n3-.*obstacles/su),
     expect.stringMatching(/^psql .*-n1-/u),
     expect.stringMatching(/^psql .*-n3-/u),
   ]);
@@ -456,8 +458,10 @@ test('the etcd member stays until the host has left the host list', async () => 
 });
 
 test('a name that the Control Plane cannot put into a slot is refused, unless one node survives', async () => {
-  const { cluster, run } = await loseHost2();
+  const { cluster, run, write } = await loseHost2();
   cluster.database.spec.database_name = 'my-app';
   expectExit(await run('remove-host-2'), 78, 'with the name my-app', '--rebuild db1=NODE');
   expectExit(await run('remove-host-2', '--rebuild', 'db1=n3'), 3);
+  write('plan-recovery/run/dropped.db1.n3');
+  expectExit(await run('remove-host-2', '--rebuild', 'db1=n3'), 78, 'has been rebuilt before');
 });

@@ -137,7 +137,7 @@ test('a restored node rejects clients until it is complete, even if the opening 
   expect(cluster.commands.slice(sent).join()).not.toContain('has_large_objects');
   expect(cluster.changes.slice(0, 3)).toEqual([creation, update, update]);
   expect(cluster.bodies.slice(0, 3).map(({ spec }) => spec.nodes[0]?.pg_hba_conf ?? [])).toEqual([
-    [expect.stringContaining('reject')],
+    [expect.stringContaining('reject'), expect.stringContaining('# port')],
     [],
     [],
   ]);

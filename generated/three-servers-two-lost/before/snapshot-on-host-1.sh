@@ -1460,6 +1460,7 @@ probe_service_task() {
 sql_configure_session() {
   cat <<'SQL'
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+    SET ROLE NONE;
     SET search_path = pg_catalog, pg_temp;
     DO $$ BEGIN
       PERFORM set_config(name, value, false) FROM pg_settings JOIN (VALUES
@@ -1487,7 +1488,8 @@ sql_describe_instance() {
           concat_ws(' in ', 'role ' || nullif(setrole, 0)::regrole, 'database ' || quote_ident(datname)) AS scope,
           CASE WHEN name !~ '[.]' AND setdatabase = own.oid THEN format('ALTER %sDATABASE %I SET %s TO %s',
             'ROLE ' || nullif(setrole, 0)::regrole || ' IN ', datname, name, literals) END AS sql
-        FROM pg_db_role_setting LEFT JOIN own ON own.oid = setdatabase, pg_options_to_table(setconfig) AS option (name, value),
+        FROM pg_db_role_setting LEFT JOIN own ON own.oid = setdatabase,
+          pg_options_to_table(setconfig) AS option (name, value),
           -- These lists are stored with quoted elements, and cannot be set from one literal.
           coalesce((SELECT string_agg(quote_literal(coalesce(replace(part[1], '""', '"'), lower(part[2]))), ', ')
             FROM regexp_matches(value, '"((?:[^"]|"")*)"|([^,\s]+)', 'g') AS part
@@ -1497,18 +1499,21 @@ sql_describe_instance() {
         SELECT grantee, string_agg(format('GRANT %s ON DATABASE %I TO %s%s;', privilege_type, datname,
           CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END,
           CASE WHEN is_grantable THEN ' WITH GRANT OPTION' END), ' ' ORDER BY privilege_type) AS sql
-        FROM own, aclexplode(coalesce(datacl, acldefault('d', datdba))) GROUP BY 1),
+        FROM own, LATERAL (SELECT grantee, privilege_type, bool_or(is_grantable) AS is_grantable
+          FROM aclexplode(coalesce(datacl, acldefault('d', datdba))) GROUP BY 1, 2) AS privileges GROUP BY 1),
       objects (name, definition, sql) AS (
-        SELECT format('the setting %s of %s', name, coalesce(nullif(scope, ''), 'all roles')), value, sql FROM settings
+        SELECT format('the setting %s of %s', name, coalesce(nullif(scope, ''), 'all roles')), coalesce(sql, value), sql
+        FROM settings
         UNION ALL SELECT format('the privileges of %s on the database', grantee_name), coalesce(sql, ''),
           format('REVOKE ALL ON DATABASE %I FROM %s; %s', current_database(), grantee_name, sql)
-        FROM grants FULL JOIN (VALUES (0::oid)) AS public (grantee) USING (grantee),
+        FROM grants FULL JOIN (SELECT unnest(ARRAY[0, datdba]) FROM own) AS defaults (grantee) USING (grantee),
           concat(CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END) AS grantee_name
         UNION ALL SELECT 'the owner, locale or connection limit of the database',
           ROW(datdba::regrole, encoding, datcollate, datconnlimit)::text, NULL FROM own
         UNION ALL SELECT format('the database %I', datname), '', NULL FROM pg_database WHERE datname <> current_database()
         UNION ALL SELECT format('the role %I', rolname),
-          ROW(rolsuper, rolinherit, rolcreaterole, rolcreatedb, rolcanlogin, rolreplication, rolbypassrls, rolconnlimit)::text, NULL
+          ROW(rolsuper, rolinherit, rolcreaterole, rolcreatedb, rolcanlogin, rolreplication, rolbypassrls,
+            rolconnlimit)::text, NULL
         FROM roles
         UNION ALL SELECT format('the membership of %s in %s', member::regrole, roleid::regrole), bool_or(admin_option)::text, NULL
         FROM pg_auth_members WHERE member IN (SELECT oid FROM roles) GROUP BY member, roleid
@@ -1853,11 +1858,13 @@ sql_describe_schema() {
           '::(character varying|double precision|[a-z_.]+)([[][]])?|[()]', '', 'g'), definition) AS parts
         FROM objects GROUP BY 1),
       local AS (
-        SELECT oid::regclass::text AS name FROM pg_class WHERE relkind IN ('r', 'p') AND oid NOT IN (SELECT id FROM relations)
+        SELECT oid::regclass::text AS name FROM pg_class
+        WHERE relkind IN ('r', 'p') AND oid NOT IN (SELECT id FROM relations)
           AND relnamespace IN (SELECT oid FROM schemas))
     SELECT jsonb_build_object('schema', coalesce(jsonb_object_agg(parent, parts), '{}'), 'local', ARRAY(TABLE local),
       'digests', (SELECT coalesce(jsonb_object_agg(name, jsonb_build_object('definition', digest)), '{}') FROM (
-        SELECT parent, to_hex(hashtext(parts::text)) FROM parts UNION ALL SELECT name, 'local' FROM local) AS d (name, digest)))
+        SELECT parent, to_hex(hashtext(parts::text)) FROM parts
+        UNION ALL SELECT name, 'local' FROM local) AS d (name, digest)))
     FROM parts
 SQL
 }
@@ -1873,16 +1880,23 @@ SQL
 # Reads profiles as {NODE: PROFILE}, and adds the `objects` of each, or fails. See sql_describe_instance.
 add_objects() {
   local database="$1" database_name="$2"
-  local profiles schema_sql instance_sql node instance
+  local profiles instances instance schema_sql instance_sql
   profiles=$(cat)
+  instances=$(jq -r '.[].instance' <<<"${profiles}")
   schema_sql=$(sql_describe_schema)
   instance_sql=$(sql_describe_instance)
-  jq -r 'to_entries[] | "\(.key) \(.value.instance)"' <<<"${profiles}" | while read -r node instance; do
-    {
-      ask_instance "${database}" "${instance}" "${database_name}" "${schema_sql}" | jq -c .digests
-      ask_instance "${database}" "${instance}" "${database_name}" "${instance_sql}"
-    } | jq -sce --arg node "${node}" 'select(all) | {($node): {objects: add}}' || exit
-  done | jq -nc --slurpfile profiles <(echo "${profiles}") 'reduce inputs as $objects ($profiles[0]; . * $objects)'
+  ( # so that it waits for no other job
+    for instance in ${instances}; do
+      ask_instance "${database}" "${instance}" "${database_name}" "${schema_sql}" >"${SCRATCH}/schema.${instance}" &
+      ask_instance "${database}" "${instance}" "${database_name}" "${instance_sql}" >"${SCRATCH}/objects.${instance}" &
+    done
+    wait
+  )
+  for instance in ${instances}; do
+    jq -sce --arg id "${instance}" 'select(all) | {($id): (.[0].digests + .[1])}' "${SCRATCH}"/{schema,objects}."${instance}" \
+      || exit
+  done | jq -sc --slurpfile profiles <(echo "${profiles}") \
+    'add as $objects | $profiles[0] | map_values(.objects = $objects[.instance])'
 }
 
 # Records the nodes as they are now. From then on, a rebuilt node counts as an original one, so this records nothing

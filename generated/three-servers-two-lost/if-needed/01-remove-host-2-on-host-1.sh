@@ -82,7 +82,7 @@
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied from an idle database]  @commit_empty_transaction:6
 #       psql CHECKPOINT  (on a primary, if the copy of a new replica is waiting for one)  [if a replica is copied]  @end_wait_for_checkpoint:8
 #       psql SELECT pg_copy_logical_replication_slot(...)  (gives a new node's slots the names that Spock asks for)  [rarely, if Spock spells the database's name differently]  @correct_slots:11
-#     ! psql SELECT pg_drop_replication_slot(...)  (those that the Control Plane has left behind for these nodes)  [rarely, if Spock spells the database's name differently]  @correct_slots:12
+#     ! psql SELECT pg_drop_replication_slot(...)  (those that the Control Plane has left for these nodes)  [rarely, if Spock spells the database's name differently]  @correct_slots:12
 #       etcdctl del /patroni/<node>/leader  [if a dropped node had replicas]  [rarely, if a held node has been removed from its database]  @drop_hold:8
 #       etcdctl del plan-recovery/holds/<node>  [if a dropped node had replicas]  @forget_hold:3
 #   revoke_removed_logins:
@@ -2279,6 +2279,7 @@ SQL
 sql_configure_session() {
   cat <<'SQL'
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+    SET ROLE NONE;
     SET search_path = pg_catalog, pg_temp;
     DO $$ BEGIN
       PERFORM set_config(name, value, false) FROM pg_settings JOIN (VALUES
@@ -2298,7 +2299,8 @@ SQL
 #   size_mb, applied_mb   the size of its database, and the WAL of other nodes that it has got past
 #   is_down               a subscription has no worker
 #   has_failed            that is in a step which Spock cannot repeat
-#   errors                the last three different ones in its log. Spock and pg_restore quote the cause inside their own
+#   errors                the last three different ones in its log, without those that merely follow from another. Spock and
+#                         pg_restore quote the cause inside their own
 sql_copy_state() {
   cat <<'SQL'
     WITH down AS (
@@ -2309,7 +2311,8 @@ sql_copy_state() {
         FROM pg_current_logfile() AS file, pg_stat_file(file),
           regexp_matches(encode(pg_read_binary_file(file, greatest(size - 1000000, 0), 1000000), 'escape'),
             '^.*(?:ERROR|error): +(.*)$', 'gn') WITH ORDINALITY AS lines (found, number)
-        WHERE EXISTS (TABLE down) GROUP BY 1 ORDER BY first DESC LIMIT 3)
+        WHERE EXISTS (TABLE down) AND found[1] !~ 'nonrecoverable step|transaction is aborted|^table copy failed'
+        GROUP BY 1 ORDER BY first DESC LIMIT 3)
     SELECT jsonb_build_object(
       'size_mb', pg_database_size(current_database()) / 1000000,
       'applied_mb', (SELECT floor(sum(remote_lsn - '0/0') / 1e6) FROM pg_replication_origin_status),
@@ -2944,9 +2947,8 @@ get_obstacles() {
   database=$(jq -r .id "${database_file}")
   name=$(jq -r .spec.database_name "${database_file}")
   if ((survivors > 0)) && can_query_database "${database_file}"; then
-    instances=$(jq -nr 'input.spec.nodes as $nodes | input.instances[]? | . as $instance
-      | select(any($nodes[]; .name == $instance.node_name and .source_node == null and IN(.host_ids[]; $instance.host_id))).id' \
-      "${request_file}" "${database_file}")
+    instances=$(jq -nr '[input.spec.nodes[] | select(.source_node | not) | [.name] + (.host_ids[] | [.])] as $kept
+      | input.instances[]? | select(IN([.node_name, .host_id]; $kept[])).id' "${request_file}" "${database_file}")
   fi
   has_scripts=$(api_query /v1/openapi.json 'any(.. | objects; has("post_init"))' 2>/dev/null) || has_scripts=null
   sql=$(sql_find_obstacles)
@@ -2954,7 +2956,8 @@ get_obstacles() {
     jq -c --arg id "${database}" '{$id, spec}' "${request_file}"
     echo "${HOST_ENTRIES}"
     for instance in ${instances}; do ask_instance "${database}" "${instance}" "${name}" "${sql}"; done
-  } | jq_list_obstacles -nc --argjson survivors "${survivors}" --argjson has_scripts "${has_scripts}" --arg host "${HOST}"
+  } | jq_list_obstacles -nc --argjson survivors "${survivors}" --argjson has_scripts "${has_scripts}" \
+    --arg host "${HOST}"
 }
 
 # Reads the result of get_obstacles.
@@ -3007,6 +3010,16 @@ get_node_to_rebuild() {
   local node
   node=$(get_named_node --rebuild "${database}")
   if [[ -n "${node}" ]] && ! has_marker "dropped.${database}.${node}"; then echo "${node}"; fi
+}
+
+# The same command may be run again and again, so --rebuild works only once for a node.
+warn_if_rebuilt() {
+  local database="$1"
+  local node
+  node=$(get_named_node --rebuild "${database}")
+  if [[ -z "${node}" ]]; then return 0; fi
+  warn "node ${node} of database ${database} has been rebuilt before, and stays. To rebuild it again, first run: \
+rm ${DATA_DIR}/${RUN_DIR}/dropped.${database}.${node}"
 }
 
 # The spec lacks the node from the moment that its removal is sent. Until then, the node may have outgrown its dump.
@@ -3234,7 +3247,11 @@ plan_removal() {
   rebuilt=$(get_node_to_rebuild "${database}")
   build_removal_request "${hosts}" "${rebuilt}" <"${directory}/request.json" >"${directory}/removal.json"
   # Rarely: --rebuild is given
-  if [[ -n "${rebuilt}" ]]; then require_rebuildable_node "${database}" "${rebuilt}"; fi
+  if [[ -n "${rebuilt}" ]]; then
+    require_rebuildable_node "${database}" "${rebuilt}"
+  else
+    warn_if_rebuilt "${database}"
+  fi
   require_valid_update "${database}" "${directory}/removal.json" "${hosts}" "${fix_for_lost_host}"
   require_way_back "${database}" "${hosts}"
 }
@@ -3841,7 +3858,7 @@ correct_slots() {
   peers=$(jq -Rsc '[scan("[^,\n]+")]' <<<"${nodes}")
   sql=$(sql_correct_slots peers="${peers}")
   # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a new node's slots the names that Spock asks for)
-  # Irreversible: psql SELECT pg_drop_replication_slot(...) (those that the Control Plane has left behind for these nodes)
+  # Irreversible: psql SELECT pg_drop_replication_slot(...) (those that the Control Plane has left for these nodes)
   change_primaries "${database}" "${sql}" || warn "could not correct the slots of database ${database}: plan-recovery/log says why"
 }
 
@@ -3949,29 +3966,33 @@ SQL
 # blocking may not strike. It reads only the catalogs. `needs` is what the new node's host has to have installed.
 sql_find_obstacles() {
   cat <<'SQL'
-    WITH copied AS (
-        SELECT set_reloid::oid AS id, every(set_row_filter IS NOT NULL) AS has_filter
+    WITH members AS (
+        SELECT set_reloid::oid AS id, coalesce(pg_partition_root(set_reloid), set_reloid)::oid AS root,
+          every(set_row_filter IS NOT NULL) AS has_filter
         FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
-        WHERE set_name IN ('default', 'default_insert_only', 'ddl_sql') GROUP BY 1),
-      leaves AS (
-        SELECT oid AS root, coalesce(relid, oid) AS id
-        FROM pg_class LEFT JOIN pg_partition_tree(oid) ON isleaf WHERE relkind = 'r' OR relid IS NOT NULL),
+        WHERE set_name IN ('default', 'default_insert_only', 'ddl_sql') GROUP BY 1, 2),
+      -- Spock copies partitions only through their root.
+      copied AS (SELECT id, has_filter FROM members WHERE id = root),
+      -- It creates the foreign keys as soon as it has copied these tables. Two filters may happen to agree.
+      open_keys AS (
+        SELECT format('the foreign key %I of %s refers to %s, which is not copied whole: add all of that table to the set '
+          'default, or create the key as NOT VALID', conname, conrelid::regclass, confrelid::regclass) AS text,
+          child.has_filter AND parent.id IS NOT NULL AS may_hold
+        FROM pg_constraint JOIN copied AS child ON child.id = coalesce(pg_partition_root(conrelid), conrelid)
+        LEFT JOIN copied AS parent ON parent.id = coalesce(pg_partition_root(confrelid), confrelid)
+        WHERE contype = 'f' AND convalidated AND conparentid = 0 AND parent.has_filter IS NOT false),
       blocking (text) AS (
         SELECT format('%s is in the tablespace %I, which a new node lacks: move it to pg_default',
           pg_class.oid::regclass, spcname)
         FROM pg_class JOIN pg_tablespace ON pg_tablespace.oid = reltablespace
         WHERE spcname NOT IN ('pg_default', 'pg_global') AND relkind <> 't' AND relpersistence <> 't'
           AND relnamespace <> 'pg_toast'::regnamespace
-        -- Spock creates the foreign keys as soon as it has copied the default sets.
-        UNION ALL SELECT format('the foreign key %I of %s refers to %s, which is not copied with it: add all of that '
-          'table to the set default, or create the key as NOT VALID', conname, conrelid::regclass, confrelid::regclass)
-        FROM pg_constraint WHERE contype = 'f' AND convalidated AND conparentid = 0
-          AND conrelid IN (SELECT root FROM leaves JOIN copied USING (id))
-          AND confrelid IN (SELECT root FROM leaves LEFT JOIN copied USING (id) WHERE has_filter IS NOT false)
-        UNION ALL SELECT format('the column list of %s names the generated column %I: add the table to its set without it',
-          set_reloid, attname)
-        FROM spock.replication_set_table JOIN pg_attribute ON attrelid = set_reloid
-        WHERE attgenerated <> '' AND attname = ANY (set_att_list)
+        UNION ALL SELECT text FROM open_keys WHERE NOT may_hold
+        UNION ALL SELECT format('the column list of %s %s %I: change the list', set_reloid,
+          CASE attgenerated WHEN '' THEN 'lacks the required column' ELSE 'names the generated column' END, attname)
+        FROM spock.replication_set_table JOIN pg_attribute ON attrelid = set_reloid AND attnum > 0
+        WHERE CASE WHEN attgenerated <> '' THEN attname = ANY (set_att_list)
+          ELSE attname <> ALL (set_att_list) AND attnotnull AND NOT atthasdef AND attidentity = '' END
         UNION ALL SELECT format('the extension %I is no longer installed on the host: install it, or drop it', extname)
         FROM pg_extension WHERE extname NOT IN (SELECT name FROM pg_available_extensions)
         UNION ALL SELECT 'output_plugin_libraries lacks spock_output: add it in postgresql_conf'
@@ -3986,6 +4007,18 @@ sql_find_obstacles() {
           name, reset_val, current_user)
         FROM pg_settings WHERE reset_val <> '0'
           AND name IN ('statement_timeout', 'transaction_timeout', 'idle_in_transaction_session_timeout')
+        UNION SELECT text FROM open_keys WHERE may_hold
+        UNION SELECT format('%s is not copied, because %s is in no default set: add it', id::regclass, root::regclass)
+        FROM members WHERE root NOT IN (SELECT id FROM copied)
+        -- The copy checks each row again: later, without the database's settings, and while other tables are empty.
+        UNION SELECT format('the constraint %I of %s calls %s, and may reject rows while they are copied: create it as NOT VALID',
+          conname, coalesce(nullif(conrelid, 0)::regclass::text, contypid::regtype::text), pg_proc.oid::regproc)
+        FROM pg_constraint, regexp_matches(conbin::text, ':funcid ([0-9]+)', 'g') AS call
+        JOIN pg_proc ON pg_proc.oid = call[1]::oid
+        WHERE contype = 'c' AND convalidated AND coninhcount = 0
+          AND (contypid <> 0 OR conrelid IN (SELECT id FROM members))
+          AND (provolatile <> 'i' OR pronamespace <> 'pg_catalog'::regnamespace
+            AND prolang NOT IN (SELECT oid FROM pg_language WHERE lanname IN ('c', 'internal')))
         UNION SELECT format('%s leaves no room to copy a table or repair rows: raise it by 2 in postgresql_conf', name)
         FROM limits WHERE used + 2 > current_setting(name)::int
         UNION SELECT 'with spock.exception_behaviour = sub_disable, a missed row stops replication, and with it the repair: '
@@ -4073,7 +4106,8 @@ jq_list_obstacles() {
 
       def judge_versions: ($spec | ., .nodes[] | .postgres_version | strings) as $version
         | $hosts[] | select(IN(.id; $spec.nodes[].host_ids[]) and .supported_pgedge_versions[0])
-        | [.supported_pgedge_versions[] | select(.spock_version == ($spec.spock_version // .spock_version)).postgres_version] as $offered
+        | [.supported_pgedge_versions[]
+          | select(.spock_version == ($spec.spock_version // .spock_version)).postgres_version] as $offered
         | select(IN($version; $offered[]) | not)
         | blocking("\(.id) lacks PostgreSQL \($version) with Spock \($spec.spock_version): install exactly that, and restart its Control Plane");
 

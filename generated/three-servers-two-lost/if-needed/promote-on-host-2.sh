@@ -1311,6 +1311,7 @@ repoint_subscriptions() { :; }
 sql_configure_session() {
   cat <<'SQL'
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+    SET ROLE NONE;
     SET search_path = pg_catalog, pg_temp;
     DO $$ BEGIN
       PERFORM set_config(name, value, false) FROM pg_settings JOIN (VALUES

@@ -104,7 +104,7 @@
 #       psql CREATE TEMP TABLE disk  (for the output of df, even in a dry run)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  @get_disk_usage:7
 #     ! POST http://192.168.104.1:3000/v1/databases/$database?remove_host=...  (drops the nodes on the lost hosts)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  @remove_database_hosts:19
 #       psql SELECT pg_copy_logical_replication_slot(...)  (gives a new node's slots the names that Spock asks for)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if Spock spells the database's name differently]  @correct_slots:11
-#     ! psql SELECT pg_drop_replication_slot(...)  (those that the Control Plane has left behind for these nodes)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if Spock spells the database's name differently]  @correct_slots:12
+#     ! psql SELECT pg_drop_replication_slot(...)  (those that the Control Plane has left for these nodes)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if Spock spells the database's name differently]  @correct_slots:12
 #       etcdctl del /patroni/<node>/leader  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [if a dropped node had replicas]  [rarely, if a held node has been removed from its database]  @drop_hold:8
 #       etcdctl del plan-recovery/holds/<node>  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [if a dropped node had replicas]  @forget_hold:3
 #     ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]  @rebuild_database:9
@@ -112,7 +112,7 @@
 #       etcdctl put <key root>/resource_state/$database  (bypasses the API, to have patroni.yaml rewritten)  @mark_patroni_configs:13
 #       POST http://192.168.104.1:3000/v1/databases/$database  (with force_update, if nothing could be marked)  @add_database_hosts:30
 #       psql SELECT pg_copy_logical_replication_slot(...)  (gives a new node's slots the names that Spock asks for)  [rarely, if Spock spells the database's name differently]  @correct_slots:11
-#     ! psql SELECT pg_drop_replication_slot(...)  (those that the Control Plane has left behind for these nodes)  [rarely, if Spock spells the database's name differently]  @correct_slots:12
+#     ! psql SELECT pg_drop_replication_slot(...)  (those that the Control Plane has left for these nodes)  [rarely, if Spock spells the database's name differently]  @correct_slots:12
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
 #   extend_database:
@@ -138,7 +138,7 @@
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [if a node is copied from an idle database]  @commit_empty_transaction:6
 #       psql CHECKPOINT  (on a primary, if the copy of a new replica is waiting for one)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [if a replica is copied]  @end_wait_for_checkpoint:8
 #       psql SELECT pg_copy_logical_replication_slot(...)  (gives a new node's slots the names that Spock asks for)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if Spock spells the database's name differently]  @correct_slots:11
-#     ! psql SELECT pg_drop_replication_slot(...)  (those that the Control Plane has left behind for these nodes)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if Spock spells the database's name differently]  @correct_slots:12
+#     ! psql SELECT pg_drop_replication_slot(...)  (those that the Control Plane has left for these nodes)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if Spock spells the database's name differently]  @correct_slots:12
 #       etcdctl del /patroni/<node>/leader  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [if a dropped node had replicas]  [rarely, if a held node has been removed from its database]  @drop_hold:8
 #       etcdctl del plan-recovery/holds/<node>  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [if a dropped node had replicas]  @forget_hold:3
 #     ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]  @rebuild_database:9
@@ -180,7 +180,7 @@
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied from an idle database]  @commit_empty_transaction:6
 #       psql CHECKPOINT  (on a primary, if the copy of a new replica is waiting for one)  [if a replica is copied]  @end_wait_for_checkpoint:8
 #       psql SELECT pg_copy_logical_replication_slot(...)  (gives a new node's slots the names that Spock asks for)  [rarely, if Spock spells the database's name differently]  @correct_slots:11
-#     ! psql SELECT pg_drop_replication_slot(...)  (those that the Control Plane has left behind for these nodes)  [rarely, if Spock spells the database's name differently]  @correct_slots:12
+#     ! psql SELECT pg_drop_replication_slot(...)  (those that the Control Plane has left for these nodes)  [rarely, if Spock spells the database's name differently]  @correct_slots:12
 #       docker service rm plan-recovery-query-$database  [rarely, if Spock spells the database's name differently]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [rarely, if Spock spells the database's name differently]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
 #       psql CREATE SCHEMA plan_sandbox ... ALTER ROLE  (to run a statement as the table's owner; never committed)  [if a node is copied]  [rarely, if an earlier run has left a table being copied]  [rarely, if Spock has failed to copy a table]  @restart_table_copies:6
@@ -2301,6 +2301,7 @@ jq_compare_objects() {
 sql_configure_session() {
   cat <<'SQL'
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+    SET ROLE NONE;
     SET search_path = pg_catalog, pg_temp;
     DO $$ BEGIN
       PERFORM set_config(name, value, false) FROM pg_settings JOIN (VALUES
@@ -2320,7 +2321,8 @@ SQL
 #   size_mb, applied_mb   the size of its database, and the WAL of other nodes that it has got past
 #   is_down               a subscription has no worker
 #   has_failed            that is in a step which Spock cannot repeat
-#   errors                the last three different ones in its log. Spock and pg_restore quote the cause inside their own
+#   errors                the last three different ones in its log, without those that merely follow from another. Spock and
+#                         pg_restore quote the cause inside their own
 sql_copy_state() {
   cat <<'SQL'
     WITH down AS (
@@ -2331,7 +2333,8 @@ sql_copy_state() {
         FROM pg_current_logfile() AS file, pg_stat_file(file),
           regexp_matches(encode(pg_read_binary_file(file, greatest(size - 1000000, 0), 1000000), 'escape'),
             '^.*(?:ERROR|error): +(.*)$', 'gn') WITH ORDINALITY AS lines (found, number)
-        WHERE EXISTS (TABLE down) GROUP BY 1 ORDER BY first DESC LIMIT 3)
+        WHERE EXISTS (TABLE down) AND found[1] !~ 'nonrecoverable step|transaction is aborted|^table copy failed'
+        GROUP BY 1 ORDER BY first DESC LIMIT 3)
     SELECT jsonb_build_object(
       'size_mb', pg_database_size(current_database()) / 1000000,
       'applied_mb', (SELECT floor(sum(remote_lsn - '0/0') / 1e6) FROM pg_replication_origin_status),
@@ -2355,7 +2358,8 @@ sql_describe_instance() {
           concat_ws(' in ', 'role ' || nullif(setrole, 0)::regrole, 'database ' || quote_ident(datname)) AS scope,
           CASE WHEN name !~ '[.]' AND setdatabase = own.oid THEN format('ALTER %sDATABASE %I SET %s TO %s',
             'ROLE ' || nullif(setrole, 0)::regrole || ' IN ', datname, name, literals) END AS sql
-        FROM pg_db_role_setting LEFT JOIN own ON own.oid = setdatabase, pg_options_to_table(setconfig) AS option (name, value),
+        FROM pg_db_role_setting LEFT JOIN own ON own.oid = setdatabase,
+          pg_options_to_table(setconfig) AS option (name, value),
           -- These lists are stored with quoted elements, and cannot be set from one literal.
           coalesce((SELECT string_agg(quote_literal(coalesce(replace(part[1], '""', '"'), lower(part[2]))), ', ')
             FROM regexp_matches(value, '"((?:[^"]|"")*)"|([^,\s]+)', 'g') AS part
@@ -2365,18 +2369,21 @@ sql_describe_instance() {
         SELECT grantee, string_agg(format('GRANT %s ON DATABASE %I TO %s%s;', privilege_type, datname,
           CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END,
           CASE WHEN is_grantable THEN ' WITH GRANT OPTION' END), ' ' ORDER BY privilege_type) AS sql
-        FROM own, aclexplode(coalesce(datacl, acldefault('d', datdba))) GROUP BY 1),
+        FROM own, LATERAL (SELECT grantee, privilege_type, bool_or(is_grantable) AS is_grantable
+          FROM aclexplode(coalesce(datacl, acldefault('d', datdba))) GROUP BY 1, 2) AS privileges GROUP BY 1),
       objects (name, definition, sql) AS (
-        SELECT format('the setting %s of %s', name, coalesce(nullif(scope, ''), 'all roles')), value, sql FROM settings
+        SELECT format('the setting %s of %s', name, coalesce(nullif(scope, ''), 'all roles')), coalesce(sql, value), sql
+        FROM settings
         UNION ALL SELECT format('the privileges of %s on the database', grantee_name), coalesce(sql, ''),
           format('REVOKE ALL ON DATABASE %I FROM %s; %s', current_database(), grantee_name, sql)
-        FROM grants FULL JOIN (VALUES (0::oid)) AS public (grantee) USING (grantee),
+        FROM grants FULL JOIN (SELECT unnest(ARRAY[0, datdba]) FROM own) AS defaults (grantee) USING (grantee),
           concat(CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END) AS grantee_name
         UNION ALL SELECT 'the owner, locale or connection limit of the database',
           ROW(datdba::regrole, encoding, datcollate, datconnlimit)::text, NULL FROM own
         UNION ALL SELECT format('the database %I', datname), '', NULL FROM pg_database WHERE datname <> current_database()
         UNION ALL SELECT format('the role %I', rolname),
-          ROW(rolsuper, rolinherit, rolcreaterole, rolcreatedb, rolcanlogin, rolreplication, rolbypassrls, rolconnlimit)::text, NULL
+          ROW(rolsuper, rolinherit, rolcreaterole, rolcreatedb, rolcanlogin, rolreplication, rolbypassrls,
+            rolconnlimit)::text, NULL
         FROM roles
         UNION ALL SELECT format('the membership of %s in %s', member::regrole, roleid::regrole), bool_or(admin_option)::text, NULL
         FROM pg_auth_members WHERE member IN (SELECT oid FROM roles) GROUP BY member, roleid
@@ -3218,11 +3225,13 @@ sql_describe_schema() {
           '::(character varying|double precision|[a-z_.]+)([[][]])?|[()]', '', 'g'), definition) AS parts
         FROM objects GROUP BY 1),
       local AS (
-        SELECT oid::regclass::text AS name FROM pg_class WHERE relkind IN ('r', 'p') AND oid NOT IN (SELECT id FROM relations)
+        SELECT oid::regclass::text AS name FROM pg_class
+        WHERE relkind IN ('r', 'p') AND oid NOT IN (SELECT id FROM relations)
           AND relnamespace IN (SELECT oid FROM schemas))
     SELECT jsonb_build_object('schema', coalesce(jsonb_object_agg(parent, parts), '{}'), 'local', ARRAY(TABLE local),
       'digests', (SELECT coalesce(jsonb_object_agg(name, jsonb_build_object('definition', digest)), '{}') FROM (
-        SELECT parent, to_hex(hashtext(parts::text)) FROM parts UNION ALL SELECT name, 'local' FROM local) AS d (name, digest)))
+        SELECT parent, to_hex(hashtext(parts::text)) FROM parts
+        UNION ALL SELECT name, 'local' FROM local) AS d (name, digest)))
     FROM parts
 SQL
 }
@@ -3770,16 +3779,23 @@ check_room_for_wal() {
 # Reads profiles as {NODE: PROFILE}, and adds the `objects` of each, or fails. See sql_describe_instance.
 add_objects() {
   local database="$1" database_name="$2"
-  local profiles schema_sql instance_sql node instance
+  local profiles instances instance schema_sql instance_sql
   profiles=$(cat)
+  instances=$(jq -r '.[].instance' <<<"${profiles}")
   schema_sql=$(sql_describe_schema)
   instance_sql=$(sql_describe_instance)
-  jq -r 'to_entries[] | "\(.key) \(.value.instance)"' <<<"${profiles}" | while read -r node instance; do
-    {
-      ask_instance "${database}" "${instance}" "${database_name}" "${schema_sql}" | jq -c .digests
-      ask_instance "${database}" "${instance}" "${database_name}" "${instance_sql}"
-    } | jq -sce --arg node "${node}" 'select(all) | {($node): {objects: add}}' || exit
-  done | jq -nc --slurpfile profiles <(echo "${profiles}") 'reduce inputs as $objects ($profiles[0]; . * $objects)'
+  ( # so that it waits for no other job
+    for instance in ${instances}; do
+      ask_instance "${database}" "${instance}" "${database_name}" "${schema_sql}" >"${SCRATCH}/schema.${instance}" &
+      ask_instance "${database}" "${instance}" "${database_name}" "${instance_sql}" >"${SCRATCH}/objects.${instance}" &
+    done
+    wait
+  )
+  for instance in ${instances}; do
+    jq -sce --arg id "${instance}" 'select(all) | {($id): (.[0].digests + .[1])}' "${SCRATCH}"/{schema,objects}."${instance}" \
+      || exit
+  done | jq -sc --slurpfile profiles <(echo "${profiles}") \
+    'add as $objects | $profiles[0] | map_values(.objects = $objects[.instance])'
 }
 
 # Prints a line for each object in which a copied node differs: see jq_compare_objects.
@@ -3853,9 +3869,8 @@ get_obstacles() {
   database=$(jq -r .id "${database_file}")
   name=$(jq -r .spec.database_name "${database_file}")
   if ((survivors > 0)) && can_query_database "${database_file}"; then
-    instances=$(jq -nr 'input.spec.nodes as $nodes | input.instances[]? | . as $instance
-      | select(any($nodes[]; .name == $instance.node_name and .source_node == null and IN(.host_ids[]; $instance.host_id))).id' \
-      "${request_file}" "${database_file}")
+    instances=$(jq -nr '[input.spec.nodes[] | select(.source_node | not) | [.name] + (.host_ids[] | [.])] as $kept
+      | input.instances[]? | select(IN([.node_name, .host_id]; $kept[])).id' "${request_file}" "${database_file}")
   fi
   has_scripts=$(api_query /v1/openapi.json 'any(.. | objects; has("post_init"))' 2>/dev/null) || has_scripts=null
   sql=$(sql_find_obstacles)
@@ -3863,7 +3878,8 @@ get_obstacles() {
     jq -c --arg id "${database}" '{$id, spec}' "${request_file}"
     echo "${HOST_ENTRIES}"
     for instance in ${instances}; do ask_instance "${database}" "${instance}" "${name}" "${sql}"; done
-  } | jq_list_obstacles -nc --argjson survivors "${survivors}" --argjson has_scripts "${has_scripts}" --arg host "${HOST}"
+  } | jq_list_obstacles -nc --argjson survivors "${survivors}" --argjson has_scripts "${has_scripts}" \
+    --arg host "${HOST}"
 }
 
 # Reads the result of get_obstacles.
@@ -4405,6 +4421,16 @@ get_node_to_rebuild() {
   if [[ -n "${node}" ]] && ! has_marker "dropped.${database}.${node}"; then echo "${node}"; fi
 }
 
+# The same command may be run again and again, so --rebuild works only once for a node.
+warn_if_rebuilt() {
+  local database="$1"
+  local node
+  node=$(get_named_node --rebuild "${database}")
+  if [[ -z "${node}" ]]; then return 0; fi
+  warn "node ${node} of database ${database} has been rebuilt before, and stays. To rebuild it again, first run: \
+rm ${DATA_DIR}/${RUN_DIR}/dropped.${database}.${node}"
+}
+
 # The spec lacks the node from the moment that its removal is sent. Until then, the node may have outgrown its dump.
 is_set_aside() {
   local database="$1" node="$2"
@@ -4579,7 +4605,11 @@ plan_removal() {
   rebuilt=$(get_node_to_rebuild "${database}")
   build_removal_request "${hosts}" "${rebuilt}" <"${directory}/request.json" >"${directory}/removal.json"
   # Rarely: --rebuild is given
-  if [[ -n "${rebuilt}" ]]; then require_rebuildable_node "${database}" "${rebuilt}"; fi
+  if [[ -n "${rebuilt}" ]]; then
+    require_rebuildable_node "${database}" "${rebuilt}"
+  else
+    warn_if_rebuilt "${database}"
+  fi
   require_valid_update "${database}" "${directory}/removal.json" "${hosts}" "${fix_for_lost_host}"
   require_way_back "${database}" "${hosts}"
 }
@@ -5446,7 +5476,7 @@ correct_slots() {
   peers=$(jq -Rsc '[scan("[^,\n]+")]' <<<"${nodes}")
   sql=$(sql_correct_slots peers="${peers}")
   # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a new node's slots the names that Spock asks for)
-  # Irreversible: psql SELECT pg_drop_replication_slot(...) (those that the Control Plane has left behind for these nodes)
+  # Irreversible: psql SELECT pg_drop_replication_slot(...) (those that the Control Plane has left for these nodes)
   change_primaries "${database}" "${sql}" || warn "could not correct the slots of database ${database}: plan-recovery/log says why"
 }
 
@@ -5456,7 +5486,8 @@ must_wait_for_hosts() {
   local directory retired awaited
   directory=$(get_database_directory "${database}")
   retired=$(read_etcd get --prefix --keys-only plan-recovery/retired/) || exit
-  awaited=$(jq_list_awaited_hosts -nr --arg hosts "${hosts}" --arg retired "${retired}" "${directory}"/{request,record}.json)
+  awaited=$(jq_list_awaited_hosts -nr --arg hosts "${hosts}" --arg retired "${retired}" \
+    "${directory}"/{request,record}.json)
   if [[ -z "${awaited}" ]]; then return 1; fi
   info "Database ${database} gets its nodes back once ${awaited} has joined too: with its name, they can only be added together"
 }
@@ -5533,8 +5564,9 @@ jq_batch_statements() {
 # If $is_closing, clients are kept out: a restore that fails late starts over, without the rows that they have written.
 jq_build_creation_request() {
   jq '
-    # Closes and opens the nodes of a request. A closed node has $rule ahead of the user'\''s own rules, and any free port instead
-    # of its own: libpq passes over a host that refuses connections, but gives up at a rejection. A comment keeps its port.
+    # Closes and opens the nodes of a request. A closed node has $rule ahead of the other rules, and any free port
+    # instead of its own: libpq passes over a host that refuses connections, but gives up at a rejection. A comment
+    # keeps its port.
     def port_comment: "# port until plan-recovery closed this node: ";
 
     def open_node:
@@ -5544,7 +5576,8 @@ jq_build_creation_request() {
 
     # To the API'\''s check for duplicates, port 0 means that of the database.
     def can_move($spec): (.port // $spec.port // 0) > 0
-      and ($spec.port == null or (.host_ids[0] as $host | [$spec.nodes[] | select(IN(.host_ids[]; $host))] | length == 1));
+      and ($spec.port == null
+        or (.host_ids[0] as $host | [$spec.nodes[] | select(IN(.host_ids[]; $host))] | length == 1));
 
     def close_node($spec): open_node | .pg_hba_conf = [$rule] + .pg_hba_conf
       | if can_move($spec) then .pg_hba_conf += [port_comment + (.port | tojson)] | .port = 0 else . end;
@@ -5566,8 +5599,9 @@ jq_build_creation_request() {
 # Control Plane would switch over to one when the node gets its port back.
 jq_build_first_update() {
   jq '
-    # Closes and opens the nodes of a request. A closed node has $rule ahead of the user'\''s own rules, and any free port instead
-    # of its own: libpq passes over a host that refuses connections, but gives up at a rejection. A comment keeps its port.
+    # Closes and opens the nodes of a request. A closed node has $rule ahead of the other rules, and any free port
+    # instead of its own: libpq passes over a host that refuses connections, but gives up at a rejection. A comment
+    # keeps its port.
     def port_comment: "# port until plan-recovery closed this node: ";
 
     def open_node:
@@ -5577,7 +5611,8 @@ jq_build_first_update() {
 
     # To the API'\''s check for duplicates, port 0 means that of the database.
     def can_move($spec): (.port // $spec.port // 0) > 0
-      and ($spec.port == null or (.host_ids[0] as $host | [$spec.nodes[] | select(IN(.host_ids[]; $host))] | length == 1));
+      and ($spec.port == null
+        or (.host_ids[0] as $host | [$spec.nodes[] | select(IN(.host_ids[]; $host))] | length == 1));
 
     def close_node($spec): open_node | .pg_hba_conf = [$rule] + .pg_hba_conf
       | if can_move($spec) then .pg_hba_conf += [port_comment + (.port | tojson)] | .port = 0 else . end;
@@ -5602,10 +5637,12 @@ jq_choose_versions() {
   jq '
     def parts: split(".") | map(tonumber? // 0);
 
-    # From these versions on, Postgres decodes only with the plugins that a setting names. No node could be copied without it.
+    # From these versions on, Postgres decodes only with the plugins that a setting names.
     def names_plugins: parts as [$major, $minor] | $minor >= ({"16": 15, "17": 11, "18": 6}["\($major)"] // infinite);
-    def allow_spock($old): if (.postgres_version // "0.0" | names_plugins) and .postgres_version != $old.postgres_version then
-      .postgresql_conf.output_plugin_libraries //= "pgoutput, test_decoding, spock_output" else . end;
+    def allow_spock($old):
+      if (.postgres_version // "0.0" | names_plugins) and .postgres_version != $old.postgres_version then
+        .postgresql_conf.output_plugin_libraries //= "pgoutput, test_decoding, spock_output"
+      else . end;
 
     input.request as $request
     | [input[] | select(IN(.id; $request.spec.nodes[].host_ids[]) and .supported_pgedge_versions[0])
@@ -5617,7 +5654,8 @@ jq_choose_versions() {
 
     [$request.spec | ., .nodes[] | .postgres_version | strings | select($hosts != [] and nearest == null)] as $missing
     | if $hosts == [] then $request
-      elif $missing == [] then $request | (.spec | ., .nodes[] | .postgres_version | strings) |= nearest | .spec |= allow_spock($request.spec)
+      elif $missing == [] then $request | (.spec | ., .nodes[] | .postgres_version | strings) |= nearest
+        | .spec |= allow_spock($request.spec)
       else {problem: ("it needs Postgres \($missing[0]) or a later minor version, but "
         + ($hosts | map("\(.id) has \(.versions | if . == [] then "none" else join(", ") end)") | join("; ")))} end' "$@"
 }
@@ -5841,29 +5879,33 @@ jq_find_full_disks() {
 # blocking may not strike. It reads only the catalogs. `needs` is what the new node's host has to have installed.
 sql_find_obstacles() {
   cat <<'SQL'
-    WITH copied AS (
-        SELECT set_reloid::oid AS id, every(set_row_filter IS NOT NULL) AS has_filter
+    WITH members AS (
+        SELECT set_reloid::oid AS id, coalesce(pg_partition_root(set_reloid), set_reloid)::oid AS root,
+          every(set_row_filter IS NOT NULL) AS has_filter
         FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
-        WHERE set_name IN ('default', 'default_insert_only', 'ddl_sql') GROUP BY 1),
-      leaves AS (
-        SELECT oid AS root, coalesce(relid, oid) AS id
-        FROM pg_class LEFT JOIN pg_partition_tree(oid) ON isleaf WHERE relkind = 'r' OR relid IS NOT NULL),
+        WHERE set_name IN ('default', 'default_insert_only', 'ddl_sql') GROUP BY 1, 2),
+      -- Spock copies partitions only through their root.
+      copied AS (SELECT id, has_filter FROM members WHERE id = root),
+      -- It creates the foreign keys as soon as it has copied these tables. Two filters may happen to agree.
+      open_keys AS (
+        SELECT format('the foreign key %I of %s refers to %s, which is not copied whole: add all of that table to the set '
+          'default, or create the key as NOT VALID', conname, conrelid::regclass, confrelid::regclass) AS text,
+          child.has_filter AND parent.id IS NOT NULL AS may_hold
+        FROM pg_constraint JOIN copied AS child ON child.id = coalesce(pg_partition_root(conrelid), conrelid)
+        LEFT JOIN copied AS parent ON parent.id = coalesce(pg_partition_root(confrelid), confrelid)
+        WHERE contype = 'f' AND convalidated AND conparentid = 0 AND parent.has_filter IS NOT false),
       blocking (text) AS (
         SELECT format('%s is in the tablespace %I, which a new node lacks: move it to pg_default',
           pg_class.oid::regclass, spcname)
         FROM pg_class JOIN pg_tablespace ON pg_tablespace.oid = reltablespace
         WHERE spcname NOT IN ('pg_default', 'pg_global') AND relkind <> 't' AND relpersistence <> 't'
           AND relnamespace <> 'pg_toast'::regnamespace
-        -- Spock creates the foreign keys as soon as it has copied the default sets.
-        UNION ALL SELECT format('the foreign key %I of %s refers to %s, which is not copied with it: add all of that '
-          'table to the set default, or create the key as NOT VALID', conname, conrelid::regclass, confrelid::regclass)
-        FROM pg_constraint WHERE contype = 'f' AND convalidated AND conparentid = 0
-          AND conrelid IN (SELECT root FROM leaves JOIN copied USING (id))
-          AND confrelid IN (SELECT root FROM leaves LEFT JOIN copied USING (id) WHERE has_filter IS NOT false)
-        UNION ALL SELECT format('the column list of %s names the generated column %I: add the table to its set without it',
-          set_reloid, attname)
-        FROM spock.replication_set_table JOIN pg_attribute ON attrelid = set_reloid
-        WHERE attgenerated <> '' AND attname = ANY (set_att_list)
+        UNION ALL SELECT text FROM open_keys WHERE NOT may_hold
+        UNION ALL SELECT format('the column list of %s %s %I: change the list', set_reloid,
+          CASE attgenerated WHEN '' THEN 'lacks the required column' ELSE 'names the generated column' END, attname)
+        FROM spock.replication_set_table JOIN pg_attribute ON attrelid = set_reloid AND attnum > 0
+        WHERE CASE WHEN attgenerated <> '' THEN attname = ANY (set_att_list)
+          ELSE attname <> ALL (set_att_list) AND attnotnull AND NOT atthasdef AND attidentity = '' END
         UNION ALL SELECT format('the extension %I is no longer installed on the host: install it, or drop it', extname)
         FROM pg_extension WHERE extname NOT IN (SELECT name FROM pg_available_extensions)
         UNION ALL SELECT 'output_plugin_libraries lacks spock_output: add it in postgresql_conf'
@@ -5878,6 +5920,18 @@ sql_find_obstacles() {
           name, reset_val, current_user)
         FROM pg_settings WHERE reset_val <> '0'
           AND name IN ('statement_timeout', 'transaction_timeout', 'idle_in_transaction_session_timeout')
+        UNION SELECT text FROM open_keys WHERE may_hold
+        UNION SELECT format('%s is not copied, because %s is in no default set: add it', id::regclass, root::regclass)
+        FROM members WHERE root NOT IN (SELECT id FROM copied)
+        -- The copy checks each row again: later, without the database's settings, and while other tables are empty.
+        UNION SELECT format('the constraint %I of %s calls %s, and may reject rows while they are copied: create it as NOT VALID',
+          conname, coalesce(nullif(conrelid, 0)::regclass::text, contypid::regtype::text), pg_proc.oid::regproc)
+        FROM pg_constraint, regexp_matches(conbin::text, ':funcid ([0-9]+)', 'g') AS call
+        JOIN pg_proc ON pg_proc.oid = call[1]::oid
+        WHERE contype = 'c' AND convalidated AND coninhcount = 0
+          AND (contypid <> 0 OR conrelid IN (SELECT id FROM members))
+          AND (provolatile <> 'i' OR pronamespace <> 'pg_catalog'::regnamespace
+            AND prolang NOT IN (SELECT oid FROM pg_language WHERE lanname IN ('c', 'internal')))
         UNION SELECT format('%s leaves no room to copy a table or repair rows: raise it by 2 in postgresql_conf', name)
         FROM limits WHERE used + 2 > current_setting(name)::int
         UNION SELECT 'with spock.exception_behaviour = sub_disable, a missed row stops replication, and with it the repair: '
@@ -6018,7 +6072,8 @@ jq_list_obstacles() {
 
       def judge_versions: ($spec | ., .nodes[] | .postgres_version | strings) as $version
         | $hosts[] | select(IN(.id; $spec.nodes[].host_ids[]) and .supported_pgedge_versions[0])
-        | [.supported_pgedge_versions[] | select(.spock_version == ($spec.spock_version // .spock_version)).postgres_version] as $offered
+        | [.supported_pgedge_versions[]
+          | select(.spock_version == ($spec.spock_version // .spock_version)).postgres_version] as $offered
         | select(IN($version; $offered[]) | not)
         | blocking("\(.id) lacks PostgreSQL \($version) with Spock \($spec.spock_version): install exactly that, and restart its Control Plane");
 
@@ -6116,8 +6171,9 @@ jq_note_new_nodes() {
 # Opens every node of a request.
 jq_open_nodes() {
   jq '
-    # Closes and opens the nodes of a request. A closed node has $rule ahead of the user'\''s own rules, and any free port instead
-    # of its own: libpq passes over a host that refuses connections, but gives up at a rejection. A comment keeps its port.
+    # Closes and opens the nodes of a request. A closed node has $rule ahead of the other rules, and any free port
+    # instead of its own: libpq passes over a host that refuses connections, but gives up at a rejection. A comment
+    # keeps its port.
     def port_comment: "# port until plan-recovery closed this node: ";
 
     def open_node:
@@ -6127,7 +6183,8 @@ jq_open_nodes() {
 
     # To the API'\''s check for duplicates, port 0 means that of the database.
     def can_move($spec): (.port // $spec.port // 0) > 0
-      and ($spec.port == null or (.host_ids[0] as $host | [$spec.nodes[] | select(IN(.host_ids[]; $host))] | length == 1));
+      and ($spec.port == null
+        or (.host_ids[0] as $host | [$spec.nodes[] | select(IN(.host_ids[]; $host))] | length == 1));
 
     def close_node($spec): open_node | .pg_hba_conf = [$rule] + .pg_hba_conf
       | if can_move($spec) then .pg_hba_conf += [port_comment + (.port | tojson)] | .port = 0 else . end;

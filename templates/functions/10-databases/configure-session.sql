@@ -1,6 +1,7 @@
 -- Begins every session of these scripts, so that no setting of the user's applies to it. With the user's search path, a
 -- function of theirs could also take the place of a built-in one, and run as the superuser.
 SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+SET ROLE NONE;
 SET search_path = pg_catalog, pg_temp;
 DO $$ BEGIN
   PERFORM set_config(name, value, false) FROM pg_settings JOIN (VALUES

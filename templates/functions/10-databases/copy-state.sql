@@ -2,7 +2,8 @@
 --   size_mb, applied_mb   the size of its database, and the WAL of other nodes that it has got past
 --   is_down               a subscription has no worker
 --   has_failed            that is in a step which Spock cannot repeat
---   errors                the last three different ones in its log. Spock and pg_restore quote the cause inside their own
+--   errors                the last three different ones in its log, without those that merely follow from another. Spock and
+--                         pg_restore quote the cause inside their own
 WITH down AS (
     SELECT sync_status FROM spock.sub_show_status() JOIN spock.subscription ON sub_name = subscription_name
     JOIN spock.local_sync_status ON sync_subid = sub_id AND sync_relname IS NULL WHERE status = 'down'),
@@ -11,7 +12,8 @@ WITH down AS (
     FROM pg_current_logfile() AS file, pg_stat_file(file),
       regexp_matches(encode(pg_read_binary_file(file, greatest(size - 1000000, 0), 1000000), 'escape'),
         '^.*(?:ERROR|error): +(.*)$', 'gn') WITH ORDINALITY AS lines (found, number)
-    WHERE EXISTS (TABLE down) GROUP BY 1 ORDER BY first DESC LIMIT 3)
+    WHERE EXISTS (TABLE down) AND found[1] !~ 'nonrecoverable step|transaction is aborted|^table copy failed'
+    GROUP BY 1 ORDER BY first DESC LIMIT 3)
 SELECT jsonb_build_object(
   'size_mb', pg_database_size(current_database()) / 1000000,
   'applied_mb', (SELECT floor(sum(remote_lsn - '0/0') / 1e6) FROM pg_replication_origin_status),

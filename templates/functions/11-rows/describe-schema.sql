@@ -60,9 +60,11 @@ WITH schemas AS (
       '::(character varying|double precision|[a-z_.]+)([[][]])?|[()]', '', 'g'), definition) AS parts
     FROM objects GROUP BY 1),
   local AS (
-    SELECT oid::regclass::text AS name FROM pg_class WHERE relkind IN ('r', 'p') AND oid NOT IN (SELECT id FROM relations)
+    SELECT oid::regclass::text AS name FROM pg_class
+    WHERE relkind IN ('r', 'p') AND oid NOT IN (SELECT id FROM relations)
       AND relnamespace IN (SELECT oid FROM schemas))
 SELECT jsonb_build_object('schema', coalesce(jsonb_object_agg(parent, parts), '{}'), 'local', ARRAY(TABLE local),
   'digests', (SELECT coalesce(jsonb_object_agg(name, jsonb_build_object('definition', digest)), '{}') FROM (
-    SELECT parent, to_hex(hashtext(parts::text)) FROM parts UNION ALL SELECT name, 'local' FROM local) AS d (name, digest)))
+    SELECT parent, to_hex(hashtext(parts::text)) FROM parts
+    UNION ALL SELECT name, 'local' FROM local) AS d (name, digest)))
 FROM parts

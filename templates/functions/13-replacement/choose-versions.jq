@@ -2,10 +2,12 @@
 # may have a later minor version. Prints the request with the nearest versions that all of its hosts have, or {problem}.
 def parts: split(".") | map(tonumber? // 0);
 
-# From these versions on, Postgres decodes only with the plugins that a setting names. No node could be copied without it.
+# From these versions on, Postgres decodes only with the plugins that a setting names.
 def names_plugins: parts as [$major, $minor] | $minor >= ({"16": 15, "17": 11, "18": 6}["\($major)"] // infinite);
-def allow_spock($old): if (.postgres_version // "0.0" | names_plugins) and .postgres_version != $old.postgres_version then
-  .postgresql_conf.output_plugin_libraries //= "pgoutput, test_decoding, spock_output" else . end;
+def allow_spock($old):
+  if (.postgres_version // "0.0" | names_plugins) and .postgres_version != $old.postgres_version then
+    .postgresql_conf.output_plugin_libraries //= "pgoutput, test_decoding, spock_output"
+  else . end;
 
 input.request as $request
 | [input[] | select(IN(.id; $request.spec.nodes[].host_ids[]) and .supported_pgedge_versions[0])
@@ -17,6 +19,7 @@ input.request as $request
 
 [$request.spec | ., .nodes[] | .postgres_version | strings | select($hosts != [] and nearest == null)] as $missing
 | if $hosts == [] then $request
-  elif $missing == [] then $request | (.spec | ., .nodes[] | .postgres_version | strings) |= nearest | .spec |= allow_spock($request.spec)
+  elif $missing == [] then $request | (.spec | ., .nodes[] | .postgres_version | strings) |= nearest
+    | .spec |= allow_spock($request.spec)
   else {problem: ("it needs Postgres \($missing[0]) or a later minor version, but "
     + ($hosts | map("\(.id) has \(.versions | if . == [] then "none" else join(", ") end)") | join("; ")))} end

@@ -12,7 +12,8 @@ input as {$id, $spec} | input as $hosts | [inputs | objects] as $answers
 
   def judge_versions: ($spec | ., .nodes[] | .postgres_version | strings) as $version
     | $hosts[] | select(IN(.id; $spec.nodes[].host_ids[]) and .supported_pgedge_versions[0])
-    | [.supported_pgedge_versions[] | select(.spock_version == ($spec.spock_version // .spock_version)).postgres_version] as $offered
+    | [.supported_pgedge_versions[]
+      | select(.spock_version == ($spec.spock_version // .spock_version)).postgres_version] as $offered
     | select(IN($version; $offered[]) | not)
     | blocking("\(.id) lacks PostgreSQL \($version) with Spock \($spec.spock_version): install exactly that, and restart its Control Plane");
 

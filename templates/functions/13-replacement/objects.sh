@@ -4,16 +4,23 @@
 # Reads profiles as {NODE: PROFILE}, and adds the `objects` of each, or fails. See sql_describe_instance.
 add_objects() {
   local database="$1" database_name="$2"
-  local profiles schema_sql instance_sql node instance
+  local profiles instances instance schema_sql instance_sql
   profiles=$(cat)
+  instances=$(jq -r '.[].instance' <<<"${profiles}")
   schema_sql=$(sql_describe_schema)
   instance_sql=$(sql_describe_instance)
-  jq -r 'to_entries[] | "\(.key) \(.value.instance)"' <<<"${profiles}" | while read -r node instance; do
-    {
-      ask_instance "${database}" "${instance}" "${database_name}" "${schema_sql}" | jq -c .digests
-      ask_instance "${database}" "${instance}" "${database_name}" "${instance_sql}"
-    } | jq -sce --arg node "${node}" 'select(all) | {($node): {objects: add}}' || exit
-  done | jq -nc --slurpfile profiles <(echo "${profiles}") 'reduce inputs as $objects ($profiles[0]; . * $objects)'
+  ( # so that it waits for no other job
+    for instance in ${instances}; do
+      ask_instance "${database}" "${instance}" "${database_name}" "${schema_sql}" >"${SCRATCH}/schema.${instance}" &
+      ask_instance "${database}" "${instance}" "${database_name}" "${instance_sql}" >"${SCRATCH}/objects.${instance}" &
+    done
+    wait
+  )
+  for instance in ${instances}; do
+    jq -sce --arg id "${instance}" 'select(all) | {($id): (.[0].digests + .[1])}' "${SCRATCH}"/{schema,objects}."${instance}" \
+      || exit
+  done | jq -sc --slurpfile profiles <(echo "${profiles}") \
+    'add as $objects | $profiles[0] | map_values(.objects = $objects[.instance])'
 }
 
 # Prints a line for each object in which a copied node differs: see jq_compare_objects.

@@ -8,9 +8,8 @@ get_obstacles() {
   database=$(jq -r .id "${database_file}")
   name=$(jq -r .spec.database_name "${database_file}")
   if ((survivors > 0)) && can_query_database "${database_file}"; then
-    instances=$(jq -nr 'input.spec.nodes as $nodes | input.instances[]? | . as $instance
-      | select(any($nodes[]; .name == $instance.node_name and .source_node == null and IN(.host_ids[]; $instance.host_id))).id' \
-      "${request_file}" "${database_file}")
+    instances=$(jq -nr '[input.spec.nodes[] | select(.source_node | not) | [.name] + (.host_ids[] | [.])] as $kept
+      | input.instances[]? | select(IN([.node_name, .host_id]; $kept[])).id' "${request_file}" "${database_file}")
   fi
   has_scripts=$(api_query /v1/openapi.json 'any(.. | objects; has("post_init"))' 2>/dev/null) || has_scripts=null
   sql=$(sql_find_obstacles)
@@ -18,7 +17,8 @@ get_obstacles() {
     jq -c --arg id "${database}" '{$id, spec}' "${request_file}"
     echo "${HOST_ENTRIES}"
     for instance in ${instances}; do ask_instance "${database}" "${instance}" "${name}" "${sql}"; done
-  } | jq_list_obstacles -nc --argjson survivors "${survivors}" --argjson has_scripts "${has_scripts}" --arg host "${HOST}"
+  } | jq_list_obstacles -nc --argjson survivors "${survivors}" --argjson has_scripts "${has_scripts}" \
+    --arg host "${HOST}"
 }
 
 # Reads the result of get_obstacles.

@@ -9,6 +9,16 @@ get_node_to_rebuild() {
   if [[ -n "${node}" ]] && ! has_marker "dropped.${database}.${node}"; then echo "${node}"; fi
 }
 
+# The same command may be run again and again, so --rebuild works only once for a node.
+warn_if_rebuilt() {
+  local database="$1"
+  local node
+  node=$(get_named_node --rebuild "${database}")
+  if [[ -z "${node}" ]]; then return 0; fi
+  warn "node ${node} of database ${database} has been rebuilt before, and stays. To rebuild it again, first run: \
+rm ${DATA_DIR}/${RUN_DIR}/dropped.${database}.${node}"
+}
+
 # The spec lacks the node from the moment that its removal is sent. Until then, the node may have outgrown its dump.
 is_set_aside() {
   local database="$1" node="$2"

@@ -140,7 +140,11 @@ plan_removal() {
   rebuilt=$(get_node_to_rebuild "${database}")
   build_removal_request "${hosts}" "${rebuilt}" <"${directory}/request.json" >"${directory}/removal.json"
   # Rarely: --rebuild is given
-  if [[ -n "${rebuilt}" ]]; then require_rebuildable_node "${database}" "${rebuilt}"; fi
+  if [[ -n "${rebuilt}" ]]; then
+    require_rebuildable_node "${database}" "${rebuilt}"
+  else
+    warn_if_rebuilt "${database}"
+  fi
   require_valid_update "${database}" "${directory}/removal.json" "${hosts}" "${fix_for_lost_host}"
   require_way_back "${database}" "${hosts}"
 }

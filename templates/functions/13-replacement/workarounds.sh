@@ -33,7 +33,7 @@ correct_slots() {
   peers=$(jq -Rsc '[scan("[^,\n]+")]' <<<"${nodes}")
   sql=$(sql_correct_slots peers="${peers}")
   # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a new node's slots the names that Spock asks for)
-  # Irreversible: psql SELECT pg_drop_replication_slot(...) (those that the Control Plane has left behind for these nodes)
+  # Irreversible: psql SELECT pg_drop_replication_slot(...) (those that the Control Plane has left for these nodes)
   change_primaries "${database}" "${sql}" || warn "could not correct the slots of database ${database}: plan-recovery/log says why"
 }
 
@@ -43,7 +43,8 @@ must_wait_for_hosts() {
   local directory retired awaited
   directory=$(get_database_directory "${database}")
   retired=$(read_etcd get --prefix --keys-only plan-recovery/retired/) || exit
-  awaited=$(jq_list_awaited_hosts -nr --arg hosts "${hosts}" --arg retired "${retired}" "${directory}"/{request,record}.json)
+  awaited=$(jq_list_awaited_hosts -nr --arg hosts "${hosts}" --arg retired "${retired}" \
+    "${directory}"/{request,record}.json)
   if [[ -z "${awaited}" ]]; then return 1; fi
   info "Database ${database} gets its nodes back once ${awaited} has joined too: with its name, they can only be added together"
 }

@@ -31,8 +31,9 @@ test('the rehearsal names each obstacle, and a healthy database has none', async
     'n1',
     `${locally} SET allow_in_place_tablespaces = on; CREATE TABLESPACE fast LOCATION '';
     ALTER TABLE shops SET TABLESPACE fast;
-    DELETE FROM spock.replication_set_table WHERE set_reloid = 'regions_0'::regclass;
-    UPDATE spock.replication_set_table SET set_att_list = '{id,upper}' WHERE set_reloid = 'films'::regclass`,
+    DELETE FROM spock.replication_set_table WHERE set_reloid = 'regions'::regclass;
+    ALTER TABLE shops ADD opened timestamptz CHECK (opened < now());
+    UPDATE spock.replication_set_table SET set_att_list = '{upper}' WHERE set_reloid = 'films'::regclass`,
   );
   expectExit(
     await call('rehearse', rehearse),
@@ -40,9 +41,12 @@ test('the rehearsal names each obstacle, and a healthy database has none', async
     'cannot rebuild a node: public.shops is in the tablespace fast',
     'shops_region_fkey of public.shops refers to public.regions',
     'the column list of public.films names the generated column upper',
+    'the column list of public.films lacks the required column id',
+    'may fail to rebuild a node: public.regions_0 is not copied',
+    'shops_opened_check of public.shops calls now',
     'unrebuildable: db1.',
   );
-  expect(read('plan-recovery/obstacles')).toBe('db1 3 4\n');
+  expect(read('plan-recovery/obstacles')).toBe('db1 4 7\n');
 });
 
 test('a node that could not be copied again is dropped only if its host is retired', async () => {

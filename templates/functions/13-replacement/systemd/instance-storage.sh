@@ -4,6 +4,6 @@ get_instance_storage() {
   directory=$(jq -r '.systemd.instance_data_dir // empty' "${CONFIG_FILE}") || directory=''
   if [[ -z "${directory}" && -d /var/lib/postgresql ]]; then directory='/var/lib/postgresql'; fi
   directory="${directory:-/var/lib/pgsql}"
-  until [[ -d "${directory}" ]]; do directory=$(dirname -- "${directory}"); done
-  echo "${directory}"
+  while [[ "${directory}" == */* && ! -d "${directory}" ]]; do directory="${directory%/*}"; done
+  echo "${directory:-/}"
 }
