@@ -274,7 +274,12 @@ test('after a timeout, the next run waits for the same update', {
 
 test('a copy is waited for while it grows, and reported when it stalls', async () => {
   const { cluster, call, read } = await startHost();
-  const record = { created_at: cluster.database.created_at, hosts: {}, copied: ['n2'] };
+  const record = {
+    created_at: cluster.database.created_at,
+    hosts: {},
+    copied: ['n2'],
+    update: { kind: 'addition' },
+  };
   cluster.etcd.set('plan-recovery/removed/db1', JSON.stringify(record));
   cluster.task = { status: 'running' };
   const path = '/v1/databases/db1/tasks/t';
@@ -564,12 +569,20 @@ test('a copy that has failed is cancelled at once, with its cause, and the same 
   cluster.task = { status: 'running' };
   cluster.onRequest = (request) => {
     if (request.endsWith('/cancel')) cluster.task = { status: 'canceled' };
-    else if (request === withdrawal && cluster.changes[1]) cluster.task = { status: 'completed' };
   };
   const failure = await reAdd();
   expectExit(failure, 1, 'n2 is not receiving, and has logged: the cause; its effect', 'Cancelled');
   expect(failure.output).not.toContain('no progress');
-  cluster.postgres = {};
+  // The failed node is still there while it is being deleted.
+  let polls = 0;
+  cluster.onRequest = (request) => {
+    if (request === withdrawal) cluster.task = { status: 'running' };
+    else if (cluster.task.status === 'running' && request.endsWith('/tasks/t') && ++polls > 2) {
+      cluster.task = { status: 'completed' };
+      cluster.database.state = 'available';
+      cluster.postgres = {};
+    }
+  };
   expectExit(await reAdd(), 0, 'Delete what the failed attempt has added', 'Opening node n2');
 });
 

@@ -45,7 +45,10 @@ test('a task is left alone if its workflow is alive, or cannot be found', async 
 });
 
 const encode = (value: object) => btoa(JSON.stringify(value));
-const resource = (id: string) => ({ identifier: { type: 'dir', id }, attributes: 'secret-1' });
+const resource = (id: string) => ({
+  identifier: { type: id === 'wait' ? 'database.wait_for_sync_event' : 'dir', id },
+  attributes: 'secret-1',
+});
 
 function started(seid: number, type: string, id: string, existing: readonly string[]) {
   const dir = Object.fromEntries(existing.map((each) => [each, resource(each)]));
@@ -71,6 +74,7 @@ async function startWithHistory(status: string) {
     started(4, 'delete', 'deleted', existing),
     started(5, 'delete', 'half-deleted', existing),
     started(6, 'update', 'half-updated', existing),
+    started(7, 'create', 'wait', existing),
     finished(4, 'delete', 'deleted'),
     finished(2, 'create', 'created'),
     { seid: 7, attr: { result: encode({}) } },

@@ -1830,15 +1830,16 @@ get_task_progress() {
   jq_describe_task_progress -nr --arg amounts "${amounts}" "${SCRATCH}"/{task-log,copies}.json 2>/dev/null
 }
 
-# Reads the Patroni keys of a database, and prints an array with each new `node` that answers: see sql_copy_state.
+# Reads the Patroni keys of a database, and prints an array with each `node` of a running addition that answers: see
+# sql_copy_state.
 get_node_copies() {
   local database="$1"
   local directory name sql node primary
   directory=$(get_database_directory "${database}")
   name=$(jq -r .spec.database_name "${directory}/database.json")
   sql=$(sql_copy_state)
-  jq -nr 'input.copied as $nodes | input | $nodes[]? as $node | "\($node) \(.["\($node)/leader"] | values)"' \
-    "${directory}/record.json" - | while read -r node primary; do
+  jq -nr '[input | select(.update.kind == "addition").copied[]?] as $nodes
+    | input | $nodes[] as $node | "\($node) \(.["\($node)/leader"] | values)"' "${directory}/record.json" - | while read -r node primary; do
     ask_instance "${database}" "${primary}" "${name}" "${sql}" | jq -c --arg node "${node}" 'objects | .node = $node'
   done | jq -sc .
 }
@@ -2735,7 +2736,8 @@ jq_rebuild_resource_state() {
     def record($change): ["resources", ($change.resource.identifier | .type, .id)] as $path
       | if $change.type == "delete" then delpaths([$path]) else setpath($path; $change.resource) end;
 
-    def as_failed: select(.type != "delete")
+    # A wait creates nothing. If it were recorded, the next update would begin by repeating it, forever.
+    def as_failed: select(.type != "delete" and .resource.identifier.type != "database.wait_for_sync_event")
       | .resource += {error: "plan-recovery: its task was cancelled", needs_recreate: (.type == "create")};
 
     reduce (inputs.event | .seid |= tostring) as $event ({};

@@ -8,7 +8,8 @@ def decode: @base64d | fromjson;
 def record($change): ["resources", ($change.resource.identifier | .type, .id)] as $path
   | if $change.type == "delete" then delpaths([$path]) else setpath($path; $change.resource) end;
 
-def as_failed: select(.type != "delete")
+# A wait creates nothing. If it were recorded, the next update would begin by repeating it, forever.
+def as_failed: select(.type != "delete" and .resource.identifier.type != "database.wait_for_sync_event")
   | .resource += {error: "plan-recovery: its task was cancelled", needs_recreate: (.type == "create")};
 
 reduce (inputs.event | .seid |= tostring) as $event ({};

@@ -212,7 +212,7 @@ test('a copy gets its settings and grants back, and what else only the lost node
   for (const node of ['n1', 'n2'] as const) {
     sql(
       node,
-      `${locally} ALTER DATABASE app SET search_path = "$user", "My, Schema", public, spock;
+      `${locally} ALTER DATABASE app SET search_path = "$user", "My, Schema", public, spock, pg_catalog;
       ALTER ROLE pgedge IN DATABASE app SET work_mem = '${node.slice(1)}MB'; ALTER DATABASE app SET lock_timeout = '7s';
       ALTER DATABASE app SET app.token = 'secret-1'; REVOKE CONNECT ON DATABASE app FROM PUBLIC`,
     );
@@ -230,7 +230,7 @@ test('a copy gets its settings and grants back, and what else only the lost node
 
   expectExit(await call('re-add-host-1', 'complete_node db1 n2'), 0);
   expect(sql('n2', 'SHOW search_path; SHOW work_mem; SHOW lock_timeout; SHOW jit')).toBe(
-    '"$user", "My, Schema", public, spock\n2MB\n8s\non',
+    '"$user", "My, Schema", public, spock, pg_catalog\n2MB\n8s\non',
   );
   expect(sql('n2', "SELECT has_database_privilege('public', 'app', 'CONNECT')")).toBe('f');
   expect(read('plan-recovery/repairs/db1').trim().split('\n')).toEqual([

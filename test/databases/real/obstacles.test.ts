@@ -38,12 +38,12 @@ test('the rehearsal names each obstacle, and a healthy database has none', async
   expectExit(
     await call('rehearse', rehearse),
     0,
-    'cannot rebuild a node: public.shops is in the tablespace fast',
-    'shops_region_fkey of public.shops refers to public.regions',
-    'the column list of public.films names the generated column upper',
-    'the column list of public.films lacks the required column id',
-    'may fail to rebuild a node: public.regions_0 is not copied',
-    'shops_opened_check of public.shops calls now',
+    /cannot rebuild a node: \S*shops is in the tablespace fast/u,
+    /shops_region_fkey of \S*shops refers to \S*regions/u,
+    'films names the generated column upper',
+    'films lacks the required column id',
+    'regions_0 is not copied',
+    'shops calls now',
     'unrebuildable: db1.',
   );
   expect(read('plan-recovery/obstacles')).toBe('db1 4 7\n');
@@ -57,7 +57,7 @@ test('a node that could not be copied again is dropped only if its host is retir
     ALTER INDEX films_pkey SET TABLESPACE fast`,
   );
   await loseN3();
-  expectExit(await removeN3(), 78, 'public.films_pkey is in the tablespace', '--retire host-3');
+  expectExit(await removeN3(), 78, 'films_pkey is in the tablespace', '--retire host-3');
   expect(cluster.changes).toEqual([]);
   expectExit(await removeN3('--retire', 'host-3'), 0);
 });

@@ -10,7 +10,10 @@ import { installPostgres } from './machines.ts';
 import { assertRecovered, copyBundle, type Incident, runScript } from './operator.ts';
 
 const schema = `create table orders (id uuid primary key default gen_random_uuid(),
-  label text generated always as (upper(id::text)) stored)`;
+  label text generated always as (upper(id::text)) stored);
+  create table lines (id int primary key, parent uuid references orders)`;
+const orphan =
+  'set session_replication_role = replica; insert into lines values (1, gen_random_uuid())';
 const insert = 'insert into orders default values';
 
 export async function replaceHostWithNode(incident: Incident): Promise<void> {
@@ -30,6 +33,12 @@ export async function replaceHostWithNode(incident: Incident): Promise<void> {
   await enableControlPlane(cluster, replaced);
   await copyBundle(cluster, replaced);
   await runScript(incident, replaced, 'recover.sh --yes');
+
+  await runSql(survivor, orphan);
+  const failure = await runScript(incident, survivor, 'recover.sh --yes', 1);
+  assert.match(failure, /n3 is not receiving.* violates foreign key constraint/u);
+  note('the failed copy was reported with its cause');
+  await runSql(survivor, 'delete from lines');
 
   let isFinished = false;
   const addition = runScript(incident, survivor, 'recover.sh --yes').finally(() => {
