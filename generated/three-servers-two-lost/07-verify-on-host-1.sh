@@ -3367,6 +3367,7 @@ SQL
 # ==== 13. Replacement =================================================================================================
 # Takes destroyed hosts out of their databases and the cluster, and gives their replacements the nodes back. A database without a
 # surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
+# One check says whether that can work, for the rehearsal, the removal and the addition.
 #
 # State in plan-recovery/, on disk or in etcd: retired
 

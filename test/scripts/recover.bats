@@ -99,7 +99,7 @@ load case
   recovered host-3 'Log in to host-2' --swarm-token-file /root/manager-token
   recovered host-2 'Log in to host-1' --swarm-token-file /root/manager-token
   refute_output --partial '--writes-paused'
-  fault 'curl */v1/openapi.json' answer '{}' 1
+  fault 'curl */v1/openapi.json' answer '{}' 2
   recover host-1 --yes
   assert_refuses 3 'add --writes-paused'
   assert_output --partial '3 of 3 servers are voting members'

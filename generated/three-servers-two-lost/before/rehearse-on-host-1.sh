@@ -2641,6 +2641,7 @@ jq_list_query_options() {
 # ==== 13. Replacement =================================================================================================
 # Takes destroyed hosts out of their databases and the cluster, and gives their replacements the nodes back. A database without a
 # surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
+# One check says whether that can work, for the rehearsal, the removal and the addition.
 
 # == obstacles.sh
 # Could a node of this database be rebuilt, or restored? The rehearsal asks that on a calm day, the removal before it
@@ -2649,7 +2650,7 @@ jq_list_query_options() {
 # Prints {obstacles, needs}: see sql_find_obstacles. Only the instances on the hosts of the request are asked.
 get_obstacles() {
   local database_file="$1" request_file="$2" survivors="$3"
-  local database name instances='' instance sql has_scripts
+  local database name instances='' instance sql has_scripts offset
   database=$(jq -r .id "${database_file}")
   name=$(jq -r .spec.database_name "${database_file}")
   if ((survivors > 0)) && can_query_database "${database_file}"; then
@@ -2657,13 +2658,14 @@ get_obstacles() {
       | input.instances[]? | select(IN([.node_name, .host_id]; $kept[])).id' "${request_file}" "${database_file}")
   fi
   has_scripts=$(api_query /v1/openapi.json 'any(.. | objects; has("post_init"))' 2>/dev/null) || has_scripts=null
+  offset=$(get_control_plane_offset)
   sql=$(sql_find_obstacles)
   {
     jq -c --arg id "${database}" '{$id, spec}' "${request_file}"
     echo "${HOST_ENTRIES}"
     for instance in ${instances}; do ask_instance "${database}" "${instance}" "${name}" "${sql}"; done
   } | jq_list_obstacles -nc --argjson survivors "${survivors}" --argjson has_scripts "${has_scripts}" \
-    --arg host "${HOST}"
+    --arg offset "${offset}" --arg host "${HOST}"
 }
 
 # Reads the result of get_obstacles.
@@ -2675,10 +2677,16 @@ warn_of_obstacles() {
     | while read -r text; do warn "database ${database} ${text}"; done
 }
 
+# == swarm/host.sh
+
+# Its container has no time zone.
+get_control_plane_offset() { echo '+0000'; }
+
 # == find-obstacles.sql
 
 # What would keep a new node from being copied from this one, as `obstacles`: [{text, is_blocking}]. One that is not
-# blocking may not strike. It reads only the catalogs. `needs` is what the new node's host has to have installed.
+# blocking may not strike. It reads only the catalogs. `needs` is what the new node's host has to have installed,
+# and `offset` that of the session's time zone.
 sql_find_obstacles() {
   cat <<'SQL'
     WITH members AS (
@@ -2747,6 +2755,7 @@ sql_find_obstacles() {
       'obstacles', ARRAY(
         SELECT jsonb_build_object('text', text, 'is_blocking', true) FROM blocking
         UNION SELECT jsonb_build_object('text', text, 'is_blocking', false) FROM risks),
+      'offset', to_char(now(), 'TZHTZM'),
       'needs', ('PostgreSQL ' || split_part(current_setting('server_version'), ' ', 1)) || ARRAY(
         SELECT extname || ' ' || extversion FROM pg_extension WHERE extname <> 'plpgsql' ORDER BY extname))
 SQL
@@ -2755,7 +2764,8 @@ SQL
 # == list-obstacles.jq
 
 # Reads a database, the host entries, and the answers of its instances to sql_find_obstacles. Prints the same for the
-# database, if a node is added next to $survivors others. $has_scripts is false before Control Plane 0.8.
+# database, if a node is added next to $survivors others. $has_scripts is false before Control Plane 0.8, and
+# $offset is that of its time zone.
 jq_list_obstacles() {
   jq '
     def blocking($text): {$text, is_blocking: true};
@@ -2778,10 +2788,16 @@ jq_list_obstacles() {
       def judge_control_plane: select($has_scripts == false)
         | risk("before 0.8, the Control Plane copies only the roles in database_users, and restores no partitioned table or row filter: upgrade it");
 
+      # It tells a third node where to resume by a local time without its zone.
+      def judge_time_zone: select($survivors > 1) | $answers[].offset | select(. != null and . != $offset)
+        | risk("the time zone of Postgres is \(.) and that of the Control Plane \($offset), so a copy can wait for hours: "
+          + "give all hosts one time zone, and run ALTER ROLE pgedge SET timezone to it on each node");
+
       def judge_silence: select($survivors > 0 and $answers == [])
         | risk("its schema could not be checked, because no instance answers \($host)");
 
-    {obstacles: ([judge_name, judge_versions, judge_control_plane, judge_silence, $answers[].obstacles[]]
+    {obstacles: ([judge_name, judge_versions, judge_control_plane, judge_time_zone, judge_silence,
+      $answers[].obstacles[]]
       | unique | sort_by(.is_blocking | not)), needs: ([$answers[].needs[]] | unique)}' "$@"
 }
 

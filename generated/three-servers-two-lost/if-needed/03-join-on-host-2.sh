@@ -2014,6 +2014,7 @@ require_free_address() {
 # ==== 13. Replacement =================================================================================================
 # Takes destroyed hosts out of their databases and the cluster, and gives their replacements the nodes back. A database without a
 # surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
+# One check says whether that can work, for the rehearsal, the removal and the addition.
 #
 # State in $RUN_DIR: cleared
 # State in plan-recovery/, on disk or in etcd: removed
@@ -2132,7 +2133,7 @@ set_old_instances_aside() {
   done
 }
 
-# == swarm/instance-storage.sh
+# == swarm/host.sh
 
 # Prints the directory below which this host will keep its instances.
 get_instance_storage() { echo "${DATA_DIR}"; }

@@ -58,7 +58,6 @@
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if --release is given]  @mark_database_failed:6
 #       etcdctl put <key root>/resource_state/$database  (bypasses the API, to record what that task has changed)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if the last update was cancelled]  @save_cancelled_work:17
 #       etcdctl put plan-recovery/removed/$database  [rarely, if the recovery host is a new machine, or a node is rebuilt]  @edit_removal_record:7
-#     ! GET http://192.168.104.1:3000/v1/databases/<database>/tasks/<task>/cancel  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if the copy of a node fails]  @cancel_task:4
 #       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [if a node is copied from an idle database]  @commit_empty_transaction:6
@@ -74,7 +73,6 @@
 #       etcdctl put plan-recovery/removed/$database  [rarely, if an earlier attempt has failed]  @edit_removal_record:7
 #       docker service rm plan-recovery-query-<database>  [rarely, if an earlier attempt has failed]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if an earlier attempt has failed]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
-#     ! GET http://192.168.104.1:3000/v1/databases/<database>/tasks/<task>/cancel  [rarely, if an earlier attempt has failed]  [rarely, if the copy of a node fails]  @cancel_task:4
 #       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [rarely, if an earlier attempt has failed]  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if an earlier attempt has failed]  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [rarely, if an earlier attempt has failed]  [if a node is copied from an idle database]  @commit_empty_transaction:6
@@ -83,7 +81,6 @@
 #       etcdctl put plan-recovery/removed/$database  [if the database has backups]  @edit_removal_record:7
 #       docker service rm plan-recovery-query-<database>  [if the database has backups]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [if the database has backups]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
-#     ! GET http://192.168.104.1:3000/v1/databases/<database>/tasks/<task>/cancel  [if the database has backups]  [rarely, if the copy of a node fails]  @cancel_task:4
 #       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [if the database has backups]  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [if the database has backups]  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if the database has backups]  [if a node is copied from an idle database]  @commit_empty_transaction:6
@@ -100,11 +97,11 @@
 #       etcdctl put <key root>/databases/$database  (bypasses the API, to mark it as failed)  [rarely, if --release is given]  @mark_database_failed:6
 #       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
-#     ! GET http://192.168.104.1:3000/v1/databases/<database>/tasks/<task>/cancel  [rarely, if the copy of a node fails]  @cancel_task:4
 #       etcdctl put <key root>/databases/<database>  (bypasses the API, to mark it as failed)  [rarely, if the Control Plane has stopped working on a task]  @mark_database_failed:6
 #       etcdctl put <key root>/tasks_v2/<task>  (bypasses the API, to mark it as cancelled)  [rarely, if the Control Plane has stopped working on a task]  @cancel_abandoned_task:11
 #       psql SELECT pg_logical_emit_message(...)  (an empty transaction, which a copy waits for)  [if a node is copied from an idle database]  @commit_empty_transaction:6
 #       psql CHECKPOINT  (on a primary, if the copy of a new replica is waiting for one)  [if a replica is copied]  @end_wait_for_checkpoint:8
+#     ! GET http://192.168.104.1:3000/v1/databases/<database>/tasks/<task>/cancel  [rarely, if the copy of a node fails]  @cancel_task:4
 #       psql SELECT pg_copy_logical_replication_slot(...)  (gives a new node's slots the names that Spock asks for)  [rarely, if Spock spells the database's name differently]  @correct_slots:11
 #     ! psql SELECT pg_drop_replication_slot(...)  (those that the Control Plane has left for these nodes)  [rarely, if Spock spells the database's name differently]  @correct_slots:12
 #       docker service rm plan-recovery-query-$database  [rarely, if Spock spells the database's name differently]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
@@ -1764,12 +1761,13 @@ run_api_task() {
   jq -r '.task.task_id // empty' "${response_file}"
 }
 
-# Waits for as long as the task makes progress. It is stalled after DEADLINE_TASK seconds without any.
+# Waits for as long as the task makes progress. It is stalled after DEADLINE_TASK seconds without any. The
+# watcher is a function that looks at each report of progress, and may exit.
 wait_for_task() {
-  local subject="$1" path="$2" database="${3:-}"
+  local subject="$1" path="$2" database="${3:-}" watcher="${4:-true}"
   local period remedy="cancel it with GET ${path}/cancel"
   if [[ -n "${database}" ]] && ! is_released "${database}"; then remedy="add --release ${database}"; fi
-  if ! follow_task "${subject}" "${path}" "${database}"; then
+  if ! follow_task "${subject}" "${path}" "${database}" "${watcher}"; then
     die 75 "timed out waiting for ${subject}: ${LAST_STATE}" \
       "run this script again to keep waiting. If GET ${path}/log shows that it is stuck, ${remedy}"
   fi
@@ -1780,7 +1778,7 @@ wait_for_task() {
 # Fails if the task stalls, and says why in LAST_STATE. A copy that never catches up with a busy source seems to make
 # progress, so it also fails after a day.
 follow_task() {
-  local subject="$1" path="$2" database="$3"
+  local subject="$1" path="$2" database="$3" watcher="$4"
   local started elapsed status sample progress='' progressed=0 next_report=5
   local -a earlier_samples=()
   started=$(get_uptime)
@@ -1794,8 +1792,7 @@ follow_task() {
         progressed="${elapsed}"
       fi
       LAST_STATE="${status}${progress:+, ${progress}}"
-      # Rarely: the copy of a node fails
-      check_node_copies "${path}" "${database}"
+      "${watcher}" "${path}" "${database}"
       if ((elapsed - progressed >= 60)); then
         LAST_STATE+=", no progress for $((elapsed - progressed)) s"
         # Rarely: the Control Plane has stopped working on a task
@@ -1842,34 +1839,6 @@ get_node_copies() {
     | input | $nodes[] as $node | "\($node) \(.["\($node)/leader"] | values)"' "${directory}/record.json" - | while read -r node primary; do
     ask_instance "${database}" "${primary}" "${name}" "${sql}" | jq -c --arg node "${node}" 'objects | .node = $node'
   done | jq -sc .
-}
-
-# The Control Plane waits forever for a copy that has failed. Adds to LAST_STATE why a copy is interrupted, or exits if
-# Spock cannot go on with it.
-check_node_copies() {
-  local path="$1" database="$2"
-  local causes
-  causes=$(jq -r 'map(select(.is_down) | "\(.node) is not receiving, and has logged: \(.errors[0] // "no error")"
-    + (.errors[1:] | map("; " + .) | add // "")) | join(". ")' "${SCRATCH}/copies.json")
-  if [[ -z "${causes}" ]]; then return 0; fi
-  LAST_STATE+=". ${causes}"
-  if ! jq -e 'any(.has_failed)' "${SCRATCH}/copies.json" >/dev/null; then return 0; fi
-  warn "database ${database}: ${causes}"
-  cancel_task "${database}" "${path##*/}"
-  die 1 "the copy of a node of database ${database} has failed, for the reason above" \
-    'remove the cause, then run this script again, which deletes the new node and copies it again'
-}
-
-cancel_task() {
-  local database="$1" task="$2"
-  local path="/v1/databases/${database}/tasks/${task}"
-  # Irreversible: GET ${RECOVERY_API}/v1/databases/${database}/tasks/<task>/cancel
-  if run api_get "${path}/cancel"; then
-    info "Cancelled task ${task} of database ${database}"
-    poll_until "${DEADLINE_ETCD}" "task ${task} to stop" finished probe_task "${path}" "${SCRATCH}/task.json" || true
-  else
-    warn "could not cancel task ${task} of database ${database}. Check GET ${path} before a replacement joins"
-  fi
 }
 
 # Reads the Patroni keys of a database, and prints NODE PRIMARY for each node that is getting a new replica.
@@ -3245,8 +3214,9 @@ SQL
 # ==== 13. Replacement =================================================================================================
 # Takes destroyed hosts out of their databases and the cluster, and gives their replacements the nodes back. A database without a
 # surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
+# One check says whether that can work, for the rehearsal, the removal and the addition.
 #
-# Sets: ADDITIONS, DATABASES, JOBS
+# Sets: ADDITIONS, DATABASES, JOBS, LAST_STATE
 # State in $RUN_DIR: dropped, dumped
 # State in plan-recovery/, on disk or in etcd: closed, log, retired
 
@@ -3596,7 +3566,7 @@ record_baseline() {
 # Prints {obstacles, needs}: see sql_find_obstacles. Only the instances on the hosts of the request are asked.
 get_obstacles() {
   local database_file="$1" request_file="$2" survivors="$3"
-  local database name instances='' instance sql has_scripts
+  local database name instances='' instance sql has_scripts offset
   database=$(jq -r .id "${database_file}")
   name=$(jq -r .spec.database_name "${database_file}")
   if ((survivors > 0)) && can_query_database "${database_file}"; then
@@ -3604,13 +3574,14 @@ get_obstacles() {
       | input.instances[]? | select(IN([.node_name, .host_id]; $kept[])).id' "${request_file}" "${database_file}")
   fi
   has_scripts=$(api_query /v1/openapi.json 'any(.. | objects; has("post_init"))' 2>/dev/null) || has_scripts=null
+  offset=$(get_control_plane_offset)
   sql=$(sql_find_obstacles)
   {
     jq -c --arg id "${database}" '{$id, spec}' "${request_file}"
     echo "${HOST_ENTRIES}"
     for instance in ${instances}; do ask_instance "${database}" "${instance}" "${name}" "${sql}"; done
   } | jq_list_obstacles -nc --argjson survivors "${survivors}" --argjson has_scripts "${has_scripts}" \
-    --arg host "${HOST}"
+    --arg offset "${offset}" --arg host "${HOST}"
 }
 
 # Reads the result of get_obstacles.
@@ -4035,7 +4006,7 @@ add_database_hosts() {
     query='force_update=true'
   fi
   # Change: POST ${RECOVERY_API}/v1/databases/${database} (with force_update, if nothing could be marked)
-  update_database "${database}" addition "${query}"
+  update_database "${database}" addition "${query}" check_node_copies
   record_addition "${database}" "${hosts}" "${voters}"
 }
 
@@ -4569,6 +4540,11 @@ die_diverged() {
     "follow the advice above. To remove them and leave the rows as they are, add --accept-divergence ${database}"
 }
 
+# == swarm/host.sh
+
+# Its container has no time zone.
+get_control_plane_offset() { echo '+0000'; }
+
 # == updates.sh
 # Updates databases through the API: several at a time, and each update only once.
 
@@ -4610,7 +4586,7 @@ wait_for_jobs() {
 # Sends a request and waits for its task. An update can outlast the script, so the next run waits for the same one.
 # The kind is removal, addition, withdrawal or opening. The note stays in the record until the caller deletes it.
 update_database() {
-  local database="$1" kind="$2" query="$3"
+  local database="$1" kind="$2" query="$3" watcher="${4:-}"
   local directory task
   directory=$(get_database_directory "${database}")
   task=$(find_update_to_resume "${database}" "${kind}")
@@ -4627,7 +4603,7 @@ update_database() {
     edit_removal_record "${database}" --arg task "${task}" '.update.task = $task'
     get_stored_value "/database_specs/${database}" >"${directory}/stored.json"
   fi
-  wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}" "${database}"
+  wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}" "${database}" "${watcher}"
   forget_instance_access "${database}"
   # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
@@ -4710,6 +4686,35 @@ release_database() {
     || die_unreadable "${database}"
   for task in ${tasks}; do cancel_task "${database}" "${task}"; done
   mark_database_failed "${database}"
+}
+
+# The Control Plane waits forever for a copy that has failed. Adds to LAST_STATE why a copy is interrupted, or exits if
+# Spock cannot go on with it.
+check_node_copies() {
+  local path="$1" database="$2"
+  local causes
+  causes=$(jq -r 'map(select(.is_down) | "\(.node) is not receiving, and has logged: \(.errors[0] // "no error")"
+    + (.errors[1:] | map("; " + .) | add // "")) | join(". ")' "${SCRATCH}/copies.json")
+  if [[ -z "${causes}" ]]; then return 0; fi
+  LAST_STATE+=". ${causes}"
+  if ! jq -e 'any(.has_failed)' "${SCRATCH}/copies.json" >/dev/null; then return 0; fi
+  warn "database ${database}: ${causes}"
+  # Rarely: the copy of a node fails
+  cancel_task "${database}" "${path##*/}"
+  die 1 "the copy of a node of database ${database} has failed, for the reason above" \
+    'remove the cause, then run this script again, which deletes the new node and copies it again'
+}
+
+cancel_task() {
+  local database="$1" task="$2"
+  local path="/v1/databases/${database}/tasks/${task}"
+  # Irreversible: GET ${RECOVERY_API}/v1/databases/${database}/tasks/<task>/cancel
+  if run api_get "${path}/cancel"; then
+    info "Cancelled task ${task} of database ${database}"
+    poll_until "${DEADLINE_ETCD}" "task ${task} to stop" finished probe_task "${path}" "${SCRATCH}/task.json" || true
+  else
+    warn "could not cancel task ${task} of database ${database}. Check GET ${path} before a replacement joins"
+  fi
 }
 
 # == workarounds.sh
@@ -5069,7 +5074,8 @@ jq_find_full_disks() {
 # == find-obstacles.sql
 
 # What would keep a new node from being copied from this one, as `obstacles`: [{text, is_blocking}]. One that is not
-# blocking may not strike. It reads only the catalogs. `needs` is what the new node's host has to have installed.
+# blocking may not strike. It reads only the catalogs. `needs` is what the new node's host has to have installed,
+# and `offset` that of the session's time zone.
 sql_find_obstacles() {
   cat <<'SQL'
     WITH members AS (
@@ -5138,6 +5144,7 @@ sql_find_obstacles() {
       'obstacles', ARRAY(
         SELECT jsonb_build_object('text', text, 'is_blocking', true) FROM blocking
         UNION SELECT jsonb_build_object('text', text, 'is_blocking', false) FROM risks),
+      'offset', to_char(now(), 'TZHTZM'),
       'needs', ('PostgreSQL ' || split_part(current_setting('server_version'), ' ', 1)) || ARRAY(
         SELECT extname || ' ' || extversion FROM pg_extension WHERE extname <> 'plpgsql' ORDER BY extname))
 SQL
@@ -5214,7 +5221,8 @@ jq_list_missing_redundancy() {
 # == list-obstacles.jq
 
 # Reads a database, the host entries, and the answers of its instances to sql_find_obstacles. Prints the same for the
-# database, if a node is added next to $survivors others. $has_scripts is false before Control Plane 0.8.
+# database, if a node is added next to $survivors others. $has_scripts is false before Control Plane 0.8, and
+# $offset is that of its time zone.
 jq_list_obstacles() {
   jq '
     def blocking($text): {$text, is_blocking: true};
@@ -5237,10 +5245,16 @@ jq_list_obstacles() {
       def judge_control_plane: select($has_scripts == false)
         | risk("before 0.8, the Control Plane copies only the roles in database_users, and restores no partitioned table or row filter: upgrade it");
 
+      # It tells a third node where to resume by a local time without its zone.
+      def judge_time_zone: select($survivors > 1) | $answers[].offset | select(. != null and . != $offset)
+        | risk("the time zone of Postgres is \(.) and that of the Control Plane \($offset), so a copy can wait for hours: "
+          + "give all hosts one time zone, and run ALTER ROLE pgedge SET timezone to it on each node");
+
       def judge_silence: select($survivors > 0 and $answers == [])
         | risk("its schema could not be checked, because no instance answers \($host)");
 
-    {obstacles: ([judge_name, judge_versions, judge_control_plane, judge_silence, $answers[].obstacles[]]
+    {obstacles: ([judge_name, judge_versions, judge_control_plane, judge_time_zone, judge_silence,
+      $answers[].obstacles[]]
       | unique | sort_by(.is_blocking | not)), needs: ([$answers[].needs[]] | unique)}' "$@"
 }
 

@@ -23,12 +23,13 @@ run_api_task() {
   jq -r '.task.task_id // empty' "${response_file}"
 }
 
-# Waits for as long as the task makes progress. It is stalled after DEADLINE_TASK seconds without any.
+# Waits for as long as the task makes progress. It is stalled after DEADLINE_TASK seconds without any. The
+# watcher is a function that looks at each report of progress, and may exit.
 wait_for_task() {
-  local subject="$1" path="$2" database="${3:-}"
+  local subject="$1" path="$2" database="${3:-}" watcher="${4:-true}"
   local period remedy="cancel it with GET ${path}/cancel"
   if [[ -n "${database}" ]] && ! is_released "${database}"; then remedy="add --release ${database}"; fi
-  if ! follow_task "${subject}" "${path}" "${database}"; then
+  if ! follow_task "${subject}" "${path}" "${database}" "${watcher}"; then
     die 75 "timed out waiting for ${subject}: ${LAST_STATE}" \
       "run this script again to keep waiting. If GET ${path}/log shows that it is stuck, ${remedy}"
   fi
@@ -39,7 +40,7 @@ wait_for_task() {
 # Fails if the task stalls, and says why in LAST_STATE. A copy that never catches up with a busy source seems to make
 # progress, so it also fails after a day.
 follow_task() {
-  local subject="$1" path="$2" database="$3"
+  local subject="$1" path="$2" database="$3" watcher="$4"
   local started elapsed status sample progress='' progressed=0 next_report=5
   local -a earlier_samples=()
   started=$(get_uptime)
@@ -53,8 +54,7 @@ follow_task() {
         progressed="${elapsed}"
       fi
       LAST_STATE="${status}${progress:+, ${progress}}"
-      # Rarely: the copy of a node fails
-      check_node_copies "${path}" "${database}"
+      "${watcher}" "${path}" "${database}"
       if ((elapsed - progressed >= 60)); then
         LAST_STATE+=", no progress for $((elapsed - progressed)) s"
         # Rarely: the Control Plane has stopped working on a task
@@ -101,34 +101,6 @@ get_node_copies() {
     | input | $nodes[] as $node | "\($node) \(.["\($node)/leader"] | values)"' "${directory}/record.json" - | while read -r node primary; do
     ask_instance "${database}" "${primary}" "${name}" "${sql}" | jq -c --arg node "${node}" 'objects | .node = $node'
   done | jq -sc .
-}
-
-# The Control Plane waits forever for a copy that has failed. Adds to LAST_STATE why a copy is interrupted, or exits if
-# Spock cannot go on with it.
-check_node_copies() {
-  local path="$1" database="$2"
-  local causes
-  causes=$(jq -r 'map(select(.is_down) | "\(.node) is not receiving, and has logged: \(.errors[0] // "no error")"
-    + (.errors[1:] | map("; " + .) | add // "")) | join(". ")' "${SCRATCH}/copies.json")
-  if [[ -z "${causes}" ]]; then return 0; fi
-  LAST_STATE+=". ${causes}"
-  if ! jq -e 'any(.has_failed)' "${SCRATCH}/copies.json" >/dev/null; then return 0; fi
-  warn "database ${database}: ${causes}"
-  cancel_task "${database}" "${path##*/}"
-  die 1 "the copy of a node of database ${database} has failed, for the reason above" \
-    'remove the cause, then run this script again, which deletes the new node and copies it again'
-}
-
-cancel_task() {
-  local database="$1" task="$2"
-  local path="/v1/databases/${database}/tasks/${task}"
-  # Irreversible: GET ${RECOVERY_API}/v1/databases/${database}/tasks/<task>/cancel
-  if run api_get "${path}/cancel"; then
-    info "Cancelled task ${task} of database ${database}"
-    poll_until "${DEADLINE_ETCD}" "task ${task} to stop" finished probe_task "${path}" "${SCRATCH}/task.json" || true
-  else
-    warn "could not cancel task ${task} of database ${database}. Check GET ${path} before a replacement joins"
-  fi
 }
 
 # Reads the Patroni keys of a database, and prints NODE PRIMARY for each node that is getting a new replica.

@@ -1,5 +1,6 @@
 -- What would keep a new node from being copied from this one, as `obstacles`: [{text, is_blocking}]. One that is not
--- blocking may not strike. It reads only the catalogs. `needs` is what the new node's host has to have installed.
+-- blocking may not strike. It reads only the catalogs. `needs` is what the new node's host has to have installed,
+-- and `offset` that of the session's time zone.
 WITH members AS (
     SELECT set_reloid::oid AS id, coalesce(pg_partition_root(set_reloid), set_reloid)::oid AS root,
       every(set_row_filter IS NOT NULL) AS has_filter
@@ -66,5 +67,6 @@ SELECT jsonb_build_object(
   'obstacles', ARRAY(
     SELECT jsonb_build_object('text', text, 'is_blocking', true) FROM blocking
     UNION SELECT jsonb_build_object('text', text, 'is_blocking', false) FROM risks),
+  'offset', to_char(now(), 'TZHTZM'),
   'needs', ('PostgreSQL ' || split_part(current_setting('server_version'), ' ', 1)) || ARRAY(
     SELECT extname || ' ' || extversion FROM pg_extension WHERE extname <> 'plpgsql' ORDER BY extname))

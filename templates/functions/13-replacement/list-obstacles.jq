@@ -1,5 +1,6 @@
 # Reads a database, the host entries, and the answers of its instances to sql_find_obstacles. Prints the same for the
-# database, if a node is added next to $survivors others. $has_scripts is false before Control Plane 0.8.
+# database, if a node is added next to $survivors others. $has_scripts is false before Control Plane 0.8, and
+# $offset is that of its time zone.
 def blocking($text): {$text, is_blocking: true};
 def risk($text): {$text, is_blocking: false};
 
@@ -20,8 +21,14 @@ input as {$id, $spec} | input as $hosts | [inputs | objects] as $answers
   def judge_control_plane: select($has_scripts == false)
     | risk("before 0.8, the Control Plane copies only the roles in database_users, and restores no partitioned table or row filter: upgrade it");
 
+  # It tells a third node where to resume by a local time without its zone.
+  def judge_time_zone: select($survivors > 1) | $answers[].offset | select(. != null and . != $offset)
+    | risk("the time zone of Postgres is \(.) and that of the Control Plane \($offset), so a copy can wait for hours: "
+      + "give all hosts one time zone, and run ALTER ROLE pgedge SET timezone to it on each node");
+
   def judge_silence: select($survivors > 0 and $answers == [])
     | risk("its schema could not be checked, because no instance answers \($host)");
 
-{obstacles: ([judge_name, judge_versions, judge_control_plane, judge_silence, $answers[].obstacles[]]
+{obstacles: ([judge_name, judge_versions, judge_control_plane, judge_time_zone, judge_silence,
+  $answers[].obstacles[]]
   | unique | sort_by(.is_blocking | not)), needs: ([$answers[].needs[]] | unique)}

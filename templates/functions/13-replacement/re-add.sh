@@ -240,7 +240,7 @@ add_database_hosts() {
     query='force_update=true'
   fi
   # Change: POST ${RECOVERY_API}/v1/databases/${database} (with force_update, if nothing could be marked)
-  update_database "${database}" addition "${query}"
+  update_database "${database}" addition "${query}" check_node_copies
   record_addition "${database}" "${hosts}" "${voters}"
 }
 

@@ -38,7 +38,7 @@ wait_for_jobs() {
 # Sends a request and waits for its task. An update can outlast the script, so the next run waits for the same one.
 # The kind is removal, addition, withdrawal or opening. The note stays in the record until the caller deletes it.
 update_database() {
-  local database="$1" kind="$2" query="$3"
+  local database="$1" kind="$2" query="$3" watcher="${4:-}"
   local directory task
   directory=$(get_database_directory "${database}")
   task=$(find_update_to_resume "${database}" "${kind}")
@@ -55,7 +55,7 @@ update_database() {
     edit_removal_record "${database}" --arg task "${task}" '.update.task = $task'
     get_stored_value "/database_specs/${database}" >"${directory}/stored.json"
   fi
-  wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}" "${database}"
+  wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}" "${database}" "${watcher}"
   forget_instance_access "${database}"
   # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
@@ -138,4 +138,33 @@ release_database() {
     || die_unreadable "${database}"
   for task in ${tasks}; do cancel_task "${database}" "${task}"; done
   mark_database_failed "${database}"
+}
+
+# The Control Plane waits forever for a copy that has failed. Adds to LAST_STATE why a copy is interrupted, or exits if
+# Spock cannot go on with it.
+check_node_copies() {
+  local path="$1" database="$2"
+  local causes
+  causes=$(jq -r 'map(select(.is_down) | "\(.node) is not receiving, and has logged: \(.errors[0] // "no error")"
+    + (.errors[1:] | map("; " + .) | add // "")) | join(". ")' "${SCRATCH}/copies.json")
+  if [[ -z "${causes}" ]]; then return 0; fi
+  LAST_STATE+=". ${causes}"
+  if ! jq -e 'any(.has_failed)' "${SCRATCH}/copies.json" >/dev/null; then return 0; fi
+  warn "database ${database}: ${causes}"
+  # Rarely: the copy of a node fails
+  cancel_task "${database}" "${path##*/}"
+  die 1 "the copy of a node of database ${database} has failed, for the reason above" \
+    'remove the cause, then run this script again, which deletes the new node and copies it again'
+}
+
+cancel_task() {
+  local database="$1" task="$2"
+  local path="/v1/databases/${database}/tasks/${task}"
+  # Irreversible: GET ${RECOVERY_API}/v1/databases/${database}/tasks/<task>/cancel
+  if run api_get "${path}/cancel"; then
+    info "Cancelled task ${task} of database ${database}"
+    poll_until "${DEADLINE_ETCD}" "task ${task} to stop" finished probe_task "${path}" "${SCRATCH}/task.json" || true
+  else
+    warn "could not cancel task ${task} of database ${database}. Check GET ${path} before a replacement joins"
+  fi
 }

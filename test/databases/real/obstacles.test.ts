@@ -157,3 +157,9 @@ test('a slot that the Control Plane has misnamed gets the name that Spock asks f
   const slots = sql('n1', 'SELECT slot_name FROM pg_replication_slots').split('\n');
   expect(slots.sort()).toEqual([proper, 'spk_app_n1_sub_n1_n2'].sort());
 });
+
+test('a time zone that the Control Plane would misread is a risk, with three nodes', async () => {
+  const { sql, call } = await startNodes('n1', 'n2', 'n3');
+  sql('n2', "ALTER ROLE pgedge SET timezone = 'Asia/Kolkata'", 'postgres');
+  expectExit(await call('rehearse', rehearse), 0, 'is +0530 and that of the Control Plane +0000');
+});

@@ -25,6 +25,8 @@ export type ClusterOptions = {
   readonly ipv6?: boolean;
   /** Adds host-4, a client host, to the three servers. */
   readonly client?: boolean;
+  /** One time zone for all hosts. The Control Plane needs that to add a third node. */
+  readonly timeZone?: string;
 };
 
 export type SystemdCluster = Cluster & ClusterOptions & { readonly binary: string };
@@ -110,7 +112,7 @@ export async function enableControlPlane(cluster: SystemdCluster, host: Host): P
 }
 
 async function installHost(cluster: SystemdCluster, host: Host): Promise<void> {
-  const timeZone = timeZones[cluster.hosts.indexOf(host)] ?? 'UTC';
+  const timeZone = cluster.timeZone ?? timeZones[cluster.hosts.indexOf(host)] ?? 'UTC';
   await installSystem(host.machine, cluster.distribution, timeZone, cluster.binary);
   await bootMachine(host.machine);
 }

@@ -43,7 +43,12 @@ export const scenarios: readonly Scenario[] = [
   { name: 'second-day', distribution: 'debian', run: addServerAndUpgrade },
   { name: 'undo', distribution: 'debian', run: rollBack },
   { name: 'database', distribution: 'rhel', run: recoverWithDatabase },
-  { name: 'node-replaced', distribution: 'debian', run: replaceHostWithNode },
+  {
+    name: 'node-replaced',
+    distribution: 'debian',
+    timeZone: 'America/Los_Angeles',
+    run: replaceHostWithNode,
+  },
   { name: 'site-moved', distribution: 'debian', run: moveSiteWithDatabase },
   { name: 'moved-one-lost', distribution: 'debian', run: moveSiteAndLoseHost },
   { name: 'stale-backup', distribution: 'debian', run: restoreBackupFromBeforeFailover },

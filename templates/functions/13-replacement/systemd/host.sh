@@ -7,3 +7,5 @@ get_instance_storage() {
   while [[ "${directory}" == */* && ! -d "${directory}" ]]; do directory="${directory%/*}"; done
   echo "${directory:-/}"
 }
+
+get_control_plane_offset() { date +%z; }
