@@ -80,3 +80,13 @@ assert_metric() { assert_line "plan_$1{cluster=\"acme\",host=\"host-1\",$2} $3";
     assert_output '[350]'
   done
 }
+
+@test "a database that could not be rebuilt is a warning, which watch.sh exports" {
+  echo '{"databases": []}' >"${WORK}/api/v1/databases"
+  add_database shop '1 2 3' '{database_name: "my-shop"}'
+  rehearse 0 'a lost node of shop could NOT be rebuilt'
+  refute_output --partial 'This cluster could be recovered'
+  run bash "${WORK}/local/before/watch.sh" --metrics
+  assert_metric database_rebuild_obstacles 'database="shop"' 1
+  expect 1 'a lost node of database shop could not be rebuilt' before/watch.sh
+}
