@@ -127,7 +127,13 @@ test('a restored node rejects clients until it is complete, even if the opening 
   cluster.onRequest = (request) => {
     if (request === update) cluster.task = { status: 'failed' };
   };
-  expectExit(await restore(), 1, 'Opening node n1', 'the update of db1 failed');
+  expectExit(
+    await restore(),
+    1,
+    'Opening node n1',
+    'could not be restarted',
+    'the update of db1 failed',
+  );
   expect(read('plan-recovery/closed/db1')).toBe('n1\n');
   cluster.onRequest = () => {};
   cluster.task = { status: 'completed' };

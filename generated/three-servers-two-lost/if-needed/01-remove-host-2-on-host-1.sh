@@ -1906,6 +1906,15 @@ probe_service_task() {
   echo "${state%% *}"
 }
 
+# == swarm/instance-control.sh
+# Stops and starts the Postgres instances of a Swarm cluster, and reads the WAL of a stopped one.
+
+describe_restarting_instance() {
+  local instance="$1"
+  echo "run \"docker service ls -qf label=pgedge.instance.id=${instance}" \
+    "| xargs docker service update --force --no-resolve-image\""
+}
+
 # == swarm/subscriptions.sh
 
 # Spock's connection strings hold names on the database's own network, which follow a host that moves.
@@ -3730,7 +3739,17 @@ update_database() {
   forget_instance_access "${database}"
   # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
+  if [[ "${kind}" == 'opening' ]]; then advise_on_failed_opening "${database}"; fi
   require_completed_task "the update of ${database}"
+}
+
+# A node needs a restart to get its port back. On systemd, Patroni denies the Control Plane that unless localhost is ::1.
+advise_on_failed_opening() {
+  local database="$1"
+  local restart
+  if jq -e '.status == "completed"' "${SCRATCH}/task.json" >/dev/null; then return 0; fi
+  restart=$(describe_restarting_instance INSTANCE)
+  warn "if the error below is that an instance of database ${database} could not be restarted, log in to its host and ${restart% there}"
 }
 
 # An update fails unless each of its nodes has a primary, and no amount of waiting gives a held node one.

@@ -83,6 +83,7 @@ export async function installSystem(
   controlPlane: string,
 ): Promise<void> {
   await writeOn(machine, '/etc/os-release', layouts[distribution].osRelease);
+  await writeOn(machine, '/etc/hosts', '127.0.0.1 localhost\n::1 localhost\n');
   await writeOn(machine, '/etc/rpm/macros', '%_dbpath /var/lib/rpm\n');
   await writeOn(machine, '/etc/sysusers.d/postgres.conf', 'u postgres -\n');
   await writeOn(machine, '/var/lib/dpkg/status', '');
