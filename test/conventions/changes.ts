@@ -70,6 +70,7 @@ const unlogged = [
   /^start_log: /u,
   /^start_temporary_etcd: (etcd |> \$\{log_file\}$)/u, // runs in the background, and logs its own command
   /^(run_api_task|create_swarm_object): \w+_request /u, // they log their requests, and need the response
+  /^follow_task: \$\{watcher\} /u, // it is passed by name, and checked like a probe
   /^take_first_backup: bash /u, // that script logs for itself
   /^record_database_state: > \S+\.new$/u, // a draft, which `run` renames
 ];
