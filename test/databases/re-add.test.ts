@@ -611,3 +611,27 @@ test('a database whose name allows only one addition waits until all of its host
   setHostState(cluster, 'host-3', 'healthy');
   expectExit(await run('re-add-host-2', '--all'), 3, 'node n2, copied from n1', 'node n3, copied');
 });
+
+test('a closed node that has to keep its port is named, with the clients that still reach it', async () => {
+  const database = readRecording('healthy-three-nodes');
+  database.spec.port = 5432;
+  Object.assign(database.spec.nodes[1] ?? {}, { port: 5433 });
+  const { cluster, run } = await replaceHost2(database);
+  const alone = await run('re-add-host-2');
+  expectExit(alone, 3, 'stay closed to clients');
+  expect(alone.output).not.toContain('keeps its port');
+
+  cluster.database.spec.nodes[0]?.host_ids.push('host-2');
+  expectExit(await run('re-add-host-2'), 3, /node n2 of database db1 keeps its port.*own host/u);
+});
+
+test('a node stays closed until its source replicates every column again', async () => {
+  const { cluster, reAdd } = await replaceHost2();
+  cluster.onRequest = (request) => {
+    if (request === update) cluster.failingCommand = 'plan.sources';
+  };
+  expectExit(await reAdd(), 75, 'could not remove the temporary column lists');
+  expect(cluster.changes).toEqual([update]);
+  cluster.failingCommand = null;
+  expectExit(await reAdd(), 0, 'Opening node n2');
+});

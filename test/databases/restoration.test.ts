@@ -132,6 +132,7 @@ test('a restored node rejects clients until it is complete, even if the opening 
     1,
     'Opening node n1',
     'could not be restarted',
+    /pgedge.instance.id=db1-n1-\w+/u,
     'the update of db1 failed',
   );
   expect(read('plan-recovery/closed/db1')).toBe('n1\n');

@@ -3746,10 +3746,14 @@ update_database() {
 # A node needs a restart to get its port back. On systemd, Patroni denies the Control Plane that unless localhost is ::1.
 advise_on_failed_opening() {
   local database="$1"
-  local restart
+  local directory instance host restart
   if jq -e '.status == "completed"' "${SCRATCH}/task.json" >/dev/null; then return 0; fi
-  restart=$(describe_restarting_instance INSTANCE)
-  warn "if the error below is that an instance of database ${database} could not be restarted, log in to its host and ${restart% there}"
+  directory=$(get_database_directory "${database}")
+  jq -nr 'input.closed as $nodes | input.instances[]? | select(IN(.node_name; $nodes[]?)) | "\(.id) \(.host_id)"' \
+    "${directory}"/{record,database}.json | while read -r instance host; do
+    restart=$(describe_restarting_instance "${instance}")
+    warn "if the error below is that ${instance} on ${host} could not be restarted, ${restart}"
+  done
 }
 
 # An update fails unless each of its nodes has a primary, and no amount of waiting gives a held node one.

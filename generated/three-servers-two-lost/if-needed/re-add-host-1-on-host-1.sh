@@ -107,7 +107,7 @@
 #       etcdctl del /patroni/<node>/leader  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [if a dropped node had replicas]  [rarely, if a held node has been removed from its database]  @drop_hold:8
 #       etcdctl del plan-recovery/holds/<node>  [rarely, if the recovery host is a new machine, or a node is rebuilt]  [if a dropped node had replicas]  @forget_hold:3
 #     ! POST http://192.168.104.1:3000/v1/databases/$database  (deletes the half-added instances)  [rarely, if an earlier attempt has failed]  @rebuild_database:9
-#       psql UPDATE spock.replication_set_table ...  (leaves out generated columns on the source, until the copy is complete)  [if a node is copied]  @omit_generated_columns:6
+#       psql UPDATE spock.replication_set_table ...  (leaves out generated columns on the source, until the copy is complete)  [if a node is copied]  @set_column_lists:6
 #       etcdctl put <key root>/resource_state/$database  (bypasses the API, to have patroni.yaml rewritten)  @mark_patroni_configs:13
 #       POST http://192.168.104.1:3000/v1/databases/$database  (with force_update, if nothing could be marked)  @add_database_hosts:30
 #     ! GET http://192.168.104.1:3000/v1/databases/<database>/tasks/<task>/cancel  [rarely, if the copy of a node fails]  @cancel_task:4
@@ -163,7 +163,7 @@
 #       psql UPDATE spock.node_interface ...  (adds a node's current instances to its own address)  [if a node is copied]  @extend_own_address:10
 #       docker service rm plan-recovery-query-$database  [if a node is copied]  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-$database ...  (runs one query, even in a dry run)  [if a node is copied]  [rarely, if the database has no instance on this host]  @run_beside_instance:16
-#       psql UPDATE spock.replication_set_table ...  (leaves out generated columns on the source, until the copy is complete)  [if a node is copied]  @omit_generated_columns:6
+#       psql UPDATE spock.replication_set_table ...  (leaves out generated columns on the source, until the copy is complete)  [if a node is copied]  @set_column_lists:6
 #       etcdctl put <key root>/resource_state/$database  (bypasses the API, to record what that task has changed)  [rarely, if the last update was cancelled]  @save_cancelled_work:17
 #       etcdctl put <key root>/resource_state/$database  (bypasses the API, to have patroni.yaml rewritten)  @mark_patroni_configs:13
 #       POST http://192.168.104.1:3000/v1/databases/$database  (with force_update, if nothing could be marked)  @add_database_hosts:30
@@ -357,7 +357,7 @@ finish_addition() {
   # When: a node is copied
   complete_nodes "${database}" "${copied}"
   # When: a node is copied
-  if [[ -n "${copied}" ]]; then omit_generated_columns "${database}" '[]'; fi
+  if [[ -n "${copied}" ]]; then remove_column_lists "${database}"; fi
   require_verified_nodes "${database}"
   # When: a node is copied
   if [[ -n "${copied}" ]] && ! record_baseline "${database}"; then
@@ -3900,6 +3900,20 @@ build_first_update() {
     "${directory}/record.json" "${current_file}" "${directory}/goal.json"
 }
 
+# The rule alone does not stop every client: see can_move in closing.jq.
+warn_of_kept_ports() {
+  local database="$1"
+  local directory rule nodes
+  directory=$(get_database_directory "${database}")
+  rule=$(get_closing_rule)
+  nodes=$(jq -r --arg rule "${rule}" '.spec | .port as $inherited
+    | [.nodes[] | select(IN(.pg_hba_conf[]?; $rule) and (.port // $inherited // 0) > 0).name] | join(", ")' \
+    "${directory}/addition.json")
+  if [[ -z "${nodes}" ]]; then return 0; fi
+  warn "node ${nodes} of database ${database} keeps its port while it is closed. Stop any application or connection \
+pooler on its own host, and take it out of the host lists of libpq clients"
+}
+
 has_postponed_parts() {
   local database="$1"
   local directory
@@ -4201,6 +4215,7 @@ require_safe_copies() {
     if ! has_nodes_to_copy "${database}"; then continue; fi
     copied+="${copied:+, }${database}"
     check_room_for_wal "${database}"
+    warn_of_kept_ports "${database}"
   done
   for database in "${RESTORATIONS[@]}"; do
     if has_nodes_to_follow "${database}"; then copied+="${copied:+, }${database}"; fi
@@ -5344,10 +5359,14 @@ update_database() {
 # A node needs a restart to get its port back. On systemd, Patroni denies the Control Plane that unless localhost is ::1.
 advise_on_failed_opening() {
   local database="$1"
-  local restart
+  local directory instance host restart
   if jq -e '.status == "completed"' "${SCRATCH}/task.json" >/dev/null; then return 0; fi
-  restart=$(describe_restarting_instance INSTANCE)
-  warn "if the error below is that an instance of database ${database} could not be restarted, log in to its host and ${restart% there}"
+  directory=$(get_database_directory "${database}")
+  jq -nr 'input.closed as $nodes | input.instances[]? | select(IN(.node_name; $nodes[]?)) | "\(.id) \(.host_id)"' \
+    "${directory}"/{record,database}.json | while read -r instance host; do
+    restart=$(describe_restarting_instance "${instance}")
+    warn "if the error below is that ${instance} on ${host} could not be restarted, ${restart}"
+  done
 }
 
 # An update fails unless each of its nodes has a primary, and no amount of waiting gives a held node one.
@@ -5472,14 +5491,30 @@ change_primaries() {
   done | jq -se 'group_by(.node) | all(any(.answer == true))' >/dev/null
 }
 
-# Leaves the generated columns out of the replication sets of these nodes (a JSON array), and of no others.
-omit_generated_columns() {
+# Leaves the generated columns out of the replication sets of these nodes (a JSON array), and of no others, or fails.
+set_column_lists() {
   local database="$1" sources="$2"
   local sql
   sql=$(sql_set_column_lists sources="${sources}")
   # Change: psql UPDATE spock.replication_set_table ... (leaves out generated columns on the source, until the copy is complete)
-  change_primaries "${database}" "${sql}" \
-    || warn "not every node of database ${database} has taken the column lists of its generated columns: plan-recovery/log says why"
+  change_primaries "${database}" "${sql}"
+}
+
+omit_generated_columns() {
+  local database="$1" sources="$2"
+  set_column_lists "${database}" "${sources}" \
+    || warn "could not leave out the generated columns of database ${database}, so its copy may fail: plan-recovery/log says why"
+}
+
+# A list that stayed would keep a later column from replicating, and verification does not see these lists.
+remove_column_lists() {
+  local database="$1"
+  local problem="could not remove the temporary column lists of database ${database}: plan-recovery/log says why"
+  if set_column_lists "${database}" '[]'; then return 0; fi
+  if ! is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
+    die 75 "${problem}" 'check that each of its nodes has a primary, then run this script again'
+  fi
+  warn "${problem}. Remove them yourself: see Generated columns in replacing-hosts.md"
 }
 
 # The nodes, separated by commas or lines, have just been removed or added.
@@ -5504,7 +5539,7 @@ must_wait_for_hosts() {
   directory=$(get_database_directory "${database}")
   retired=$(read_etcd get --prefix --keys-only plan-recovery/retired/) || exit
   awaited=$(jq_list_awaited_hosts -nr --arg hosts "${hosts}" --arg retired "${retired}" \
-    "${directory}"/{request,record}.json)
+    "${directory}"/{request,record}.json) || die_unreadable "${database}"
   if [[ -z "${awaited}" ]]; then return 1; fi
   info "Database ${database} gets its nodes back once ${awaited} has joined too: with its name, they can only be added together"
 }

@@ -20,6 +20,20 @@ build_first_update() {
     "${directory}/record.json" "${current_file}" "${directory}/goal.json"
 }
 
+# The rule alone does not stop every client: see can_move in closing.jq.
+warn_of_kept_ports() {
+  local database="$1"
+  local directory rule nodes
+  directory=$(get_database_directory "${database}")
+  rule=$(get_closing_rule)
+  nodes=$(jq -r --arg rule "${rule}" '.spec | .port as $inherited
+    | [.nodes[] | select(IN(.pg_hba_conf[]?; $rule) and (.port // $inherited // 0) > 0).name] | join(", ")' \
+    "${directory}/addition.json")
+  if [[ -z "${nodes}" ]]; then return 0; fi
+  warn "node ${nodes} of database ${database} keeps its port while it is closed. Stop any application or connection \
+pooler on its own host, and take it out of the host lists of libpq clients"
+}
+
 has_postponed_parts() {
   local database="$1"
   local directory

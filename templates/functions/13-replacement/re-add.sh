@@ -132,6 +132,7 @@ require_safe_copies() {
     if ! has_nodes_to_copy "${database}"; then continue; fi
     copied+="${copied:+, }${database}"
     check_room_for_wal "${database}"
+    warn_of_kept_ports "${database}"
   done
   for database in "${RESTORATIONS[@]}"; do
     if has_nodes_to_follow "${database}"; then copied+="${copied:+, }${database}"; fi

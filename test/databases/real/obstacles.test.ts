@@ -73,7 +73,7 @@ test('a generated column is left out while its table is copied, and no node miss
     'n1',
     "INSERT INTO films VALUES (2, 'b'); UPDATE films SET title = 'c' WHERE id = 1",
   );
-  const finish = 'complete_node db1 n2; omit_generated_columns db1 "[]"';
+  const finish = 'complete_node db1 n2; remove_column_lists db1';
   expectExit(await call('re-add-host-1', finish), 0);
   await replicate('n1', "INSERT INTO films VALUES (3, 'd')");
   for (const node of ['n1', 'n2', 'n3'] as const) {
