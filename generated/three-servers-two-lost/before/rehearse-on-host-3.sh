@@ -2644,7 +2644,7 @@ jq_list_query_options() {
 # One check says whether that can work, for the rehearsal, the removal and the addition.
 
 # == obstacles.sh
-# Could a node of this database be rebuilt, or restored? The rehearsal asks that on a calm day, the removal before it
+# Could a node of this database be rebuilt? The rehearsal asks that before an incident, the removal before it
 # drops a node, and the addition before it copies one.
 
 # Prints {obstacles, needs}: see sql_find_obstacles. Only the instances on the hosts of the request are asked.
@@ -2658,7 +2658,7 @@ get_obstacles() {
       | input.instances[]? | select(IN([.node_name, .host_id]; $kept[])).id' "${request_file}" "${database_file}")
   fi
   has_scripts=$(api_query /v1/openapi.json 'any(.. | objects; has("post_init"))' 2>/dev/null) || has_scripts=null
-  offset=$(get_control_plane_offset)
+  offset=$(get_control_plane_utc_offset)
   sql=$(sql_find_obstacles)
   {
     jq -c --arg id "${database}" '{$id, spec}' "${request_file}"
@@ -2680,7 +2680,7 @@ warn_of_obstacles() {
 # == swarm/host.sh
 
 # Its container has no time zone.
-get_control_plane_offset() { echo '+0000'; }
+get_control_plane_utc_offset() { echo '+0000'; }
 
 # == find-obstacles.sql
 
@@ -2768,13 +2768,16 @@ SQL
 # $offset is that of its time zone.
 jq_list_obstacles() {
   jq '
+    # The Control Plane puts a database'\''s name into the names of the slots that it creates for a new node on all
+    # nodes except its source.
+    def is_valid_in_slot_name: test("^[a-z0-9_]+$");
+
+
     def blocking($text): {$text, is_blocking: true};
     def risk($text): {$text, is_blocking: false};
 
     input as {$id, $spec} | input as $hosts | [inputs | objects] as $answers
-
-    # The Control Plane puts the name into those of the slots that it creates on the nodes that are not the source.
-    | def judge_name: select($survivors > 1 and ($spec.database_name | test("^[a-z0-9_]+$") | not))
+    | def judge_name: select($survivors > 1 and ($spec.database_name | is_valid_in_slot_name | not))
         | blocking("with the name \($spec.database_name), the Control Plane can add nodes only next to a single survivor: "
           + "use a name of a-z, 0-9 and _, or replace the other node too with --rebuild \($id)=NODE");
 
@@ -3204,7 +3207,7 @@ check_rebuilds() {
   for key in ${LIVE_KEYS}; do
     if [[ "${key}" != /databases/* ]]; then continue; fi
     database="${key##*/}"
-    if ! result=$(get_calm_obstacles "${database}"); then
+    if ! result=$(get_obstacles_of_any_loss "${database}"); then
       warn "could not check whether a node of database ${database} could be rebuilt"
       continue
     fi
@@ -3221,7 +3224,7 @@ check_rebuilds() {
 }
 
 # Prints the result of get_obstacles for the loss of any one node, or fails.
-get_calm_obstacles() {
+get_obstacles_of_any_loss() {
   local database="$1"
   local database_file="${SCRATCH}/rehearsed.json" survivors
   get_database "${database}" >"${database_file}" || return

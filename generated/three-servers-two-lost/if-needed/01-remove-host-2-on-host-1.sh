@@ -2919,7 +2919,7 @@ announce_replacement() {
 }
 
 # == obstacles.sh
-# Could a node of this database be rebuilt, or restored? The rehearsal asks that on a calm day, the removal before it
+# Could a node of this database be rebuilt? The rehearsal asks that before an incident, the removal before it
 # drops a node, and the addition before it copies one.
 
 # Prints {obstacles, needs}: see sql_find_obstacles. Only the instances on the hosts of the request are asked.
@@ -2933,7 +2933,7 @@ get_obstacles() {
       | input.instances[]? | select(IN([.node_name, .host_id]; $kept[])).id' "${request_file}" "${database_file}")
   fi
   has_scripts=$(api_query /v1/openapi.json 'any(.. | objects; has("post_init"))' 2>/dev/null) || has_scripts=null
-  offset=$(get_control_plane_offset)
+  offset=$(get_control_plane_utc_offset)
   sql=$(sql_find_obstacles)
   {
     jq -c --arg id "${database}" '{$id, spec}' "${request_file}"
@@ -3675,7 +3675,7 @@ die_diverged() {
 # == swarm/host.sh
 
 # Its container has no time zone.
-get_control_plane_offset() { echo '+0000'; }
+get_control_plane_utc_offset() { echo '+0000'; }
 
 # == updates.sh
 # Updates databases through the API: several at a time, and each update only once.
@@ -4111,13 +4111,16 @@ jq_keep_ports() {
 # $offset is that of its time zone.
 jq_list_obstacles() {
   jq '
+    # The Control Plane puts a database'\''s name into the names of the slots that it creates for a new node on all
+    # nodes except its source.
+    def is_valid_in_slot_name: test("^[a-z0-9_]+$");
+
+
     def blocking($text): {$text, is_blocking: true};
     def risk($text): {$text, is_blocking: false};
 
     input as {$id, $spec} | input as $hosts | [inputs | objects] as $answers
-
-    # The Control Plane puts the name into those of the slots that it creates on the nodes that are not the source.
-    | def judge_name: select($survivors > 1 and ($spec.database_name | test("^[a-z0-9_]+$") | not))
+    | def judge_name: select($survivors > 1 and ($spec.database_name | is_valid_in_slot_name | not))
         | blocking("with the name \($spec.database_name), the Control Plane can add nodes only next to a single survivor: "
           + "use a name of a-z, 0-9 and _, or replace the other node too with --rebuild \($id)=NODE");
 

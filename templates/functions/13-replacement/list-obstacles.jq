@@ -1,13 +1,13 @@
 # Reads a database, the host entries, and the answers of its instances to sql_find_obstacles. Prints the same for the
 # database, if a node is added next to $survivors others. $has_scripts is false before Control Plane 0.8, and
 # $offset is that of its time zone.
+include "slot-names";
+
 def blocking($text): {$text, is_blocking: true};
 def risk($text): {$text, is_blocking: false};
 
 input as {$id, $spec} | input as $hosts | [inputs | objects] as $answers
-
-# The Control Plane puts the name into those of the slots that it creates on the nodes that are not the source.
-| def judge_name: select($survivors > 1 and ($spec.database_name | test("^[a-z0-9_]+$") | not))
+| def judge_name: select($survivors > 1 and ($spec.database_name | is_valid_in_slot_name | not))
     | blocking("with the name \($spec.database_name), the Control Plane can add nodes only next to a single survivor: "
       + "use a name of a-z, 0-9 and _, or replace the other node too with --rebuild \($id)=NODE");
 

@@ -1,4 +1,4 @@
-# Could a node of this database be rebuilt, or restored? The rehearsal asks that on a calm day, the removal before it
+# Could a node of this database be rebuilt? The rehearsal asks that before an incident, the removal before it
 # drops a node, and the addition before it copies one.
 
 # Prints {obstacles, needs}: see sql_find_obstacles. Only the instances on the hosts of the request are asked.
@@ -12,7 +12,7 @@ get_obstacles() {
       | input.instances[]? | select(IN([.node_name, .host_id]; $kept[])).id' "${request_file}" "${database_file}")
   fi
   has_scripts=$(api_query /v1/openapi.json 'any(.. | objects; has("post_init"))' 2>/dev/null) || has_scripts=null
-  offset=$(get_control_plane_offset)
+  offset=$(get_control_plane_utc_offset)
   sql=$(sql_find_obstacles)
   {
     jq -c --arg id "${database}" '{$id, spec}' "${request_file}"

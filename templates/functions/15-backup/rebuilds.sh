@@ -8,7 +8,7 @@ check_rebuilds() {
   for key in ${LIVE_KEYS}; do
     if [[ "${key}" != /databases/* ]]; then continue; fi
     database="${key##*/}"
-    if ! result=$(get_calm_obstacles "${database}"); then
+    if ! result=$(get_obstacles_of_any_loss "${database}"); then
       warn "could not check whether a node of database ${database} could be rebuilt"
       continue
     fi
@@ -25,7 +25,7 @@ check_rebuilds() {
 }
 
 # Prints the result of get_obstacles for the loss of any one node, or fails.
-get_calm_obstacles() {
+get_obstacles_of_any_loss() {
   local database="$1"
   local database_file="${SCRATCH}/rehearsed.json" survivors
   get_database "${database}" >"${database_file}" || return

@@ -2,4 +2,4 @@
 get_instance_storage() { echo "${DATA_DIR}"; }
 
 # Its container has no time zone.
-get_control_plane_offset() { echo '+0000'; }
+get_control_plane_utc_offset() { echo '+0000'; }

@@ -8,4 +8,4 @@ get_instance_storage() {
   echo "${directory:-/}"
 }
 
-get_control_plane_offset() { date +%z; }
+get_control_plane_utc_offset() { date +%z; }
