@@ -127,7 +127,7 @@ main() {
   record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
-  advise "Done. Next: ${NEXT}"
+  if ! is_step_of_another_script; then advise "Done. Next: ${NEXT}"; fi
 }
 
 set -Eeuo pipefail

@@ -144,6 +144,7 @@ export async function startHost(orchestrator: Site['orchestrator'] = 'swarm') {
    */
   function launch(name: string, functions: string, args: readonly string[], typed = '') {
     // A real Postgres takes real time.
+    install('promote', fakeClock);
     const repair = install('repair', cluster.forwardQuery === null ? fakeClock : '');
     const { file, script } =
       name === 'repair' && functions === '' ? repair : install(name, fakeClock + functions);

@@ -70,6 +70,7 @@ export function getPlanConstants(plan: Plan): Constants {
 
 export function getScriptConstants(script: Script, view: ScriptView): Constants {
   const { host, subject, recovery } = view;
+  const locate = (path: string) => posix.relative(posix.dirname(`/${script.path}`), `/${path}`);
   return {
     HOST: host.id,
     ADDRESS: host.address,
@@ -83,7 +84,8 @@ export function getScriptConstants(script: Script, view: ScriptView): Constants 
     PREPARE_SCRIPT: view.prepare,
     PREVIOUS_SCRIPT: view.after,
     UNDO_SCRIPT: view.undo,
-    REPAIR_SCRIPT: posix.relative(posix.dirname(`/${script.path}`), `/${view.repair}`),
+    PROMOTE_SCRIPT: locate(view.promote),
+    REPAIR_SCRIPT: locate(view.repair),
     // The plan's own text is part of its digest, and dates from when writes had to be paused.
     NEXT: script.next.replace(/^resume writes, and /u, ''),
     REJOIN_ADVICE:

@@ -31,6 +31,7 @@ export function createViewBuilder(plan: Plan) {
       undo: getPath('undo', host),
       removal: getPath('remove', subject),
       join: getPath('join', subject) || getPath('client-clear', subject),
+      promote: getPath('promote', host),
       repair: getPath('repair', plan.recovery.host),
       saving: getPath('snapshot', subject),
       ifNeeded: when === 'if-needed',

@@ -41,3 +41,16 @@ set_option() {
   fi
   OPTIONS["${flag}"]="${value}"
 }
+
+# Prints those of these flags that were given, and their values, one word per line.
+list_given_options() {
+  local flag
+  for flag in "$@"; do
+    if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
+    echo "${flag}"
+    if [[ -n "${OPTION_SYNTAX["${flag}"]:-}" ]]; then echo "${OPTIONS["${flag}"]}"; fi
+  done
+}
+
+# Succeeds if another script has started this one as one of its steps, and has lent it its lock.
+is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }

@@ -42,15 +42,12 @@ may_read_rows() { [[ -z "${OPTIONS['--skip-rows']:-}" ]]; }
 # background because bash handles Ctrl-C at once only during `wait`.
 run_repair_script() {
   local database="$1" arguments=("${@:2}")
-  local script="${SELF%/*}/${REPAIR_SCRIPT}" pid_file="${SCRATCH%%/databases/*}/repair-script.${database}" flag status=0
+  local script="${SELF%/*}/${REPAIR_SCRIPT}" pid_file="${SCRATCH%%/databases/*}/repair-script.${database}" status=0
+  local -a options
   if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
-  for flag in --address --moved --incident --verbose --approve --source-of-truth --compare --compare-for --no-repair \
-    --rebuild --ask; do
-    if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
-    arguments+=("${flag}")
-    if [[ -n "${OPTION_SYNTAX["${flag}"]:-}" ]]; then arguments+=("${OPTIONS["${flag}"]}"); fi
-  done
-  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" --database "${database}" "${arguments[@]}" </dev/null >&3 &
+  mapfile -t options < <(list_given_options --address --moved --incident --verbose --approve --source-of-truth \
+    --compare --compare-for --no-repair --rebuild --ask)
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" --database "${database}" "${arguments[@]}" "${options[@]}" </dev/null >&3 &
   echo "$!" >"${pid_file}"
   wait "$!" || status=$?
   rm -f -- "${pid_file}"

@@ -39,11 +39,11 @@ async function startWithLaggingReplica(
       "SELECT wait_event LIKE 'Recovery%' FROM pg_stat_activity WHERE backend_type = 'startup'";
     await nodes.waitUntil('n1b', isIdle, 't');
     nodes.describe('n1b', 'n2');
-    expectExit(await call('start', `park_slots db1:n1 ${idOf('n1b')} true`), 0);
+    expectExit(await call('promote', `park_slots db1:n1 ${idOf('n1b')} true`), 0);
     cluster.etcd.set('/patroni/db1:n1/leader', idOf('n1b'));
     sql('n1b', 'SELECT pg_promote()');
   }
-  return { ...nodes, promote, finish: () => call('start', 'finish_promotions') };
+  return { ...nodes, promote, finish: () => call('promote', 'finish_promotions') };
 }
 
 test.each(hasSpock ? (['with slots', 'without slots'] as const) : (['without slots'] as const))(
@@ -264,7 +264,7 @@ test('a parked slot that has lost its WAL is dropped, and stops no script', asyn
   );
   expect(sql('n1', 'SELECT wal_status FROM pg_replication_slots')).toBe('lost');
   const unpark = `query_instance db1 ${idOf('n1')} app "$(sql_unpark_slot peer=n2 slot=${slot})"`;
-  expectExit(await call('start', unpark), 0);
+  expectExit(await call('promote', unpark), 0);
   expect(sql('n1', 'SELECT count(*) FROM pg_replication_slots')).toBe('0');
 });
 
@@ -282,7 +282,7 @@ test('a replica whose slots Postgres synchronizes is refused before any of them 
   const sync = `SELECT pg_sync_replication_slots(); SELECT count(*) FROM pg_replication_slots WHERE synced`;
   await expect.poll(() => sql('n1b', sync), { timeout: 20_000 }).toMatch(/1$/u);
   expectExit(
-    await call('start', `park_slots db1:n1 ${idOf('n1b')} true || echo refused`),
+    await call('promote', `park_slots db1:n1 ${idOf('n1b')} true || echo refused`),
     0,
     /as it does with Spock 6.*refused/su,
   );
