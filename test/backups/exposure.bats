@@ -62,7 +62,7 @@ assert_metric() { assert_line "plan_$1{cluster=\"acme\",host=\"host-1\",$2} $3";
 }
 
 @test "the smallest losses are those that trying every set of hosts finds" {
-  local layouts="${BATS_TEST_TMPDIR}/layouts" program=templates/functions/15-backup/assess-losses.jq voters down
+  local layouts="${BATS_TEST_TMPDIR}/layouts" program=templates/functions/19-backup/assess-losses.jq voters down
   # Every database of one or two nodes on five hosts, with up to three instances a node.
   jq -cn 'def subsets: if length == 0 then [] else (.[1:] | subsets) as $rest | $rest, [.[0]] + $rest end;
     def node: ["a", "b", "c", "d", "e"] | subsets | select(length | IN(1, 2, 3));

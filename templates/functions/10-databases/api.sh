@@ -201,3 +201,34 @@ record_database_state() {
     || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
   run mv -T -- "${file}.new" "${file}"
 }
+
+# Limits DATABASES to the ones that --database names.
+select_databases() {
+  local named="${OPTIONS[--database]:-}"
+  local database
+  local -a selected=()
+  if [[ -z "${named}" ]]; then return 0; fi
+  for database in ${named//,/ }; do
+    require_known_database "${database}" --database
+    if is_one_of "${database}" "${DATABASES[@]}" && ! is_one_of "${database}" "${selected[@]}"; then
+      selected+=("${database}")
+    fi
+  done
+  DATABASES=("${selected[@]}")
+}
+
+# Prints a database's state, absent or unknown.
+probe_database_state() {
+  local database="$1"
+  local databases
+  databases=$(get_databases) \
+    && jq -r --arg id "${database}" 'map(select(.id == $id) | .state // "unknown")[0] // "absent"' <<<"${databases}" \
+    || echo unknown
+}
+
+# Prints ready if every node in the request has a primary on one of the request's hosts.
+probe_primaries() {
+  local database="$1" request_file="$2"
+  get_database "${database}" | jq_describe_primaries -nr --slurpfile request "${request_file}" 2>/dev/null \
+    || echo unknown
+}

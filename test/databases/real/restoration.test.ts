@@ -8,7 +8,7 @@ import { expectExit } from '../host.ts';
 import { startNodes } from './nodes.ts';
 
 const script = readFileSync(
-  'templates/functions/13-replacement/prepare-replication-sets.sql',
+  'templates/functions/18-restoration/prepare-replication-sets.sql',
   'utf8',
 );
 

@@ -1,39 +1,4 @@
-# Updates databases through the API: several at a time, and each update only once.
-
-# Runs a function for a database in the background. The job has its own scratch directory, and its failure stops no other.
-start_job() {
-  local database="$2"
-  local job_directory
-  job_directory=$(get_database_directory "${database}")
-  wait_for_job_slot
-  JOBS+=("${database}")
-  (
-    trap 'echo "$?" 2>/dev/null >"${job_directory}/status"' EXIT
-    SCRATCH="${job_directory}" "$@"
-  ) &
-}
-
-wait_for_job_slot() {
-  while (($(jobs -pr | wc -l) >= ${OPTIONS[--parallel]:-4})); do wait -n || true; done
-}
-
-# Exits if a job has failed. A refusal becomes status 75, because other databases may have changed by then.
-wait_for_jobs() {
-  local database directory status failed='' result=75
-  wait
-  for database in "${JOBS[@]}"; do
-    forget_instance_access "${database}"
-    directory=$(get_database_directory "${database}")
-    status=$(cat -- "${directory}/status" 2>/dev/null) || status='killed'
-    if [[ "${status}" == 0 ]]; then continue; fi
-    failed+="${failed:+, }${database}"
-    if ! is_one_of "${status}" 75 78; then result=70; fi # see `die`
-  done
-  if [[ -n "${failed}" ]]; then
-    info "Not finished: ${failed}. The errors are above"
-    exit "${result}"
-  fi
-}
+# Updates a database through the API, and sends each update only once.
 
 # Sends a request and waits for its task. An update can outlast the script, so the next run waits for the same one.
 # The kind is removal, addition, withdrawal or opening. The note stays in the record until the caller deletes it.
@@ -152,23 +117,6 @@ release_database() {
     || die_unreadable "${database}"
   for task in ${tasks}; do cancel_task "${database}" "${task}"; done
   mark_database_failed "${database}"
-}
-
-# The Control Plane waits forever for a copy that has failed. Adds to LAST_STATE why a copy is interrupted, or exits if
-# Spock cannot go on with it.
-check_node_copies() {
-  local path="$1" database="$2"
-  local causes
-  causes=$(jq -r 'map(select(.is_down) | "\(.node) is not receiving, and has logged: \(.errors[0] // "no error")"
-    + (.errors[1:] | map("; " + .) | add // "")) | join(". ")' "${SCRATCH}/copies.json")
-  if [[ -z "${causes}" ]]; then return 0; fi
-  LAST_STATE+=". ${causes}"
-  if ! jq -e 'any(.has_failed)' "${SCRATCH}/copies.json" >/dev/null; then return 0; fi
-  warn "database ${database}: ${causes}"
-  # Rarely: the copy of a node fails
-  cancel_task "${database}" "${path##*/}"
-  die 1 "the copy of a node of database ${database} has failed, for the reason above" \
-    'remove the cause, then run this script again, which deletes the new node and copies it again'
 }
 
 cancel_task() {

@@ -1,17 +1,5 @@
 # Gives a replaced host its database nodes, replicas and supporting services back.
 
-require_host_joined() {
-  local host="$1"
-  local state
-  state=$(probe_host_entry "${host}")
-  if [[ "${state}" == absent ]]; then
-    die 78 "${host} has not joined the cluster again" "run recover.sh on ${host} first"
-  fi
-  wait_for "${DEADLINE_API}" "${host} to be up" up probe_host_entry "${host}"
-}
-
-list_hosts_up() { jq -r '.[] | select(.status.state | IN("unreachable", "unknown") | not).id' <<<"${HOST_ENTRIES}"; }
-
 # The Control Plane still lists the instances that were on this host's previous disk, and only rebuilds them after they
 # have been removed. Sets REMOVALS to their databases, and DELETIONS to those that have nothing else.
 plan_lost_instance_removals() {
@@ -167,21 +155,6 @@ require_source_node() {
   fi
 }
 
-# Limits DATABASES to the ones that --database names.
-select_databases() {
-  local named="${OPTIONS[--database]:-}"
-  local database
-  local -a selected=()
-  if [[ -z "${named}" ]]; then return 0; fi
-  for database in ${named//,/ }; do
-    require_known_database "${database}" --database
-    if is_one_of "${database}" "${DATABASES[@]}" && ! is_one_of "${database}" "${selected[@]}"; then
-      selected+=("${database}")
-    fi
-  done
-  DATABASES=("${selected[@]}")
-}
-
 describe_addition() {
   local database="$1"
   local directory hosts
@@ -304,12 +277,19 @@ report_reset_services() {
   fi
 }
 
-# Prints what host removals have left to do for a database, one item per line.
-list_missing_redundancy() {
-  local database="$1" database_file="$2" voters="$3"
-  local retired
-  retired=$(etcdctl_timed get --prefix --keys-only plan-recovery/retired/) || return
-  get_removal_record "${database}" "${database_file}" \
-    | jq_list_missing_redundancy -r --slurpfile database "${database_file}" --arg voters "${voters}" \
-      --arg retired "${retired}"
+# The Control Plane waits forever for a copy that has failed. Adds to LAST_STATE why a copy is interrupted, or exits if
+# Spock cannot go on with it.
+check_node_copies() {
+  local path="$1" database="$2"
+  local causes
+  causes=$(jq -r 'map(select(.is_down) | "\(.node) is not receiving, and has logged: \(.errors[0] // "no error")"
+    + (.errors[1:] | map("; " + .) | add // "")) | join(". ")' "${SCRATCH}/copies.json")
+  if [[ -z "${causes}" ]]; then return 0; fi
+  LAST_STATE+=". ${causes}"
+  if ! jq -e 'any(.has_failed)' "${SCRATCH}/copies.json" >/dev/null; then return 0; fi
+  warn "database ${database}: ${causes}"
+  # Rarely: the copy of a node fails
+  cancel_task "${database}" "${path##*/}"
+  die 1 "the copy of a node of database ${database} has failed, for the reason above" \
+    'remove the cause, then run this script again, which deletes the new node and copies it again'
 }

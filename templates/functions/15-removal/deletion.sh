@@ -104,11 +104,17 @@ forget_instance_resources() {
   run etcdctl_timed put "${KEY_ROOT}/resource_state/${database}" <<<"${stored}"
 }
 
-# Prints a database's state, absent or unknown.
-probe_database_state() {
+# Stores what the restoration needs in etcd, under plan-recovery/restore/DATABASE, until the database is back:
+#   request        the complete old spec
+#   source_node    the node to restore: the one with the latest backup that the Control Plane knows of
+#   attempt        the id of the new repository in the last request, by which a rerun recognizes its database
+#   revised        the old spec with the versions and the repositories of that attempt
+request_restoration() {
   local database="$1"
-  local databases
-  databases=$(get_databases) \
-    && jq -r --arg id "${database}" 'map(select(.id == $id) | .state // "unknown")[0] // "absent"' <<<"${databases}" \
-    || echo unknown
+  local request tasks order
+  request=$(get_request_with_ports "${database}") || die_unreadable "${database}"
+  tasks=$(get_database_tasks "${database}") || die_unreadable "${database}"
+  order=$(jq_order_restoration -nc --arg database "${database}" <<<"${request} ${tasks}")
+  # Change: etcdctl put plan-recovery/restore/${database}
+  run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${order}"
 }

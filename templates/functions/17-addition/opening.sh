@@ -4,9 +4,6 @@
 #   replicas   see jq_build_first_update and back_up_before_replicas
 # A restored node is closed and opened in the same way.
 
-# The Control Plane puts the rules for its own users, which Spock and Patroni connect as, ahead of this one.
-get_closing_rule() { echo 'host all all all reject # closed by plan-recovery until this node is verified'; }
-
 # An older Control Plane would ignore the field. Its version is no guide, because a build from source reports none.
 can_close_nodes() { api_query /v1/openapi.json -e 'any(.. | objects; has("pg_hba_conf"))' >/dev/null; }
 
@@ -40,28 +37,6 @@ has_postponed_parts() {
   directory=$(get_database_directory "${database}")
   jq -se 'map(.spec | [(.nodes | map(.host_ids)), .services // []]) | .[0] != .[1]' \
     "${directory}"/{addition,goal}.json >/dev/null
-}
-
-# Prints the closed nodes, separated by commas. The API stores a spec before it applies it, so a node also counts as
-# closed from the moment the opening is sent until it has succeeded.
-get_closed_nodes() {
-  local record_file="$1" database_file="$2"
-  local rule
-  rule=$(get_closing_rule)
-  jq -nr --arg rule "${rule}" 'input.closed as $closed
-    | [input.spec.nodes[] | select(IN(.pg_hba_conf[]?; $rule) or IN(.name; $closed[]?)).name] | join(",")' \
-    "${record_file}" "${database_file}"
-}
-
-# triage.sh and watch.sh read this file, which needs no etcd.
-show_closed_nodes() {
-  local database="$1" nodes="$2"
-  if [[ -n "${nodes}" ]]; then
-    run mkdir -p -- plan-recovery/closed
-    run tee -- "plan-recovery/closed/${database}" <<<"${nodes}"
-  elif [[ -e "plan-recovery/closed/${database}" ]]; then
-    run rm -- "plan-recovery/closed/${database}"
-  fi
 }
 
 # Prints the hosts that are up and waiting for the opening, separated by commas.

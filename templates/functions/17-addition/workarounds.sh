@@ -1,17 +1,5 @@
 # Gets the Control Plane and Spock past a generated column, and past a database name that Spock spells differently.
 
-# Runs SQL on each instance. It has to return true on a primary, and do nothing on a replica. Fails if a node has none.
-change_primaries() {
-  local database="$1" sql="$2"
-  local database_file="${SCRATCH}/primaries.json" name node instance
-  get_database "${database}" >"${database_file}" || die_unreadable "${database}"
-  if ! can_query_database "${database_file}"; then return 0; fi
-  name=$(jq -r .spec.database_name "${database_file}")
-  jq -r '.instances[]? | "\(.node_name) \(.id)"' "${database_file}" | while read -r node instance; do
-    ask_instance "${database}" "${instance}" "${name}" "${sql}" | jq -c --arg node "${node}" '{$node, answer: .}'
-  done | jq -se 'group_by(.node) | all(any(.answer == true))' >/dev/null
-}
-
 # Leaves the generated columns out of the replication sets of these nodes (a JSON array), and of no others, or fails.
 set_column_lists() {
   local database="$1" sources="$2"
@@ -36,21 +24,6 @@ remove_column_lists() {
     die 75 "${problem}" 'check that each of its nodes has a primary, then run this script again'
   fi
   warn "${problem}. Remove them yourself: see Generated columns in replacing-hosts.md"
-}
-
-# The nodes, separated by commas or lines, have just been removed or added.
-correct_slots() {
-  local database="$1" nodes="$2"
-  local directory peers sql
-  directory=$(get_database_directory "${database}")
-  if [[ -z "${nodes}" ]] || jq -e '.spec.database_name | test("^[a-z0-9_]{1,16}$")' "${directory}/database.json" >/dev/null; then
-    return 0
-  fi
-  peers=$(jq -Rsc '[scan("[^,\n]+")]' <<<"${nodes}")
-  sql=$(sql_correct_slots peers="${peers}")
-  # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a new node's slots the names that Spock asks for)
-  # Irreversible: psql SELECT pg_drop_replication_slot(...) (those that the Control Plane has left for these nodes)
-  change_primaries "${database}" "${sql}" || warn "could not correct the slots of database ${database}: plan-recovery/log says why"
 }
 
 # Succeeds, and says so, if adding these hosts now would make it impossible to add another one later.

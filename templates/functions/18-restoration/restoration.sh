@@ -1,21 +1,3 @@
-# Creates a database that has lost every node again, from its pgBackRest repository. Only one node is restored, and
-# the others are then added from it: nodes that are restored separately do not hold the same rows.
-
-# Stores what the restoration needs in etcd, under plan-recovery/restore/DATABASE, until the database is back:
-#   request        the complete old spec
-#   source_node    the node to restore: the one with the latest backup that the Control Plane knows of
-#   attempt        the id of the new repository in the last request, by which a rerun recognizes its database
-#   revised        the old spec with the versions and the repositories of that attempt
-request_restoration() {
-  local database="$1"
-  local request tasks order
-  request=$(get_request_with_ports "${database}") || die_unreadable "${database}"
-  tasks=$(get_database_tasks "${database}") || die_unreadable "${database}"
-  order=$(jq_order_restoration -nc --arg database "${database}" <<<"${request} ${tasks}")
-  # Change: etcdctl put plan-recovery/restore/${database}
-  run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${order}"
-}
-
 # Sets RESTORATIONS to the databases that can be restored now, and writes these files for each:
 #   order.json      see request_restoration
 #   attempts.json   one revision of the old spec per line, to be tried in this order

@@ -1,46 +1,6 @@
 # pgBackRest keeps a node's backups in BASE_PATH/databases/DATABASE/REPOSITORY_ID/NODE, and refuses to share that place
 # with another Postgres cluster. So a rebuilt node gets a new repository id, and the old backups stay where they are.
 
-has_backup_repository() {
-  local database="$1"
-  local directory
-  directory=$(get_database_directory "${database}")
-  jq -e '.spec | any(., .nodes[]; .backup_config.repositories[0])' "${directory}/request.json" >/dev/null
-}
-
-# Refuses if all nodes use the same repositories, and each of them is out of this host's reach.
-require_reachable_repository() {
-  local database="$1"
-  local directory unreachable count places
-  directory=$(get_database_directory "${database}")
-  unreachable=$(list_unreachable_repositories "${database}" "${directory}/request.json")
-  count=$(jq '.spec as $spec | [$spec.nodes[] | (.backup_config // $spec.backup_config).repositories | length] | max' \
-    "${directory}/request.json")
-  if [[ -z "${unreachable}" ]] || (($(wc -l <<<"${unreachable}") < count)); then return 0; fi
-  places=$(cut -d ' ' -f 2- <<<"${unreachable}")
-  die 69 "${HOST} cannot reach the backups of database ${database} at ${places//$'\n'/ or }" \
-    'mount that directory or correct the network, then run this script again'
-}
-
-# Prints the number and the place of each repository that all nodes use and this host cannot reach. Only pgBackRest,
-# which runs inside an instance, can tell more, and only the database's own hosts need to reach it at all.
-list_unreachable_repositories() {
-  local database="$1" request_file="$2"
-  local request places number place
-  request=$(<"${request_file}")
-  if jq -e 'any(.. | objects.custom_options // {} | keys[]; test("path|host|port|endpoint"))' <<<"${request}" >/dev/null; then
-    return 0 # these options change the place
-  fi
-  places=$(list_repositories "${request}" | jq_list_shared_repositories -Rnr)
-  while read -r number place; do
-    if [[ "${place}" =~ ^//([^/:]+[.][^/:]+)(:[0-9]+)? ]]; then
-      is_listening "${BASH_REMATCH[1]}${BASH_REMATCH[2]:-:443}" 10 || echo "${number} ${place#//}"
-    elif [[ "${place}" == /[!/]* ]]; then
-      is_responding "${place}" && [[ -d "${place}/databases/${database}" ]] || echo "${number} ${place}"
-    fi
-  done <<<"${places}"
-}
-
 # Gives each node of the request on standard input that is copied or restored its own backup settings, with new ids.
 # A failed attempt leaves its stanza behind, so every attempt has other ids.
 assign_new_repositories() {

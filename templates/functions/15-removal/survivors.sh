@@ -42,13 +42,6 @@ probe_progress() {
     && echo yes || echo no
 }
 
-# Prints ready if every node in the request has a primary on one of the request's hosts.
-probe_primaries() {
-  local database="$1" request_file="$2"
-  get_database "${database}" | jq_describe_primaries -nr --slurpfile request "${request_file}" 2>/dev/null \
-    || echo unknown
-}
-
 # Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to progress.json.
 compare_survivors() {
   local database="$1"

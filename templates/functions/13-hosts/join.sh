@@ -60,3 +60,15 @@ report_split_brain() {
   warn "split brain: ${host} is serving the old cluster. Finish bash recover.sh there, or power it off now"
   info "Data loss: whatever the old cluster accepted on ${host}. It remains in the etcd/ that is set aside there"
 }
+
+# Runs on a new machine, because no other host can see its disk. The removal has recorded the size of each database.
+check_room_for_instances() {
+  local needed directory free
+  needed=$(get_keys_below plan-recovery/removed/ \
+    | jq --arg host "${HOST}" '[.[] | (.size // 0) * (.hosts[$host].instances | length)] | add // 0 | . / 1048576 | ceil')
+  directory=$(get_instance_storage)
+  free=$(df --output=avail --block-size=1M -- "${directory}" | tail -n 1)
+  if ((needed > free)); then
+    warn "the databases of ${HOST} need ${needed} MB, but ${directory} has ${free// /} MB free. Make room before they are copied"
+  fi
+}

@@ -64,14 +64,6 @@ exit_if_removed() {
   if [[ "${state}" == 'absent' && -z "${members}" ]]; then exit_already_done; fi
 }
 
-# Prints up, down, absent or unknown.
-probe_host_entry() {
-  local host="$1"
-  # shellcheck disable=SC2016  # jq variables
-  api_query /v1/hosts -r --arg host "${host}" '.hosts | map(select(.id == $host).status.state)
-    | if . == [] then "absent" elif .[0] | IN("unreachable", "unknown") then "down" else "up" end' || echo unknown
-}
-
 # Prints those of the named hosts that the cluster lists as down. A named host that is up stays.
 select_lost_hosts() {
   local named_hosts="$1"

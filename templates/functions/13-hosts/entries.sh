@@ -1,0 +1,21 @@
+# Tells from the cluster's host entries whether a host is up.
+
+# Prints up, down, absent or unknown.
+probe_host_entry() {
+  local host="$1"
+  # shellcheck disable=SC2016  # jq variables
+  api_query /v1/hosts -r --arg host "${host}" '.hosts | map(select(.id == $host).status.state)
+    | if . == [] then "absent" elif .[0] | IN("unreachable", "unknown") then "down" else "up" end' || echo unknown
+}
+
+require_host_joined() {
+  local host="$1"
+  local state
+  state=$(probe_host_entry "${host}")
+  if [[ "${state}" == absent ]]; then
+    die 78 "${host} has not joined the cluster again" "run recover.sh on ${host} first"
+  fi
+  wait_for "${DEADLINE_API}" "${host} to be up" up probe_host_entry "${host}"
+}
+
+list_hosts_up() { jq -r '.[] | select(.status.state | IN("unreachable", "unknown") | not).id' <<<"${HOST_ENTRIES}"; }

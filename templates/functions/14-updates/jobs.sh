@@ -1,0 +1,36 @@
+# Works on several databases at a time.
+
+# Runs a function for a database in the background. The job has its own scratch directory, and its failure stops no other.
+start_job() {
+  local database="$2"
+  local job_directory
+  job_directory=$(get_database_directory "${database}")
+  wait_for_job_slot
+  JOBS+=("${database}")
+  (
+    trap 'echo "$?" 2>/dev/null >"${job_directory}/status"' EXIT
+    SCRATCH="${job_directory}" "$@"
+  ) &
+}
+
+wait_for_job_slot() {
+  while (($(jobs -pr | wc -l) >= ${OPTIONS[--parallel]:-4})); do wait -n || true; done
+}
+
+# Exits if a job has failed. A refusal becomes status 75, because other databases may have changed by then.
+wait_for_jobs() {
+  local database directory status failed='' result=75
+  wait
+  for database in "${JOBS[@]}"; do
+    forget_instance_access "${database}"
+    directory=$(get_database_directory "${database}")
+    status=$(cat -- "${directory}/status" 2>/dev/null) || status='killed'
+    if [[ "${status}" == 0 ]]; then continue; fi
+    failed+="${failed:+, }${database}"
+    if ! is_one_of "${status}" 75 78; then result=70; fi # see `die`
+  done
+  if [[ -n "${failed}" ]]; then
+    info "Not finished: ${failed}. The errors are above"
+    exit "${result}"
+  fi
+}
