@@ -1,17 +1,22 @@
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it, with its changes.
+# Announces a step and calls its function. A dry run only lists it, with the changes that it may make. If the title has
+# further lines, they are the step's plan, which is shown instead.
 step() {
-  local title="$1"
+  local title line
+  local -a plan
+  { IFS= read -r title && mapfile -t plan; } <<<"$1"
   shift
   log "== ${title}"
   # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_line "  ${title}"
-    show_changes "${SELF}" "$*"
+    for line in "${plan[@]}"; do print_line "    ${line}"; done
+    if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
     print_line "${title}"
+    for line in "${plan[@]}"; do info "  ${line}"; done
     "$@"
   fi
 }

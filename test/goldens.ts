@@ -37,30 +37,33 @@ export function examples(): readonly string[] {
     .sort();
 }
 
-/** The example whose bundle is committed completely. */
-const complete = 'three-servers-two-lost';
+/** The example that can be read as a whole. */
+const readable = 'three-servers-two-lost';
 
-/** The documents that the other examples keep. A pre-incident bundle has them for each server. */
-const keptDocuments = /^(?:inventory\.json|plan\.json|README\.md|REVIEW\.md|RUNBOOK\.md)$/u;
+/** What every example keeps. A pre-incident bundle has its documents for each server. */
+const keptDocuments = /^(?:inventory\.json|plan\.json|README\.md|RUNBOOK\.md)$/u;
+
+/** The usual recovery. Its checksums stand in for the files that are left out. */
+const keptInReadable = /^(?:\d\d-.*\.sh|recover\.sh|REVIEW\.md|SHA256SUMS|before\/alerts\.yml)$/u;
 
 /**
- * One example is committed in full. The others keep their documents, and the main section (as
- * NAME.excerpt) of each kind of script that no earlier example shows for their orchestrator.
+ * Each example keeps its documents, and the main section (as NAME.excerpt) of each kind of script
+ * that no earlier example shows for its orchestrator.
  */
 export async function committedOf(example: string): Promise<readonly EmittedFile[]> {
-  const files = await bundleOf(example);
-  if (example === complete) return files;
   const excerpted = chooseExcerpts(example);
-  return files.flatMap((file) => {
-    if (excerpted.has(file.path)) return [excerptScript(file)];
-    return keptDocuments.test(file.path) ? [file] : [];
+  const isKept = (path: string) =>
+    keptDocuments.test(path) || (example === readable && keptInReadable.test(path));
+  return (await bundleOf(example)).flatMap((file) => {
+    if (isKept(file.path)) return [file];
+    return excerpted.has(file.path) ? [excerptScript(file)] : [];
   });
 }
 
 /** Returns the paths of the scripts in an example that are the first of their kind. */
 function chooseExcerpts(example: string): ReadonlySet<string> {
   const firsts = new Map<string, { readonly example: string; readonly path: string }>();
-  for (const name of [complete, ...examples()]) {
+  for (const name of [readable, ...examples()]) {
     const plans = readExample(name).plans.filter(({ quorum }) => quorum.verdict === 'lost');
     for (const { cluster, scripts } of plans) {
       for (const { role, path } of scripts) {

@@ -58,11 +58,17 @@ exec {api_output}< <(exec node --import tsx test/tools/recorded-api.ts "${workdi
 api_pid=$!
 read -r -t 60 -u "${api_output}" api_url
 
+# generated/ keeps only some files of the example, but the checksums of all.
+matches_example() { # BUNDLE
+  diff -- "$1/SHA256SUMS" generated/three-servers-two-lost/SHA256SUMS \
+    && (cd "$1" && sha256sum --quiet --check SHA256SUMS)
+}
+
 quick_start() {
   cp -r "${workdir}/clone" "${workdir}/unscripted"
   cd "${workdir}/unscripted"
   npm_config_ignore_scripts=true run_documented "${readme}" '^npm ci|^npx plan compile generated/'
-  diff -r recovery generated/three-servers-two-lost
+  matches_example recovery
 }
 check 'README: the quick start, even with npm scripts disabled' quick_start
 
@@ -131,8 +137,7 @@ chmod 755 "${home}/lint"
 check 'plan compile as another user' plan compile ../inventory.json --out recovery \
   --shellcheck ./lint --strict
 check 'the bundle is complete' as_nobody sh -c 'cd recovery && sha256sum --quiet --check SHA256SUMS'
-check 'it matches the committed example' diff -r "${home}/recovery" \
-  generated/three-servers-two-lost
+check 'it matches the committed example' matches_example "${home}/recovery"
 manual() { man --warnings -E UTF-8 -l "${prefix}/share/man/man1/plan.1" | grep 'plan compile' >/dev/null; }
 check 'the manual page is installed' manual
 completion() {
@@ -151,7 +156,7 @@ on_node() { # VERSION
   [[ "${found}" == v"$1"* ]]
   as_nobody "${node}" "${prefix}/bin/plan" compile ../inventory.json --out "node $1" \
     --shellcheck ./lint --strict
-  diff -r "${home}/node $1" generated/three-servers-two-lost
+  matches_example "${home}/node $1"
 }
 if [[ "${1:-}" == --all ]]; then
   for release in 20.19.0 22 24; do

@@ -71,7 +71,7 @@ const converters: Readonly<Record<string, (path: string) => string>> = {
   '.sh': read,
   '.jq': (path) => {
     const { name, comment, code } = splitProgram(path, '#');
-    const program = inlineModules(path, code).replaceAll("'", "'\\''");
+    const program = inlineModules(code).replaceAll("'", "'\\''");
     return `${comment}jq_${name}() {\n  jq '\n${indent(program)}' "$@"\n}\n`;
   },
   '.sql': (path) => {
@@ -95,11 +95,19 @@ function splitProgram(path: string, marker: string) {
   };
 }
 
-/** Replaces each `include "NAME";` with the file NAME.jq of the same folder. */
-function inlineModules(path: string, code: string): string {
-  return code.replace(/^include "([\w-]+)";$/gmu, (_, name: string) =>
-    read(path.replace(/[^/]*$/u, `${name}.jq`)),
-  );
+/** Replaces each `include "NAME";` with the file NAME.jq of any subject, unless the program has it already. */
+function inlineModules(code: string, inlined = new Set<string>()): string {
+  return code.replace(/^include "([\w-]+)";\n/gmu, (_, name: string) => {
+    if (inlined.has(name)) return '';
+    inlined.add(name);
+    return inlineModules(read(findModule(name)), inlined);
+  });
+}
+
+function findModule(name: string): string {
+  const path = listFiles('.').find((each) => each.endsWith(`/${name}.jq`));
+  if (path === undefined) throw new Error(`no subject has the jq module ${name}`);
+  return path;
 }
 
 const indent = (code: string) => code.replace(/^(?=.)/gmu, '    ');

@@ -322,6 +322,9 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
+# Succeeds if another script has started this one as one of its steps, and has lent it its lock.
+is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
+
 # == output.sh
 
 # Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
@@ -1559,7 +1562,6 @@ jq_assess_survey() {
         else {verdict: "lost", hosts: $count.available} end
       | . + ($count | {required, missing,
           tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
-
     [inputs | split(" ") as [$id, $state, $voters]
       | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
     | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"' "$@"
@@ -1587,18 +1589,23 @@ stage_restored_data() {
 
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it, with its changes.
+# Announces a step and calls its function. A dry run only lists it, with the changes that it may make. If the title has
+# further lines, they are the step's plan, which is shown instead.
 step() {
-  local title="$1"
+  local title line
+  local -a plan
+  { IFS= read -r title && mapfile -t plan; } <<<"$1"
   shift
   log "== ${title}"
   # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_line "  ${title}"
-    show_changes "${SELF}" "$*"
+    for line in "${plan[@]}"; do print_line "    ${line}"; done
+    if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
     print_line "${title}"
+    for line in "${plan[@]}"; do info "  ${line}"; done
     "$@"
   fi
 }
@@ -1714,7 +1721,7 @@ main() {
   record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
-  advise "Done. Next: ${NEXT}"
+  if ! is_step_of_another_script; then advise "Done. Next: ${NEXT}"; fi
 }
 
 set -Eeuo pipefail

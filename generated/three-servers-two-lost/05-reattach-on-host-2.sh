@@ -5,7 +5,8 @@
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 #
 # Only its etcd membership is replaced. The old etcd/ is set aside, not deleted.
-# Cannot be undone: promoting a database replica that was waiting for this host, or replacing its Swarm node.
+# If a database node or instance is waiting for this host, its last step starts if-needed/promote-on-host-2.sh.
+# Cannot be undone: a promotion by that script, or replacing this host's Swarm node.
 #
 # Options:
 #   --apply   make the changes
@@ -46,36 +47,6 @@
 #       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  @repin_database_services:10
 #   report_database_drift:  [rarely, if a backup is restored]
 #       etcdctl put plan-recovery/repairs/<instance> ...  @note_unknown_instances:11
-#   release_promotion_holds:  [if a database node has replicas]
-#       etcdctl txn  (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)  [rarely, if a rollback has stopped instances]  @hold_node:10
-#       docker service scale <Postgres service>=1  [rarely, if a rollback has stopped instances]  @scale_instance:5
-#       docker run --rm --network none ...  (pg_waldump, with the data mounted read-only)  @read_wal:10
-#       etcdctl put plan-recovery/repairs/<instance> ...  [rarely, if an instance has commits that its new primary lacks]  @note_missing_rows:4
-#       mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>  [rarely, if an instance has commits that its new primary lacks]  @set_aside_instance:12
-#       etcdctl user grant-role instance-<instance> ...  @readmit_instances:19
-#       etcdctl del plan-recovery/quarantine/<instance>  @readmit_instances:21
-#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
-#       etcdctl del /patroni/<node>/leader  [rarely, if a held node has been removed from its database]  @drop_hold:8
-#       etcdctl del plan-recovery/holds/<node>  @forget_hold:3
-#       etcdctl put plan-recovery/quarantine/<instance> ...  [rarely, if --promote names one of two instances with commits of their own]  @quarantine_instance:9
-#       etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  [rarely, if --promote names one of two instances with commits of their own]  @quarantine_instance:11
-#       docker service update --force ... <Postgres service>  [rarely, if --promote names one of two instances with commits of their own]  @restart_instance:5
-#       psql SELECT pg_copy_logical_replication_slot(...)  (renames each Spock slot to plan_recovery_<subscriber>)  [if the database has other nodes]  @park_slots:14
-#       etcdctl del plan-recovery/promotions/<node>  @save_promotion:4
-#       etcdctl put plan-recovery/promotions/<node>  @save_promotion:7
-#       psql ALTER SYSTEM ... default_transaction_read_only  (on, until the new primary is prepared)  [if an instance is left out, or the replica has no copy of a slot yet]  @set_read_only:6
-#       etcdctl put plan-recovery/repairs/<instance> ...  @note_missing_rows:4
-#       etcdctl put plan-recovery/quarantine/<instance> ...  @quarantine_instance:9
-#       etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  @quarantine_instance:11
-#     ! etcdctl txn  (writes an instance to /patroni/<node>/leader, which promotes it)  @hand_over_leader_key:6
-#       psql SELECT pg_create_logical_replication_slot(...)  [rarely, if the replica has no copy of a slot yet]  @open_promoted_node:16
-#     ! psql SELECT setval(...)  (skips up to 10,000 keys that the old primary may have used)  [if an instance is left out]  @open_promoted_node:21
-#       etcdctl put plan-recovery/losses/<database>/<loss>  @record_loss:6
-#       psql SELECT pg_current_xact_id()  (an empty transaction)  @move_subscription:8
-#     ! psql SELECT pg_replication_origin_advance(...)  (to the last commit that the subscriber shares with the new primary)  @move_subscription:13
-#       psql SELECT pg_copy_logical_replication_slot(...)  (gives a subscriber its slot back)  @resume_subscriber:17
-#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data)  @catch_up:6
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -97,6 +68,7 @@ declare API_URL='http://192.168.104.2:3000'
 declare CLIENT_URL='https://192.168.104.2:2379'
 declare PEER_URL='https://192.168.104.2:2380'
 readonly UNDO_SCRIPT='undo/undo-on-host-2.sh'
+readonly PROMOTE_SCRIPT='if-needed/promote-on-host-2.sh'
 declare NEXT='06-reattach-on-host-3.sh, on host-3 (192.168.104.3)'
 readonly REJOIN_ADVICE='run on host-1: bash recover.sh --gone host-2; then on host-2: bash recover.sh'
 readonly CLUSTER='acme'
@@ -114,7 +86,6 @@ readonly DEADLINE_FRESH='90'
 readonly DEADLINE_JOIN='600'
 readonly -a API_TLS=()
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
-readonly GONE_HOSTS=''
 readonly -a SERVER_ADDRESSES=('192.168.104.1' '192.168.104.2' '192.168.104.3')
 declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
 declare -A API_URL_OF=(
@@ -141,7 +112,7 @@ readonly -A OPTION_SYNTAX=(
   ['--verbose']=''
   ['--swarm-token-file']='FILE'
 )
-readonly IRREVERSIBLE='promoting a database replica that was waiting for this host, or replacing its Swarm node.'
+readonly IRREVERSIBLE='a promotion by that script, or replacing this host'\''s Swarm node.'
 
 # ---- main: the preflight checks, then the steps.
 
@@ -195,9 +166,7 @@ apply() {
     # Rarely: a backup is restored
     step '6.1f Look for databases that were created or deleted after the backup' report_database_drift
   fi
-  # When: a database node has replicas
-  step "6.1f Let the instances on ${HOST} rejoin, and promote the most advanced of each held node" \
-    release_promotion_holds
+  step "6.1f If a database node or instance is waiting, start ${PROMOTE_SCRIPT}" run_promote_script
 }
 
 exit_if_back() {
@@ -495,6 +464,19 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
+# Prints those of these flags that were given, and their values, one word per line.
+list_given_options() {
+  local flag
+  for flag in "$@"; do
+    if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
+    echo "${flag}"
+    if [[ -n "${OPTION_SYNTAX["${flag}"]:-}" ]]; then echo "${OPTIONS["${flag}"]}"; fi
+  done
+}
+
+# Succeeds if another script has started this one as one of its steps, and has lent it its lock.
+is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
+
 # == output.sh
 
 # Messages go to descriptor 3, so that command substitutions never capture them. A closed terminal is not an error.
@@ -554,20 +536,6 @@ die() {
   info "ERROR: ${problem//$'\n'/ }"
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
-}
-
-# == sql.sh
-
-# Prints the SQL on standard input. Each argument NAME=VALUE turns :'NAME' into a string literal, as psql would.
-fill_sql() {
-  local sql variable value quote="'"
-  IFS= read -rd '' sql || true
-  for variable in "$@"; do
-    value="${variable#*=}"
-    value="${value//"${quote}"/"${quote}${quote}"}"
-    sql="${sql//":${quote}${variable%%=*}${quote}"/"${quote}${value}${quote}"}"
-  done
-  printf '%s' "${sql}"
 }
 
 # == sudo.sh
@@ -648,14 +616,6 @@ wait_for() {
 die_waiting() {
   local limit="$1" subject="$2"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
-}
-
-# Succeeds until the uptime has reached a deadline.
-is_before() {
-  local deadline="$1"
-  local now
-  now=$(get_uptime)
-  ((now < deadline))
 }
 
 # == tools.sh
@@ -984,7 +944,7 @@ require_hairpin() {
 # Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
 # Credentials reach a client through its environment or a file, never as an argument.
 #
-# Sets: HOST_ENTRIES, KEY_ROOT, REGISTERED_HOSTS, REVISION_OF, STATE_OF, VOTERS_OF
+# Sets: HOST_ENTRIES, REGISTERED_HOSTS, REVISION_OF, STATE_OF, VOTERS_OF
 
 # == api.sh
 
@@ -1172,11 +1132,6 @@ get_key_root() {
     key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
   fi
   printf '%s\n' "${key%"${suffix}"}"
-}
-
-# Sets KEY_ROOT, which saves a login for each later read.
-load_key_root() {
-  KEY_ROOT=$(retry_once get_key_root) || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
 }
 
 # Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
@@ -2306,11 +2261,6 @@ get_databases() { api_query /v1/databases -c 'objects | select(has("databases") 
 
 list_databases() { get_databases | jq -r '.[].id'; }
 
-get_database() {
-  local database="$1"
-  api_query "/v1/databases/${database}" -c 'select(.spec)'
-}
-
 # Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
 # They include private keys.
 get_database_resources() {
@@ -2318,20 +2268,6 @@ get_database_resources() {
   get_stored_value "/resource_state/${database}" \
     | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
 }
-
-# Prints an instance's address and certificates, or fails. They stay in memory until a task may have changed them, because
-# logging in to etcd takes as long as a query.
-get_instance_access() (
-  local database="$1" instance="$2"
-  local access_file="${SCRATCH}/access.${database}" lock
-  exec {lock}>>"${access_file}"
-  flock "${lock}" # instances are queried side by side
-  if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}" 2>/dev/null; then return 0; fi
-  get_database_resources "${database}" | jq_list_instance_access -c >"${access_file}" || return
-  if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}"; then return 0; fi
-  get_keys_below "/patroni/${database}:" 3>/dev/null | jq_list_new_instance_access -nc "${access_file}" - \
-    | jq -ce --arg id "${instance}" '.[$id]'
-)
 
 # Prints the database's instances that belong on this host but have no data directory here.
 list_lost_instances() {
@@ -2360,28 +2296,6 @@ list_stopped_instances() {
 die_unreadable() {
   local database="$1"
   die 75 "could not read what etcd stores about database ${database}" 'run this script again'
-}
-
-# == baseline.sh
-# Compares the nodes of a database with what they were. Replication sets and sequences belong to each node, and are lost
-# with its disk, so every backup records them in etcd as the database's baseline.
-
-# Prints {NODE: PROFILE} for each primary that answers, with its `instance`. See sql_node_profile.
-get_profiles() {
-  local database="$1" database_file="$2"
-  local name instances instance sql
-  name=$(jq -r .spec.database_name "${database_file}")
-  instances=$(jq -r '.instances[]?.id' "${database_file}")
-  sql=$(sql_node_profile)
-  ( # so that it waits for no other job
-    for instance in ${instances}; do
-      ask_instance "${database}" "${instance}" "${name}" "${sql}" >"${SCRATCH}/profile.${instance}" &
-    done
-    wait
-  )
-  for instance in ${instances}; do
-    jq -c --arg instance "${instance}" 'values | {(.node): (. + {$instance})}' "${SCRATCH}/profile.${instance}"
-  done | jq -sc 'add // {}'
 }
 
 # == drift.sh
@@ -2474,92 +2388,6 @@ get_instances() {
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
 }
 
-# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
-get_keys_below() {
-  local prefix="$1"
-  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
-    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
-    | from_entries'
-}
-
-# Prints a line of JSON for each node that has replicas or is held:
-#   scope, database
-#   leader      the name in Patroni's leader key, or null
-#   timeline    the highest that Patroni knows of
-#   position    the last WAL position that a primary published
-#   is_paused, is_strictly_synchronous   Patroni's settings
-#   synchronous   with synchronous_mode, the instances that have every acknowledged commit
-#   instances   each with is_registered: its Patroni has a member key, and so can act on the leader key
-get_replicated_nodes() {
-  local instances keys hold
-  hold=$(get_hold_name)
-  instances=$(get_instances) || return
-  keys=$(get_keys_below /patroni/) || return
-  jq_list_replicated_nodes -nc --arg hold "${hold}" <<<"${instances} ${keys}"
-}
-
-# Prints the directory that holds an instance's pgdata/ on its host.
-get_instance_directory() {
-  local database="$1" instance="$2"
-  get_database_resources "${database}" | jq -er --arg id "${instance}-data" '.["filesystem.dir"][$id].full_path'
-}
-
-get_hold_name() { echo plan-recovery-hold; }
-
-# == postgres.sh
-# Asks a Postgres instance what it holds.
-
-# Prints the result of the last statement as JSON, or null if the instance does not answer. The log then says why.
-ask_instance() {
-  local database="$1" instance="$2" database_name="$3" sql="$4"
-  local answer error_file="${SCRATCH}/error.${BASHPID}"
-  if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
-    && jq -nc input <<<"${answer##*$'\n'}" 2>/dev/null; then
-    return 0
-  fi
-  debug "could not query ${instance}: $(<"${error_file}")"
-  echo null
-}
-
-get_instance_state() {
-  local database="$1" instance="$2" database_name="$3"
-  local sql
-  sql=$(sql_instance_state)
-  ask_instance "${database}" "${instance}" "${database_name}" "${sql}"
-}
-
-# Prints true if an instance has the commits of another, false if it lacks one, or null if that cannot be told.
-# Positions cannot show this: after a failover, both instances may have written different WAL up to the same position.
-probe_commits() {
-  local database="$1" instance="$2" commits="$3"
-  local sql
-  if [[ "${commits}" == 'null' ]]; then
-    echo null
-    return
-  fi
-  sql=$(sql_has_commits commits="${commits}")
-  ask_instance "${database}" "${instance}" postgres "${sql}"
-}
-
-# Waits until a subscriber has applied all that a provider has committed so far, or fails. `from` and `to` are their primaries.
-catch_up() {
-  local database="$1" database_name="$2" provider="$3" from="$4" to="$5"
-  local sql position
-  sql=$(sql_sync_event)
-  # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data)
-  position=$(ask_instance "${database}" "${from}" "${database_name}" "${sql}")
-  [[ "${position}" != 'null' ]] && poll_until "${DEADLINE_FRESH}" "${to} to catch up with ${provider}" true \
-    probe_received "${database}" "${to}" "${database_name}" "${provider}" "${position}"
-}
-
-probe_received() {
-  local database="$1" instance="$2" database_name="$3" provider="$4" position="$5"
-  local sql
-  sql=$(sql_progress)
-  ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
-    | jq --arg provider "${provider}" --argjson position "${position}" '.[$provider].lsn >= $position'
-}
-
 # == relocation.sh
 # What a host needs when it, or the recovery host, has a new address.
 
@@ -2627,71 +2455,6 @@ list_deployed_databases() {
 describe_stopping_instances() {
   local database="$1"
   echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
-}
-
-# Prints the container of one of the database's instances on this host, or nothing.
-find_database_container() {
-  local database="$1"
-  local containers
-  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
-    --filter "label=pgedge.database.id=${database}") || return
-  echo "${containers%%$'\n'*}"
-}
-
-# Prints the result of a query on any host's instance. The superuser may only connect from the database's own
-# network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
-query_instance() {
-  local database="$1" instance="$2" database_name="$3" sql="$4"
-  local connection settings container
-  local -a psql_command
-  connection=$(get_connection "${database}" "${instance}") || return
-  settings=$(sql_configure_session)
-  psql_command=(env "PGDATABASE=${database_name}" psql -XAtwq -d "${connection}" -c "${settings}" -c "${sql}")
-  container=$(find_database_container "${database}") || return
-  if [[ -n "${container}" ]]; then
-    with_timeout "${query_seconds:-30}" 'docker' exec "${container}" "${psql_command[@]}"
-  else
-    # Rarely: the database has no instance on this host
-    run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
-  fi
-}
-
-get_connection() {
-  local database="$1" instance="$2"
-  get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
-    + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert) user=pgedge connect_timeout=10"'
-}
-
-# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
-# and certificates but not its data. Ordinary containers cannot attach to a database's network.
-run_beside_instance() (
-  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
-  local service="plan-recovery-query-${database}" ended='Complete|Failed|Rejected'
-  local instance_service option_lines lock status=0
-  local -a options
-  instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
-  option_lines=$(docker_retry service inspect "${instance_service}" | jq_list_query_options -r) || return
-  mapfile -t options <<<"${option_lines}"
-
-  exec {lock}>"${SCRATCH}/${service}.lock"
-  flock "${lock}" # a database's queries take turns with the one service
-  # Change: docker service rm ${service}
-  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
-  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
-  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
-    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
-  poll_until "${DEADLINE_SWARM}" "a container beside ${instance}" "Running|${ended}" probe_service_task "${service}" \
-    && poll_until "${query_seconds:-30}" "the query on ${instance}" "${ended}" probe_service_task "${service}" \
-    && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
-  docker_retry service rm "${service}" >/dev/null
-  return "${status}"
-)
-
-probe_service_task() {
-  local service="$1"
-  local state
-  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
-  echo "${state%% *}"
 }
 
 # == swarm/database-services.sh
@@ -2763,178 +2526,6 @@ create_swarm_object() {
   esac
 }
 
-# == swarm/instance-control.sh
-# Stops and starts the Postgres instances of a Swarm cluster, and reads the WAL of a stopped one.
-
-# Prints the host on which a script can restart an instance.
-get_controlling_host() { echo "${RECOVERY_HOST}"; }
-
-get_instance_service() {
-  local instance="$1"
-  docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}"
-}
-
-scale_instance() {
-  local instance="$1" replicas="$2"
-  local service
-  service=$(get_instance_service "${instance}")
-  # Change: docker service scale <Postgres service>=${replicas}
-  if [[ -n "${service}" ]]; then run docker_retry service scale --detach "${service}=${replicas}"; fi
-}
-
-start_instance() {
-  local instance="$1"
-  scale_instance "${instance}" 1
-}
-
-restart_instance() {
-  local instance="$1"
-  local service
-  service=$(get_instance_service "${instance}")
-  # Change: docker service update --force ... <Postgres service>
-  run docker_once service update --force --detach --no-resolve-image "${service}"
-}
-
-# Runs the pg_waldump of the instance's own image, with its data mounted read-only.
-read_wal() {
-  local instance="$1" directory="$2" options=("${@:3}")
-  local database id image mount
-  database=$(jq -r .database <<<"${instance}")
-  id=$(jq -r .id <<<"${instance}")
-  image=$(get_database_resources "${database}" \
-    | jq -er --arg id "${id}" '.["swarm.postgres_service_spec"][$id].spec.TaskTemplate.ContainerSpec.Image') || return 2
-  mount=$(jq -nr --arg source "source=${directory}" '["type=bind", $source, "target=/opt/pgedge/data", "readonly"] | @csv')
-  # Change: docker run --rm --network none ... (pg_waldump, with the data mounted read-only)
-  docker_once run --rm --network none --mount "${mount}" --entrypoint pg_waldump "${image}" \
-    --path /opt/pgedge/data/pgdata/pg_wal "${options[@]}"
-}
-
-# == swarm/subscriptions.sh
-
-# Spock's connection strings hold names on the database's own network, which follow a host that moves.
-repoint_subscriptions() { :; }
-
-# == configure-session.sql
-
-# Begins every session of these scripts, so that no setting of the user's applies to it. With the user's search path, a
-# function of theirs could also take the place of a built-in one, and run as the superuser.
-sql_configure_session() {
-  cat <<'SQL'
-    SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
-    SET ROLE NONE;
-    SET search_path = pg_catalog, pg_temp;
-    DO $$ BEGIN
-      PERFORM set_config(name, value, false) FROM pg_settings JOIN (VALUES
-        ('statement_timeout', '0'), ('transaction_timeout', '0'), ('lock_timeout', '1 min'),
-        ('idle_session_timeout', '0'), ('idle_in_transaction_session_timeout', '0'),
-        ('default_transaction_read_only', 'off'), ('default_transaction_isolation', 'read committed'),
-        ('standard_conforming_strings', 'on'), ('array_nulls', 'on'), ('DateStyle', 'ISO'),
-        ('client_min_messages', 'error'), ('jit', 'off'),
-        ('spock.enable_ddl_replication', 'off'), ('event_triggers', 'off')) AS wanted (name, value) USING (name);
-    END $$;
-SQL
-}
-
-# == has-commits.sql
-
-# Whether this instance has all the commits of another, given as {XID: TIME}. Some of Spock's own commits lose their time
-# when they are replayed, so those only need to be committed. Ids wrap around, so each is counted back from the next.
-sql_has_commits() {
-  fill_sql "$@" <<'SQL'
-    SELECT to_jsonb(bool_and(CASE
-        WHEN time IS NOT NULL THEN time::text = value
-        WHEN age BETWEEN 1 AND least(2147483647, next - 3) THEN
-          pg_xact_status((next - age)::text::xid8) IS NOT DISTINCT FROM 'committed'
-        ELSE false END))
-    FROM jsonb_each_text(:'commits'), extract(epoch FROM pg_xact_commit_timestamp(key::xid)) AS time,
-      CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next, mod(next - key::bigint, 4294967296) AS age
-SQL
-}
-
-# == instance-state.sql
-
-# The state of an instance:
-#   is_primary, timeline, position   where it is in its WAL
-#   history      a checksum of its timeline's history, because two instances can give one number to different timelines
-#   is_replaying it has WAL left to apply, so it may hold more than it shows
-#   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
-#   replicas     the instances that stream from it
-#   slots        the number of its logical replication slots
-#   is_read_only refuse-writes.sql is in force
-sql_instance_state() {
-  cat <<'SQL'
-    WITH xids AS (
-        SELECT n, (n % 4294967296)::text AS id
-        FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-          generate_series(next - 100000, next - 1) AS n
-        WHERE n % 4294967296 >= 3 AND current_setting('track_commit_timestamp')::boolean),
-      commits AS (
-        SELECT * FROM xids, extract(epoch FROM pg_xact_commit_timestamp(id::xid)) AS time WHERE time IS NOT NULL),
-      latest AS (
-        (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20))
-    SELECT jsonb_build_object(
-      'is_primary', NOT pg_is_in_recovery(),
-      'timeline', timeline,
-      'position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0',
-      'history', encode(sha256(pg_read_binary_file(
-        format('pg_wal/%s.history', lpad(upper(to_hex(timeline)), 8, '0')), 0, 1000000, true)), 'hex'),
-      'is_replaying', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
-        AND coalesce(wait_event, '') NOT IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
-      'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
-      'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
-      'slots', (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'logical'),
-      'is_read_only', EXISTS (SELECT FROM pg_file_settings
-        WHERE (name, setting) = ('default_transaction_read_only', 'on') AND sourcefile LIKE '%/postgresql.auto.conf'),
-      'has_spock', to_regclass('spock.subscription') IS NOT NULL,
-      'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
-    FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline
-SQL
-}
-
-# == list-instance-access.jq
-
-# Reads a database's resources, and prints the address and the certificates of each instance that has been started.
-jq_list_instance_access() {
-  jq '
-    .["common.postgres_certs"] as $certificates
-    | .["database.instance"] // {}
-    | with_entries(select(.value.connection_info) | .value = .value.connection_info + $certificates[.key])' "$@"
-}
-
-# == list-new-instance-access.jq
-
-# Reads the result of jq_list_instance_access and the Patroni keys of the database, and adds the instances that a running
-# update has created. Any instance's certificate admits the superuser there.
-jq_list_new_instance_access() {
-  jq '
-    input as $known | input | to_entries
-    | map((.value.conn_url? | strings | capture("//\\[?(?<PeerHost>[^]/]+?)\\]?:(?<PeerPort>[0-9]+)/")) as $address
-      | {(.key | sub(".*/"; "")): (first($known[]) + $address)})
-    | add + $known' "$@"
-}
-
-# == list-replicated-nodes.jq
-
-# Reads the instances and Patroni's keys, and prints the nodes for get_replicated_nodes.
-jq_list_replicated_nodes() {
-  jq '
-    input as $instances | input as $keys
-    | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
-      | {$scope, $id, timeline: .value.timeline?}] as $members
-    | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
-      ($keys | to_entries[] | select(.value == $hold).key | rtrimstr("/leader"))] | unique[] as $scope
-    | ($members | map(select(.scope == $scope))) as $registered
-    | $keys["\($scope)/config"] as $config
-    | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
-      timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
-      position: ($keys["\($scope)/status"].optime? // null),
-      is_paused: ($config.pause == true),
-      is_strictly_synchronous: ($config | .synchronous_mode and .synchronous_mode_strict),
-      synchronous: (if $config.synchronous_mode | IN(null, false, "off") then null
-        else $keys["\($scope)/sync"] | "\(.leader // ""),\(.sync_standby // "")" / "," end),
-      instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}' "$@"
-}
-
 # == list-stopped-instances.jq
 
 # Reads a database's tasks, oldest first, and prints the instances that were stopped and not started again. A crashed
@@ -2947,128 +2538,6 @@ jq_list_stopped_instances() {
       elif $task.type | IN("create", "update", "upgrade") then []
       else . end)
     | unique[]' "$@"
-}
-
-# == node-profile.sql
-
-# What a Spock node keeps for itself, so that no other node can be relied on to have the same. A replica returns nothing.
-#   system          identifies its Postgres cluster. A copied node has a new one, and a restored node keeps it
-#   source          the node that it was copied from, if that is still subscribed to
-#   sets            {SET: [insert, update, delete, truncate]}
-#   tables          {TABLE: [{set, columns, filter}]}; `parents` and `partitions` are {TABLE: true} for those of these kinds
-#   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
-#   copied_mb       what the running copies have received, or null
-#   slots           its valid replication slots; `idle_slots` are those of Spock that no subscriber is using
-#   sequences       {SEQUENCE: {...}} with the next value and the column that takes it. Numbers are text, which jq cannot round
-#   views           [{name, is_populated}] of the materialized views, in the order of their creation
-sql_node_profile() {
-  cat <<'SQL'
-    DO $$ DECLARE sequence regclass; state jsonb; states jsonb[] := '{}';
-    BEGIN
-      -- pg_sequences does not show where a sequence will begin that has not been used yet.
-      FOR sequence IN
-        SELECT oid FROM pg_class WHERE relkind = 'S' AND relpersistence <> 't' AND NOT pg_is_in_recovery()
-      LOOP
-        EXECUTE format('SELECT to_jsonb(s) FROM (SELECT tableoid AS id, * FROM %s) s', sequence) INTO state;
-        states := states || state;
-      END LOOP;
-      PERFORM set_config('plan.sequences', to_jsonb(states)::text, false);
-    END $$;
-    WITH relations AS (
-        SELECT c.oid, relkind, relpersistence, relispartition, relispopulated, format('%I.%I', nspname, relname) AS name
-        FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
-        WHERE relkind IN ('r', 'p', 'S', 'm') AND relpersistence <> 't'
-          AND nspname NOT IN ('pg_catalog', 'information_schema', 'spock', 'snowflake', 'plan_recovery')),
-      memberships AS (
-        SELECT set_reloid::oid AS oid, jsonb_agg(jsonb_build_object('set', set_name,
-          'columns', CASE WHEN set_att_list[1] = set_att_list[2] THEN NULL ELSE set_att_list END, -- see set-column-lists.sql
-          'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
-        FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
-        -- Baselines spell a filter for the user's search path. This query has been parsed by the time that it is set.
-        WHERE (SELECT set_config(name, reset_val, true) FROM pg_settings WHERE name = 'search_path') IS NOT NULL
-        GROUP BY 1),
-      consumers AS (
-        SELECT refobjid AS sequence, adrelid AS relation, adnum AS number, pg_get_expr(adbin, adrelid) AS expression
-        FROM pg_depend JOIN pg_attrdef d ON classid = 'pg_attrdef'::regclass AND d.oid = objid
-        UNION ALL
-        SELECT objid, refobjid, refobjsubid, '' FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'i'),
-      sequences AS (
-        SELECT DISTINCT ON (s.oid) s.name, expression, jsonb_build_object(
-          'definition', format('INCREMENT %s MINVALUE %s MAXVALUE %s START %s', seqincrement, seqmin, seqmax, seqstart),
-          'increment', seqincrement::text, 'next', (last_value + seqincrement * is_called::int)::text,
-          'is_called', is_called, 'table', t.name, 'column', quote_ident(attname),
-          'has_rows', pg_relation_size(t.oid) > 0 OR t.relkind = 'p') AS entry
-        FROM jsonb_to_recordset(current_setting('plan.sequences')::jsonb)
-          AS (id oid, last_value numeric, is_called boolean)
-        JOIN pg_sequence ON seqrelid = id
-        JOIN relations s ON s.oid = id
-        LEFT JOIN (consumers JOIN relations t ON t.oid = relation AND NOT relispartition
-          JOIN pg_attribute ON attrelid = relation AND attnum = number
-            AND atttypid IN (SELECT oid FROM pg_type
-              WHERE coalesce(nullif(typbasetype, 0), oid) = ANY ('{int2,int4,int8,numeric}'::regtype[]))) ON sequence = s.oid
-        ORDER BY s.oid, t.oid),
-      subscriptions AS (SELECT * FROM spock.subscription JOIN spock.node ON node_id = sub_origin),
-      copies AS (SELECT * FROM spock.local_sync_status JOIN subscriptions ON sub_id = sync_subid)
-    SELECT jsonb_build_object(
-      'node', (SELECT node_name FROM spock.local_node JOIN spock.node USING (node_id)),
-      'system', (SELECT system_identifier::text FROM pg_control_system()),
-      'source', (SELECT min(node_name::text) FROM copies WHERE sync_kind = 'f'),
-      'sets', (SELECT jsonb_object_agg(set_name,
-        ARRAY[replicate_insert, replicate_update, replicate_delete, replicate_truncate]) FROM spock.replication_set),
-      'tables', (SELECT coalesce(jsonb_object_agg(name, coalesce(sets, '[]')), '{}')
-        FROM relations LEFT JOIN memberships USING (oid) WHERE relkind IN ('r', 'p')),
-      'parents', (SELECT jsonb_object_agg(name, true) FROM relations WHERE relkind = 'p'),
-      'partitions', (SELECT jsonb_object_agg(name, true) FROM relations WHERE relispartition),
-      'subscriptions', (SELECT coalesce(jsonb_object_agg(node_name, jsonb_build_object('name', sub_name,
-        'slot', sub_slot_name, 'sets', sub_replication_sets, 'is_enabled', sub_enabled)), '{}') FROM subscriptions),
-      'syncing', ARRAY(SELECT format('%I.%I', sync_nspname, sync_relname) FROM copies
-        WHERE sync_relname IS NOT NULL AND sync_status NOT IN ('r', 'y')),
-      'copied_mb', (SELECT floor(sum(bytes_processed) / 1e6) FROM pg_stat_progress_copy WHERE command = 'COPY FROM'),
-      'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE wal_status IS DISTINCT FROM 'lost'),
-      'idle_slots', ARRAY(SELECT slot_name FROM pg_replication_slots
-        WHERE database = current_database() AND slot_name LIKE 'spk\_%' AND NOT active AND wal_status <> 'lost'),
-      'sequences', (SELECT coalesce(jsonb_object_agg(name, entry), '{}') FROM sequences
-        WHERE coalesce(expression, '') NOT LIKE '%snowflake.%'),
-      'views', ARRAY(SELECT jsonb_build_object('name', name, 'is_populated', relispopulated) FROM relations
-        WHERE relkind = 'm' ORDER BY oid),
-      'extensions', ARRAY(SELECT quote_ident(extname) FROM pg_extension),
-      'has_large_objects', EXISTS (SELECT FROM pg_largeobject_metadata))
-    WHERE NOT pg_is_in_recovery()
-SQL
-}
-
-# == progress.sql
-
-# What a node has received from each provider, as {PROVIDER: {...}}:
-#   slot           its slot on the provider
-#   lsn            the position in the provider's WAL at which its subscription would resume. WAL replay does not move
-#                  it, so on a replica and after a crash it is too low until the next change arrives
-#   recorded_lsn   the position according to spock.progress, which keeps that of a node that has since been replaced
-#   committed_at   the last commit according to spock.progress, which can miss the final second
-#   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
-#   received_until, received_at_least   the same, or else an upper and a lower bound for it
-sql_progress() {
-  cat <<'SQL'
-    WITH applied AS (
-        SELECT c.roident, max(c.timestamp) AS at
-        FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-          generate_series(greatest(next - 100000, 3), next) AS id,
-          pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
-        WHERE current_setting('track_commit_timestamp')::boolean GROUP BY 1)
-    SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
-      'slot', s.sub_slot_name, 'lsn', coalesce(o.remote_lsn, '0/0') - '0/0',
-      'recorded_lsn', coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn - '0/0',
-      'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text,
-      'received_at_least', coalesce(extract(epoch FROM coalesce(a.at,
-        greatest(p.remote_commit_ts, pg_xact_commit_timestamp(s.xmin)))), 0)::text,
-      'received_until', coalesce(extract(epoch FROM coalesce(a.at,
-        greatest(p.remote_commit_ts + interval '5 s', pg_xact_commit_timestamp(s.xmin)))), 0)::text))
-    FROM spock.subscription s
-    JOIN spock.node n ON n.node_id = s.sub_origin
-    LEFT JOIN spock.progress p ON p.node_id = s.sub_target AND p.remote_node_id = s.sub_origin
-    LEFT JOIN pg_replication_origin_status o ON o.external_id = s.sub_slot_name
-    LEFT JOIN applied a ON a.roident = n.node_id
-SQL
 }
 
 # == swarm/build-swarm-requests.jq
@@ -3095,1099 +2564,36 @@ jq_build_swarm_requests() {
         | "service \(.Name) \(tojson)")' "$@"
 }
 
-# == swarm/list-query-options.jq
-
-# Reads an instance's service, and prints the arguments for another one on the same node, with its networks, its
-# certificates and its image.
-jq_list_query_options() {
-  jq '
-    .[0].Spec.TaskTemplate
-    | "--constraint=\(.Placement.Constraints[])", "--network=\(.Networks[].Target)",
-      (.ContainerSpec.Mounts[] | select(.Target == "/opt/pgedge/certificates")
-        | "--mount=\(["type=bind", "source=\(.Source)", "target=\(.Target)", "readonly"] | @csv)"),
-      .ContainerSpec.Image' "$@"
-}
-
-# == sync-event.sql
-
-# Sends a message to every subscriber, and returns its position. It holds no user data.
-# Writes: a message in the WAL
-sql_sync_event() {
-  cat <<'SQL'
-    SELECT spock.sync_event() - '0/0'
-SQL
-}
-
-# ==== 11. Rows ========================================================================================================
-# Finds out from positions and logs whether a node has missed anything, and compares the nodes' schemas. Only the repair script
-# reads or writes an application's rows. It changes one only if evidence ties it to a known loss, or the operator has approved.
-#
-# State in plan-recovery/, on disk or in etcd: losses
-
-# == losses.sh
-# A loss says which commits a node has missed. Its times are those of the origin's clock, in seconds:
-#   {node, origin, after, before}    those of the origin between two times
-#   {node, origin, after, reached}   those after a time, up to the furthest that any node has reached
-
-# The evidence for a loss does not last, so it waits in etcd until all nodes can be compared.
-record_loss() {
-  local database="$1" loss="$2"
-  local name
-  name=$(jq -r '"\(.node)-\(.origin)-\(.after)-\(.before // "")"' <<<"${loss}")
-  # Change: etcdctl put plan-recovery/losses/<database>/<loss>
-  run etcdctl_timed put "plan-recovery/losses/${database}/${name}" <<<"${loss}"
-}
-
 # ==== 12. Promotion ===================================================================================================
 # A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
 # itself has shown which one has the most commits.
 #
-# Sets: HELD_NODES, RESUMED
-# State in plan-recovery/, on disk or in etcd: holds, log, promotions, quarantine, repairs, stopped
-
-# == promotion-hold.sh
-# Keeps Patroni from promoting an instance on the word of an etcd that may predate a failover.
-#
-# A node is held while its leader key names a member that does not exist. Every instance then runs as a replica and
-# serves reads, and none is promoted or rewound. The key has no lease, so a hold outlasts reboots.
-
-# Holds a node. Its release need not wait for the fenced hosts that are named, as in an ordinary failover.
-hold_node() {
-  local node="$1" fenced_hosts="$2"
-  local scope record name
-  scope=$(jq -r .scope <<<"${node}")
-  record=$(jq -nc --arg hosts "${fenced_hosts}" '{fenced: ($hosts / ",")}')
-  name=$(get_hold_name)
-  show_hold "${scope}"
-  # A running Patroni writes its member key again, so afterwards those keys show which instances are back.
-  # Change: etcdctl txn (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)
-  run etcdctl_timed txn <<END
-
-put plan-recovery/holds/${scope} ${record}
-put /patroni/${scope}/leader ${name}
-del /patroni/${scope}/failover
-del --prefix /patroni/${scope}/members/
-
-
-END
-  info "Holding ${scope}: it serves reads, but has no primary until its instances have been compared"
-}
-
-# triage.sh and watch.sh read these files, which need no etcd.
-show_hold() {
-  local scope="$1"
-  run mkdir -p -- plan-recovery/holds
-  run touch -- "plan-recovery/holds/${scope}"
-}
-
-# Ends a hold by giving the leader key to an instance, unless a script on another host has just done so.
-hand_over_leader_key() {
-  local scope="$1" instance="$2"
-  local name
-  name=$(get_hold_name)
-  # Irreversible: etcdctl txn (writes an instance to /patroni/<node>/leader, which promotes it)
-  run etcdctl_timed txn <<END
-value("/patroni/${scope}/leader") = "${name}"
-
-put /patroni/${scope}/leader ${instance}
-
-
-END
-  forget_hold "${scope}"
-}
-
-# Ends the hold of a node that has a primary again, or no longer exists.
-drop_hold() {
-  local scope="$1"
-  local name leader
-  name=$(get_hold_name)
-  leader=$(read_etcd get --print-value-only "/patroni/${scope}/leader")
-  # Rarely: a held node has been removed from its database
-  # Change: etcdctl del /patroni/<node>/leader
-  if [[ "${leader}" == "${name}" ]]; then run etcdctl_timed del "/patroni/${scope}/leader"; fi
-  forget_hold "${scope}"
-}
-
-forget_hold() {
-  local scope="$1"
-  # Change: etcdctl del plan-recovery/holds/<node>
-  run etcdctl_timed del "plan-recovery/holds/${scope}"
-  run rm -f -- "plan-recovery/holds/${scope}"
-}
-
-# Prints the scopes that etcd or this host's disk lists as held.
-list_recorded_holds() {
-  local file
-  {
-    get_keys_below plan-recovery/holds/ | jq -r 'keys[]' || return
-    for file in plan-recovery/holds/*:*; do
-      if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
-    done
-  } | sort -u
-}
-
-# Prints a held node, with the fenced hosts of its hold, or nothing if it is not held.
-get_held_node() {
-  local scope="$1"
-  local name record
-  name=$(get_hold_name)
-  record=$(read_etcd get --print-value-only "plan-recovery/holds/${scope}") || return
-  get_replicated_nodes | jq -c --arg scope "${scope}" --arg name "${name}" --argjson record "${record:-null}" \
-    'select(.scope == $scope and .leader == $name) | .fenced = ($record.fenced // [])'
-}
-
-# == promotion.sh
-# Ends a promotion hold by making the most advanced instance the primary.
-
-# Readmits this host's instances, and releases every hold that can be released now. Explains the others.
-release_promotion_holds() {
-  HELD_NODES=()
-  # Rarely: a rollback has stopped instances
-  resume_stopped_instances
-  readmit_instances
-  release_holds
-  finish_promotions
-}
-
-release_holds() {
-  local scopes scope verdict outcome deadline
-  scopes=$(list_recorded_holds)
-  if [[ -z "${scopes}" ]]; then return 0; fi
-  load_key_root
-  deadline=$(($(get_uptime) + DEADLINE_FRESH))
-  # In rounds, so that no node waits for the instances of another.
-  while [[ -n "${scopes}" ]]; do
-    for scope in ${scopes}; do
-      verdict=$(assess_hold "${scope}")
-      outcome=$(jq -r .outcome <<<"${verdict}")
-      if [[ "${outcome}" == 'starting' ]] && is_before "${deadline}"; then continue; fi
-      settle_hold "${scope}" "${outcome}" "${verdict}"
-      scopes=$(grep -vxF -- "${scope}" <<<"${scopes}") || true
-    done
-    if [[ -n "${scopes}" ]]; then sleep 0.3; fi
-  done
-}
-
-# Prints the held node with one of these outcomes:
-#   released     it is no longer held, or no longer exists
-#   lost         the disks of all its instances are lost for good
-#   paused       its Patroni is in maintenance mode
-#   starting     the instances in `missing` should answer soon
-#   absent       those in `missing` are not running
-#   diverged     no instance has the commits of all the others; `outdated` lists those that `winner` lacks
-#   promote      `winner` can be promoted. `outdated` is empty, unless the operator has named the winner
-assess_hold() {
-  local scope="$1"
-  local node verdict
-  node=$(get_held_node "${scope}" | jq -c 'select(.instances != [])')
-  if [[ -z "${node}" ]]; then
-    echo '{"outcome":"released"}'
-    return
-  fi
-  verdict=$(survey_instances "${node}" | find_missing_instances "${node}")
-  if jq -e .outcome <<<"${verdict}" >/dev/null; then echo "${verdict}"; else choose_winner "${verdict}"; fi
-}
-
-# Prints each instance of a node with its state, which is null unless it has answered and has applied all its WAL.
-survey_instances() {
-  local node="$1"
-  local database id host is_registered state directory is_expected
-  jq -r '"\(.database) " + (.instances[] | "\(.id) \(.host) \(.is_registered)")' <<<"${node}" \
-    | while read -r database id host is_registered; do
-      state='null' is_expected="${is_registered}"
-      if [[ "${is_registered}" == 'true' ]]; then
-        state=$(get_instance_state "${database}" "${id}" postgres)
-      elif [[ "${host}" == "${HOST}" ]]; then
-        directory=$(get_instance_directory "${database}" "${id}" </dev/null) || directory='/nonexistent'
-        if [[ -d "${directory}/pgdata" ]]; then is_expected='true'; fi
-      fi
-      printf '{"is_expected": %s, "state": %s}\n' "${is_expected}" "${state}"
-    done \
-    | jq -nc --argjson node "${node}" '$node.instances[] | . + input | if .state.is_replaying then .state = null else . end'
-}
-
-find_missing_instances() {
-  local node="$1"
-  jq_find_missing_instances -sc --argjson node "${node}" --arg gone "${GONE_HOSTS},${OPTIONS[--also]:-}" \
-    --arg named "${OPTIONS[--promote]:-}"
-}
-
-# Finds the first instance that has the commits of all the others, or takes the one that the operator has named.
-choose_winner() {
-  local node="$1"
-  local candidates candidate outdated
-  candidates=$(jq -r '.chosen // .answered[].id' <<<"${node}")
-  for candidate in ${candidates}; do
-    outdated=$(list_instances_ahead_of "${node}" "${candidate}")
-    jq_assess_candidate -c --arg id "${candidate}" --arg outdated "${outdated}" <<<"${node}"
-  done | jq -sc 'first(.[] | select(.outcome == "promote")) // first'
-}
-
-# Prints the other instances that have, or may have, a commit that the candidate lacks.
-list_instances_ahead_of() {
-  local node="$1" candidate="$2"
-  local database id commits answer
-  jq -r --arg id "${candidate}" \
-    '"\(.database) " + (.answered[] | select(.id != $id) | "\(.id) \(.state.commits | tojson)")' <<<"${node}" \
-    | while read -r database id commits; do
-      answer=$(probe_commits "${database}" "${candidate}" "${commits}")
-      if [[ "${answer}" != 'true' ]]; then echo "${id}"; fi
-    done
-}
-
-settle_hold() {
-  local scope="$1" outcome="$2" verdict="$3"
-  if [[ "${outcome}" == 'released' ]]; then
-    drop_hold "${scope}"
-    return
-  fi
-  report_hold "${verdict}"
-  case "${outcome}" in
-    promote) promote_winner "${scope}" "${verdict}" ;;
-    lost) ;;
-    *) HELD_NODES+=("${scope}") ;;
-  esac
-}
-
-# Patroni would rewind the other instances to follow the winner, so those that may have more are kept out first.
-promote_winner() {
-  local scope="$1" verdict="$2"
-  local fields winner record may_lag instances instance host elsewhere=''
-  fields=$(jq -r '.winner | "\(.id) \(.state | {timeline, position, history})"' <<<"${verdict}")
-  read -r winner record <<<"${fields}"
-  instances=$(jq -c '.outdated[] | {id, host, created_at}' <<<"${verdict}")
-  for instance in ${instances}; do
-    host=$(jq -r .host <<<"${instance}")
-    host=$(get_controlling_host "${host}")
-    # Rarely: --promote names one of two instances with commits of their own
-    if [[ "${host}" == "${HOST}" ]]; then
-      quarantine_running_instance "${scope}" "${instance}"
-    else
-      elsewhere="${host}"
-    fi
-  done
-  if [[ -n "${elsewhere}" ]]; then
-    warn "${winner} is not promoted yet. To stop the other instance first, run on ${elsewhere}: bash recover.sh --promote ${winner}"
-    HELD_NODES+=("${scope}")
-    return
-  fi
-  may_lag=$(jq '.left_out + .outdated != []' <<<"${verdict}")
-  if ! park_slots "${scope}" "${winner}" "${may_lag}"; then
-    if ! is_listed "${winner}" "${OPTIONS[--promote]:-}"; then
-      warn "${winner} is not promoted, because its Spock slots could not be checked: plan-recovery/log says why. Run \
-bash recover.sh again or, to promote it regardless, bash recover.sh --promote ${winner}"
-      HELD_NODES+=("${scope}")
-      return
-    fi
-    note_missing_rows "${scope%%:*}" "${winner}-unchecked" "the other nodes may have skipped rows of ${winner}"
-  fi
-  instances=$(jq -c '.left_out[] | {id, created_at}' <<<"${verdict}")
-  for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
-  hand_over_leader_key "${scope}" "${winner}"
-  # Before any replica is copied from it, and before the next node is waited for.
-  if is_read_only_until_promoted "${scope}"; then open_promoted_node "${scope}"; fi
-  readmit_instances
-}
-
-# Says what happens to a held node and why, or how to go on.
-report_hold() {
-  local verdict="$1"
-  local lines line
-  lines=$(jq_describe_hold -r --arg host "${HOST}" --arg recovery_host "${RECOVERY_HOST}" <<<"${verdict}")
-  while IFS= read -r line; do info "${line}"; done <<<"${lines}"
-}
-
-# == quarantine.sh
-# Keeps an instance that missed a promotion from being rewound before its WAL has been checked.
-#
-# A quarantined instance has lost its etcd role. Patroni does not start Postgres until it can read etcd, so the data
-# stays as it is, however the host comes back. A script on that host then checks it, and gives the role back.
-
-# The record says how much of the instance's WAL the primary is known to have: {timeline, position, history}.
-quarantine_instance() {
-  local instance="$1" record="$2"
-  local id roles
-  id=$(jq -r .id <<<"${instance}")
-  record=$(jq -c --argjson instance "${instance}" '.created_at = $instance.created_at' <<<"${record}")
-  roles=$(get_etcd_roles "instance-${id}")
-  if ! is_listed "instance-${id}" "${roles}"; then return 0; fi # an earlier record says less, and so is safer
-  # Change: etcdctl put plan-recovery/quarantine/<instance> ...
-  run etcdctl_timed put "plan-recovery/quarantine/${id}" "${record}"
-  # Change: etcdctl user revoke-role instance-<instance> ... (one on a lost host: it cannot start until its WAL is checked)
-  run etcdctl_timed user revoke-role "instance-${id}" "instance-${id}"
-}
-
-# etcdctl fails in the same way for a user that does not exist and for an etcd that does not answer.
-get_etcd_roles() {
-  local user="$1"
-  local entry users
-  if ! entry=$(etcdctl_timed user get -w json "${user}" 2>/dev/null); then
-    users=$(read_etcd user list) || return
-    if ! is_listed "${user}" "${users}"; then return 0; fi
-    entry=$(read_etcd user get -w json "${user}") || return
-  fi
-  jq -r '.roles[]?' <<<"${entry}"
-}
-
-# A Patroni that is running keeps its watch on etcd without a role, so it has to be restarted.
-quarantine_running_instance() {
-  local scope="$1" instance="$2"
-  local id
-  id=$(jq -r .id <<<"${instance}")
-  quarantine_instance "${instance}" '{"is_diverged":true}'
-  restart_instance "${id}"
-  wait_for "${DEADLINE_FRESH}" "${id} to leave ${scope}" gone probe_member_key "${scope}" "${id}"
-}
-
-probe_member_key() {
-  local scope="$1" instance="$2"
-  local key
-  if key=$(etcdctl_timed get --keys-only "/patroni/${scope}/members/${instance}"); then
-    echo "${key:-gone}"
-  else
-    echo unknown
-  fi
-}
-
-# Prints each quarantined instance with its record. One that was removed and added again has the same id, but is new.
-get_quarantined_instances() {
-  local records
-  records=$(get_keys_below plan-recovery/quarantine/) || return
-  if [[ "${records}" == '{}' ]]; then return 0; fi
-  { echo "${records}" && get_instances; } | jq -c '. as $records | input[] | $records[.id] as $record
-    | select($record and $record.created_at == .created_at) | . + $record'
-}
-
-# Lets this host's quarantined instances rejoin. One that has commits of its own is first set aside, and Patroni then
-# copies it afresh from the primary.
-readmit_instances() {
-  local instances instance id database directory verdict
-  instances=$(get_quarantined_instances | jq -c --arg host "${HOST}" 'select(.host == $host)')
-  for instance in ${instances}; do
-    id=$(jq -r .id <<<"${instance}")
-    database=$(jq -r .database <<<"${instance}")
-    directory=$(get_instance_directory "${database}" "${id}") || die_unreadable "${database}"
-    # An empty mount point must not pass for an instance without data.
-    if [[ ! -d "${directory}/pgdata" ]] && ! compgen -G "${directory}/pgdata.set-aside-*" >/dev/null; then
-      warn "${id} stays out of ${database}, because ${directory}/pgdata is missing. Mount its disk or, if that is lost \
-for good, create the empty directory. Then run bash recover.sh again"
-      continue
-    fi
-    verdict=$(probe_own_commits "${instance}" "${directory}")
-    # Rarely: an instance has commits that its new primary lacks
-    if [[ "${verdict}" != 'none' ]]; then set_aside_instance "${database}" "${id}" "${directory}" "${verdict}"; fi
-    # Change: etcdctl user grant-role instance-<instance> ...
-    run etcdctl_timed user grant-role "instance-${id}" "instance-${id}"
-    # Change: etcdctl del plan-recovery/quarantine/<instance>
-    run etcdctl_timed del "plan-recovery/quarantine/${id}"
-    info "${id} may rejoin ${database}"
-  done
-}
-
-# Prints none if the primary has every commit of a stopped instance, replicated if it lacks only some that came from other
-# Spock nodes, or else possible.
-probe_own_commits() {
-  local instance="$1" directory="$2"
-  local wal="${directory}/pgdata/pg_wal" fields is_diverged timeline position history file checksum
-  if [[ ! -d "${directory}/pgdata" ]]; then echo none && return; fi
-  fields=$(jq -r '"\(.is_diverged) \(.timeline) \(.position) \(.history)"' <<<"${instance}")
-  read -r is_diverged timeline position history <<<"${fields}"
-  if [[ "${is_diverged}" == 'true' ]]; then echo possible && return; fi
-
-  # A promotion leaves a history file.
-  for file in "${wal}"/*.history; do
-    if [[ ! -e "${file}" ]]; then continue; fi
-    checksum=$(sha256sum <"${file}") file="${file##*/}"
-    if ((16#${file%.*} > timeline)) \
-      || { ((16#${file%.*} == timeline)) && ! is_one_of "${history}" null "${checksum%% *}"; }; then
-      echo possible && return
-    fi
-  done
-  if [[ "${position}" == 'null' ]]; then echo none; else probe_wal_tail "${instance}" "${directory}"; fi
-}
-
-# Looks for a transaction after the position at which the other instance was promoted. pg_waldump fails both at the
-# end of the WAL and if it cannot read it, so it must first find a record before that position.
-probe_wal_tail() {
-  local instance="$1" directory="$2"
-  local timeline position segment_start promoted_at status=0
-  timeline=$(jq -r .timeline <<<"${instance}")
-  position=$(jq -r .position <<<"${instance}")
-  segment_start=$(format_lsn "$(((position - 1) / 16777216 * 16777216))")
-  promoted_at=$(format_lsn "${position}")
-  if read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 --start "${segment_start}"; then
-    read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 --start "${promoted_at}" \
-      --rmgr Transaction || status=$?
-  fi >/dev/null 2>&1
-  if ((status == 1)); then
-    echo none
-  elif ((status == 0)) && has_only_replicated_commits "${instance}" "${directory}" "${timeline}" "${promoted_at}"; then
-    echo replicated
-  else
-    echo possible
-  fi
-}
-
-# A commit that was applied from elsewhere names its origin. In a database of one node, that cannot have been Spock.
-has_only_replicated_commits() {
-  local instance="$1" directory="$2" timeline="$3" start="$4"
-  local database records status=0
-  database=$(jq -r .database <<<"${instance}")
-  get_database "${database}" | jq -e '.spec.nodes[1]' >/dev/null || return
-  records=$(read_wal "${instance}" "${directory}" --timeline "${timeline}" --start "${start}" --rmgr Transaction \
-    2>/dev/null) || status=$?
-  ((status == 1)) && [[ -n "${records}" ]] \
-    && awk '/desc: (COMMIT|PREPARE)/ && !/; origin: node / { exit 1 }' <<<"${records}"
-}
-
-format_lsn() {
-  local position="$1"
-  printf '%X/%X\n' "$((position >> 32))" "$((position & 0xFFFFFFFF))"
-}
-
-set_aside_instance() {
-  local database="$1" instance="$2" directory="$3" verdict="$4"
-  local target place
-  target="${directory}/pgdata.set-aside-$(date +%s)"
-  place="its data is in ${target} on ${HOST}"
-  if [[ "${verdict}" == 'replicated' ]]; then
-    # check_gaps finds out whether the primary has received them again.
-    info "${instance} had applied some last changes of other nodes before its primary did: ${place}"
-  else
-    note_missing_rows "${database}" "${instance}" "${instance} may have had commits that its primary lacks: ${place}"
-  fi
-  # Change: mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>
-  run mv -T -- "${directory}/pgdata" "${target}"
-  run sync -- "${directory}"
-}
-
-# The note waits in etcd until verification on the recovery host lists it.
-note_missing_rows() {
-  local database="$1" subject="$2" note="$3"
-  # Change: etcdctl put plan-recovery/repairs/<instance> ...
-  run etcdctl_timed put "plan-recovery/repairs/${database}/${subject}" "${note}"
-  warn "${note}"
-}
-
-# == rollback.sh
-# The etcd data that a rollback puts back names the primaries from before the recovery. It has no quorum, so no hold
-# can be written to it. The instances that it could promote are stopped instead, until the old cluster runs again.
-
-# Once etcd runs again, holds the nodes whose instances a rollback has stopped, and then starts those.
-resume_stopped_instances() {
-  local file scope host node
-  for file in plan-recovery/stopped/*; do
-    if [[ ! -e "${file}" ]]; then continue; fi
-    read -r scope host <"${file}"
-    node=$(get_replicated_nodes | jq -c --arg scope "${scope}" 'select(.scope == $scope)')
-    if [[ -n "${node}" ]]; then
-      hold_node "${node}" ''
-      start_instance "${file##*/}" "${host}"
-      poll_until "${DEADLINE_FRESH}" "${file##*/} to start" '/.*' probe_member_key "${scope}" "${file##*/}" || true
-    fi
-    run rm -- "${file}"
-  done
-}
-
-# == slots.sh
-# Keeps a promotion from costing the other Spock nodes rows that are written after it.
-#
-# A subscriber may have received more of the old primary than the replica has. It would resume at that position, and skip
-# what the new primary writes before it. So the replica's slots are parked under other names, which keeps their WAL and
-# keeps subscribers out. Each gets its slot back once it has been checked, however much later its host returns.
-#
-# plan-recovery/promotions/NODE records what is left to do:
-#   read_only     the instances that accept no writes until they have all their slots, and have skipped keys
-#   may_lag       another instance, which is left out, may have had more commits
-#   is_promoted   the promotion has been seen
-#   peers         {PEER: {has_slot, position, last_commit, received_until}} as of the promotion: see sql_park_slots.
-#                 When a peer gets its slot back, sent_until says up to when it has this node's commits
-
-# Prepares an instance of a replicated database for its promotion. Fails if the instance does not answer.
-park_slots() {
-  local scope="$1" instance="$2" may_lag="$3"
-  local database="${scope%%:*}" name sql peers progress record
-  name=$(get_database "${database}" | jq -r '.spec | select(.nodes[1]).database_name') || return
-  if [[ -z "${name}" ]]; then return 0; fi
-  sql=$(sql_has_synced_slots)
-  if [[ "$(ask_instance "${database}" "${instance}" "${name}" "${sql}")" == 'true' ]]; then
-    warn "Postgres synchronizes the slots of ${instance}, as it does with Spock 6, and these scripts cannot check those"
-    return 1
-  fi
-  sql=$(sql_park_slots)
-  # When: the database has other nodes
-  # Change: psql SELECT pg_copy_logical_replication_slot(...) (renames each Spock slot to plan_recovery_<subscriber>)
-  peers=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
-  sql=$(sql_progress)
-  progress=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
-  if [[ "${peers}" == '{}' ]]; then return 0; fi
-  [[ "${peers}" != 'null' && "${progress}" != 'null' ]] || return
-  record=$(get_promotion "${scope}") || return
-  record=$(jq_record_promotion -nc --arg instance "${instance}" --argjson may_lag "${may_lag}" \
-    <<<"${record} ${peers} ${progress}")
-  save_promotion "${scope}" "${record}" || return
-  # When: an instance is left out, or the replica has no copy of a slot yet
-  if is_read_only_until_promoted "${scope}"; then set_read_only "${database}" "${instance}" on; fi
-}
-
-get_promotion() {
-  local scope="$1"
-  local record
-  record=$(read_etcd get --print-value-only "plan-recovery/promotions/${scope}") || return
-  echo "${record:-null}"
-}
-
-save_promotion() {
-  local scope="$1" record="$2"
-  if jq -e '.is_promoted and .peers == {} and .read_only == []' <<<"${record}" >/dev/null; then
-    # Change: etcdctl del plan-recovery/promotions/<node>
-    run etcdctl_timed del "plan-recovery/promotions/${scope}"
-  else
-    # Change: etcdctl put plan-recovery/promotions/<node>
-    run etcdctl_timed put "plan-recovery/promotions/${scope}" <<<"${record}"
-  fi
-}
-
-is_read_only_until_promoted() {
-  local scope="$1"
-  get_promotion "${scope}" | jq -e '.read_only[0]' >/dev/null
-}
-
-# ALTER SYSTEM has to be the only statement of its query.
-set_read_only() {
-  local database="$1" instance="$2" value="$3"
-  local sql
-  if [[ "${value}" == 'on' ]]; then sql=$(sql_refuse_writes); else sql=$(sql_accept_writes); fi
-  # Change: psql ALTER SYSTEM ... default_transaction_read_only (on, until the new primary is prepared)
-  run query_instance "${database}" "${instance}" postgres "${sql}" </dev/null || return
-  sql=$(sql_reload_settings)
-  run query_instance "${database}" "${instance}" postgres "${sql}" </dev/null
-}
-
-# A slot can only be created on a primary, and misses whatever was written before. Leaves the node read-only if that fails.
-open_promoted_node() {
-  local scope="$1"
-  local database="${scope%%:*}" record primary name missing sql instances instance
-  record=$(get_promotion "${scope}")
-  if jq -e '.is_promoted' <<<"${record}" >/dev/null; then return 0; fi
-  if ! poll_until "${DEADLINE_FRESH}" "the promotion of ${scope}" 'primary .*' probe_primary "${scope}"; then
-    warn "${scope} has no primary yet. Check its Patroni log, then run bash recover.sh again"
-    return 0
-  fi
-  primary="${LAST_STATE#primary }"
-  name=$(get_database "${database}" | jq -r .spec.database_name) || die_unreadable "${database}"
-  missing=$(jq -c '.peers | map_values(select(.has_slot | not)) | keys' <<<"${record}")
-  sql=$(sql_create_parked_slots peers="${missing}")
-  # Rarely: the replica has no copy of a slot yet
-  # Change: psql SELECT pg_create_logical_replication_slot(...)
-  run query_instance "${database}" "${primary}" "${name}" "${sql}" </dev/null
-  if jq -e .may_lag <<<"${record}" >/dev/null; then
-    sql=$(sql_skip_keys)
-    # When: an instance is left out
-    # Irreversible: psql SELECT setval(...) (skips up to 10,000 keys that the old primary may have used)
-    run query_instance "${database}" "${primary}" "${name}" "${sql}" </dev/null
-  fi
-  instances=$(jq -r '.read_only[]' <<<"${record}")
-  for instance in ${instances}; do
-    # When: an instance is left out, or the replica has no copy of a slot yet
-    set_read_only "${database}" "${instance}" off || die 75 "could not make ${instance} writable again" \
-      'start it, then run this script again'
-  done
-  record=$(jq -c '.is_promoted = true | .read_only = []' <<<"${record}")
-  save_promotion "${scope}" "${record}"
-}
-
-# Prints `primary` and the instance that has the leader key, once Postgres confirms it.
-probe_primary() {
-  local scope="$1"
-  local leader
-  leader=$(etcdctl_timed get --print-value-only "/patroni/${scope}/leader") || leader=''
-  get_instance_state "${scope%%:*}" "${leader:-none}" postgres \
-    | jq -r --arg leader "${leader}" 'if .is_primary then "primary \($leader)" else "not promoted" end'
-}
-
-# == subscribers.sh
-# Compares a promoted node with each of its peers, records the commits that either lacks, and gives the peer its slot back.
-
-# Does what can be done now for every promotion. A peer that is away is left for the script that brings it back.
-finish_promotions() {
-  local scopes scope pairs peer own theirs name
-  local -a RESUMED=()
-  scopes=$(list_promotions)
-  for scope in ${scopes}; do open_promoted_node "${scope}"; done
-  pairs=$(for scope in ${scopes}; do list_peers "${scope}"; done)
-  if [[ -z "${pairs}" ]]; then return 0; fi
-  # Rarely: a host has moved
-  for scope in ${scopes}; do repoint_subscriptions "${scope%%:*}"; done
-  while read -r scope peer own theirs name; do
-    resume_subscriber "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
-  done <<<"${pairs}"
-  # Only now can a promoted node receive anything from a peer that was promoted too.
-  while read -r scope peer own theirs name; do
-    if ! is_one_of "${scope}:${peer}" "${RESUMED[@]}"; then continue; fi
-    check_gaps "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
-  done <<<"${pairs}"
-}
-
-# Prints the nodes that have been given a primary, and have peers left to check.
-list_promotions() {
-  local scopes holds
-  scopes=$(get_keys_below plan-recovery/promotions/ | jq -r 'keys[]')
-  if [[ -z "${scopes}" ]]; then return 0; fi
-  holds=$(list_recorded_holds)
-  grep -vxF -f <(echo "${holds:-none}") <<<"${scopes}" || true
-}
-
-# Prints a line for each peer of a promoted node that answers or has been removed: see jq_list_peers.
-list_peers() {
-  local scope="$1"
-  local database="${scope%%:*}" database_file="${SCRATCH}/promoted.json" record
-  record=$(get_promotion "${scope}")
-  if ! jq -e '.is_promoted' <<<"${record}" >/dev/null; then return 0; fi
-  if ! get_database "${database}" >"${database_file}"; then
-    warn "could not read database ${database}, so the other nodes do not receive the changes of ${scope} yet"
-    return 0
-  fi
-  poll_until "${DEADLINE_FRESH}" "the nodes of ${database} on ${HOST}" ready probe_local_nodes "${scope}" || true
-  jq_list_peers -nr --arg node "${scope#*:}" - "${database_file}" "${SCRATCH}/profiles-${scope}" <<<"${record}"
-}
-
-# Prints ready once the promoted node answers, and so does every node that has an instance here and is not held.
-probe_local_nodes() {
-  local scope="$1"
-  local holds
-  holds=$(list_recorded_holds)
-  get_profiles "${scope%%:*}" "${SCRATCH}/promoted.json" >"${SCRATCH}/profiles-${scope}" || return
-  jq_list_silent_nodes -nr --arg node "${scope#*:}" --arg host "${HOST}" --rawfile holds <(echo "${holds}") \
-    "${SCRATCH}/promoted.json" "${SCRATCH}/profiles-${scope}"
-}
-
-resume_subscriber() {
-  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
-  local database="${scope%%:*}" node="${scope#*:}" sql progress slot=''
-  if [[ "${theirs}" != 'removed' ]]; then
-    sql=$(sql_progress)
-    progress=$(ask_instance "${database}" "${theirs}" "${name}" "${sql}")
-    if [[ "${progress}" == 'null' ]]; then return 0; fi
-    slot=$(jq -r --arg node "${node}" '.[$node].slot // empty' <<<"${progress}")
-  fi
-  # A peer that has its slot has been checked, or has been added again.
-  if [[ -n "${slot}" ]] && ! jq -e --arg node "${node}" --arg slot "${slot}" \
-    'any(.[$node].slots[]; . == $slot)' "${SCRATCH}/profiles-${scope}" >/dev/null; then
-    info "Resuming replication from ${scope} to ${peer}, and checking it for gaps"
-    check_subscriber "$@" "${progress}"
-  fi
-  sql=$(sql_unpark_slot peer="${peer}" slot="${slot}")
-  # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a subscriber its slot back)
-  run query_instance "${database}" "${own}" "${name}" "${sql}"
-  RESUMED+=("${scope}:${peer}")
-}
-
-check_subscriber() {
-  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5" progress="$6"
-  local database="${scope%%:*}" node="${scope#*:}" record state losses loss
-  record=$(get_promotion "${scope}")
-  state=$(jq_compare_subscriber -nc --arg node "${node}" --arg peer "${peer}" <<<"${record} ${progress}")
-  record=$(jq -c --arg peer "${peer}" --argjson state "${state}" \
-    '.peers[$peer].sent_until //= $state.received_until' <<<"${record}")
-  save_promotion "${scope}" "${record}"
-  losses=$(jq -c '.losses[]' <<<"${state}")
-  for loss in ${losses}; do record_loss "${database}" "${loss}"; done
-  if jq -e .is_ahead <<<"${state}" >/dev/null; then
-    info "${peer} has the last commits of the old primary of ${scope}. They will be copied back when all nodes are up"
-  fi
-  move_subscription "${database}" "${peer}" "${name}" "${own}" "${theirs}" "${state}"
-}
-
-move_subscription() {
-  local database="$1" peer="$2" name="$3" own="$4" theirs="$5" state="$6"
-  local fields slot position time sql exact='null'
-  fields=$(jq -r '"\(.slot) \(.position) \(.time)"' <<<"${state}")
-  read -r slot position time <<<"${fields}"
-  if [[ "${time}" != 'null' ]]; then
-    sql=$(sql_find_resume_position peer="${peer}" time="${time}")
-    # Change: psql SELECT pg_current_xact_id() (an empty transaction)
-    exact=$(ask_instance "${database}" "${own}" "${name}" "${sql}")
-  fi
-  if [[ "${exact}" != 'null' ]]; then position="${exact}"; fi
-  sql=$(sql_move_subscription slot="${slot}" position="${position}")
-  # Irreversible: psql SELECT pg_replication_origin_advance(...) (to the last commit that the subscriber shares with the new primary)
-  run query_instance "${database}" "${theirs}" "${name}" "${sql}"
-}
-
-# Replication can resume with a gap in either direction. A provider does not send again what the old primary has confirmed,
-# even if the replica never got it. And a replica's slot skips every commit until it has built a consistent snapshot.
-# If either node cannot tell yet, the promotion stays unfinished for a later script.
-check_gaps() {
-  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
-  local database="${scope%%:*}" node="${scope#*:}" record after before
-  record=$(get_promotion "${scope}")
-  if [[ "${theirs}" != 'removed' ]]; then
-    after=$(jq -r --arg peer "${peer}" '.peers[$peer].sent_until // empty' <<<"${record}")
-    if [[ -n "${after}" ]]; then
-      before=$(find_end_of_gap "${database}" "${name}" "${node}" "${own}" "${theirs}" "${after}") || return 0
-      record_gap "${database}" "${name}" "${node}" "${own}" "${peer}" "${after}" "${before}"
-    fi
-    after=$(jq -r --arg peer "${peer}" '.peers[$peer].received_until' <<<"${record}")
-    before=$(find_end_of_gap "${database}" "${name}" "${peer}" "${theirs}" "${own}" "${after}") || return 0
-    record_gap "${database}" "${name}" "${peer}" "${theirs}" "${node}" "${after}" "${before}"
-  fi
-  record=$(jq -c --arg peer "${peer}" 'del(.peers[$peer])' <<<"${record}")
-  save_promotion "${scope}" "${record}"
-}
-
-# Prints when an instance has next received a commit of a provider after a time. Fails if it does not catch up or answer.
-find_end_of_gap() {
-  local database="$1" name="$2" provider="$3" from="$4" to="$5" after="$6"
-  local sql
-  catch_up "${database}" "${name}" "${provider}" "${from}" "${to}" || return
-  sql=$(sql_first_applied provider="${provider}" after="${after}")
-  ask_instance "${database}" "${to}" "${name}" "${sql}" | jq -er .
-}
-
-# Records a loss, unless the provider has committed nothing between two times in which a subscriber has received nothing.
-record_gap() {
-  local database="$1" name="$2" provider="$3" instance="$4" subscriber="$5" after="$6" before="$7"
-  local sql answer loss
-  sql=$(sql_has_own_commits after="${after}" before="${before}")
-  answer=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
-  if [[ "${answer}" == 'false' ]]; then return 0; fi
-  loss=$(jq -nc --arg node "${subscriber}" --arg origin "${provider}" --argjson after "${after}" \
-    --argjson before "${before}" '{$node, $origin, $after, $before}')
-  record_loss "${database}" "${loss}"
-}
-
-# == accept-writes.sql
-
-# Undoes refuse-writes.sql.
-# Writes: postgresql.auto.conf
-sql_accept_writes() {
-  cat <<'SQL'
-    ALTER SYSTEM RESET default_transaction_read_only
-SQL
-}
-
-# == assess-candidate.jq
-
-# Makes $id the winner of a surveyed node, and sets its outcome. $outdated lists the instances with commits that it lacks.
-jq_assess_candidate() {
-  jq '
-    .winner = (.answered[] | select(.id == $id))
-      | .outdated = [(.answered[] | select(IN(.id; $outdated / "\n" | .[]))), (.silent[] | select(.is_registered))]
-      | .left_out = .silent - .outdated
-      | .outcome = if .outdated == [] or .chosen then "promote" else "diverged" end' "$@"
-}
-
-# == compare-subscriber.jq
-
-# Reads the record of the promotion of $node, and the progress of $peer. Prints the state of its subscription:
-#   time       of the last commit that both have, or null if it has applied none recently
-#   position   where it can resume without skipping anything
-#   losses     how far each of the two has got in the commits of $node
-jq_compare_subscriber() {
-  jq '
-    input.peers[$peer] as $promotion | ($promotion.last_commit | tonumber) as $last_commit | input[$node]
-    | ((.last_applied // 0 | tonumber) > $last_commit) as $has_later_commits
-    | ($has_later_commits or (.last_applied == null and .lsn > $promotion.position)) as $is_ahead
-    | {slot, received_until, $is_ahead,
-      time: (if $has_later_commits then $promotion.last_commit else .last_applied end),
-      position: ([.lsn, $promotion.position] | min),
-      losses: [{$node, origin: $node, after: $last_commit, reached: $last_commit},
-        {node: $peer, origin: $node,
-          after: (if $is_ahead or ($promotion.has_slot | not) then .received_at_least | tonumber else $last_commit end),
-          reached: (if $is_ahead then .received_until | tonumber else $last_commit end)}]}' "$@"
-}
-
-# == create-parked-slots.sql
-
-# Creates a parked slot for each of these nodes that has none.
-# Writes: pg_create_logical_replication_slot
-sql_create_parked_slots() {
-  fill_sql "$@" <<'SQL'
-    SELECT pg_create_logical_replication_slot(('plan_recovery_' || peer)::name, 'spock_output')
-    FROM jsonb_array_elements_text(:'peers') AS peer
-    WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = 'plan_recovery_' || peer)
-SQL
-}
-
-# == describe-hold.jq
-
-# Reads the verdict on a held node, and prints what happens to it and why, or how to go on.
-jq_describe_hold() {
-  jq '
-    def names: map("\(.id) on \(.host)") | join(", ");
-    def hosts: map(.host) | unique | join(",");
-    def describe: "\(.id) on \(.host): timeline \(.state.timeline), last commit "
-      + ([.state.commits[]? | tonumber | floor] | if . == [] then "unknown" else max | todate end);
-    def describe_loss: "Commits that only \(names) has will be missing from the primary. Its data is set aside, not rewound";
-
-    if .outcome == "promote" then
-      "Promoting \(.winner | describe)",
-      (select(.is_strictly_synchronous and (.answered | length) == 1)
-        | "WARNING: with synchronous_mode_strict, commits on \(.scope) wait until it has a replica again"),
-      (.left_out | select(. != []) | "At risk: any commit that only \(names) has"),
-      (.outdated | select(. != []) | "Data loss: \(describe_loss)")
-    elif .outcome == "diverged" then
-      "WARNING: \(.scope) stays read-only, because each of its instances has, or may have, commits that another lacks:",
-      "  \(.answered[] | describe)",
-      "Choose one, for example: bash recover.sh --promote \(.winner.id)",
-      "  \(.outdated | describe_loss)"
-    elif .outcome == "lost" then
-      "\(.scope) has no instance left, and leaves its database with its hosts"
-    elif .outcome == "paused" then
-      "WARNING: \(.scope) stays read-only, because its Patroni is paused, and so promotes nothing",
-      "  Run patronictl resume for \(.scope) on one of its instances, then run bash recover.sh again"
-    elif .outcome == "starting" then
-      "WARNING: \(.scope) stays read-only, because \(.missing | names) has not answered. Check its Patroni log",
-      "  Once it runs, run bash recover.sh on its host",
-      (select(.answered != []) | "  To promote without it: bash recover.sh --promote \(.answered[0].id)",
-        "  \(.missing | describe_loss)")
-    elif .answered == [] and all(.missing[]; .host == $host) then
-      "WARNING: \(.scope) has no data on \($host). If its disk is only unmounted, mount it and run bash recover.sh again"
-    else
-      "WARNING: \(.scope) stays read-only until \(.missing | names) is back, because it may have newer commits",
-      "  Start it, and run bash recover.sh on its host",
-      (.missing | map(select(.host != $recovery_host)) | select(. != [])
-        | "  If its disk is lost for good, run on \($recovery_host): bash recover.sh --gone \(hosts)"),
-      (select(.missing != .silent or .answered != [])
-        | "  To promote without it: bash recover.sh --promote \(.database)", "  \(.missing | describe_loss)")
-    end' "$@"
-}
-
-# == find-missing-instances.jq
-
-# Reads the surveyed instances, and adds them to $node: `answered`, most advanced first, and `silent`. If it has to
-# wait for some, it sets the outcome and `missing`. It does not wait for an instance that is not running if:
-#   its disk is lost for good
-#   the operator has named the database or an instance in --promote
-#   it is fenced, etcd was current, and a surviving instance has all that the primary had published. With
-#     synchronous_mode, that instance must also have been a synchronous standby
-jq_find_missing_instances() {
-  jq '
-    def is_named: IN($named / "," | .[]);
-    def is_fenced: IN(.host; $node.fenced[]);
-    def is_synchronous: $node.synchronous == null or IN(.id; $node.synchronous[]);
-
-    (map(select(.state)) | sort_by(.state | [.timeline, .position, .slots]) | reverse) as $answered
-    | ($answered | map(.id | select(is_named))[0]) as $chosen
-    | any($node.database, .[].id; is_named) as $is_forced
-    | ($node.position and any($answered[]; (is_fenced | not) and is_synchronous and .state.position >= $node.position))
-      as $is_failover
-    | (. - $answered) as $silent
-    | ($silent | map(select(.is_expected and $chosen == null))) as $starting
-    | ($silent | map(select(.is_expected or $is_forced or IN(.host; $gone / "," | .[]) | not))) as $absent
-    | $node + {$answered, $silent, $chosen}
-    + if all(.[]; .state == null and (.is_expected | not) and IN(.host; $gone / "," | .[])) then {outcome: "lost"}
-      elif $node.is_paused and all($answered[]; .state.is_primary | not) and all($starting[]; .is_registered) then
-        {outcome: "paused"}
-      elif any($absent[]; is_fenced | not) then {outcome: "absent", missing: $absent}
-      elif $starting != [] then {outcome: "starting", missing: $starting}
-      elif $answered == [] then {outcome: "absent", missing: $silent}
-      elif $absent != [] and ($is_failover | not) then {outcome: "absent", missing: $absent}
-      else {} end' "$@"
-}
-
-# == find-resume-position.sql
-
-# The position after the last commit from before the promotion that a subscriber has applied. Its own position cannot be
-# trusted: after a crash it is too low, and an old copy of the slot would then send rows twice. Spock searches the WAL
-# up to a later commit, so there has to be one.
-# Writes: an empty transaction
-sql_find_resume_position() {
-  fill_sql "$@" <<'SQL'
-    BEGIN;
-    SELECT pg_current_xact_id();
-    COMMIT;
-    SELECT spock.get_lsn_from_commit_ts(('plan_recovery_' || :'peer')::name, to_timestamp(:'time')) - '0/0'
-SQL
-}
-
-# == first-applied.sql
-
-# The moment before the first commit that this node has applied from a provider after a time. If there is none, it is a
-# moment ago, when the node had just caught up.
-sql_first_applied() {
-  fill_sql "$@" <<'SQL'
-    SELECT to_jsonb(extract(epoch FROM coalesce(min(c.timestamp) - interval '1 us', now() - interval '5 s'))::text)
-    FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-      generate_series(greatest(next - 1000000, 3), next) AS id,
-      pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
-    WHERE c.roident = (SELECT node_id FROM spock.node WHERE node_name = :'provider')
-      AND extract(epoch FROM c.timestamp) > :'after'
-SQL
-}
-
-# == has-own-commits.sql
-
-# Whether this node has made a commit of its own after one time and up to another.
-sql_has_own_commits() {
-  fill_sql "$@" <<'SQL'
-    SELECT to_jsonb(count(*) > 0) AS has_own_commits
-    FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-      generate_series(greatest(next - 1000000, 3), next) AS id,
-      pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
-    WHERE c.roident = 0 AND extract(epoch FROM c.timestamp) > :'after' AND extract(epoch FROM c.timestamp) <= :'before'
-SQL
-}
-
-# == has-synced-slots.sql
-
-# Whether Postgres itself keeps this replica's slots in step with its primary's. It then lets nobody drop them.
-sql_has_synced_slots() {
-  cat <<'SQL'
-    SELECT to_jsonb(EXISTS (SELECT FROM pg_replication_slots AS slot
-      WHERE pg_is_in_recovery() AND database = current_database() AND to_jsonb(slot) @> '{"synced": true}'))
-SQL
-}
-
-# == list-peers.jq
-
-# Reads the record of the promotion of $node, its database and the profiles. Prints a line for each peer that can be dealt
-# with now: the promoted node's scope, the peer, the primary of each or `removed`, and the database's name in Postgres.
-jq_list_peers() {
-  jq '
-    input as $record | input as {$id, $spec} | input as $profiles
-    | $record.peers | keys[] | select($profiles[$node] and ($profiles[.] or (IN($spec.nodes[].name) | not)))
-    | "\($id):\($node) \(.) \($profiles[$node].instance) \($profiles[.].instance // "removed") \($spec.database_name)"' "$@"
-}
-
-# == list-silent-nodes.jq
-
-# Reads a database and the profiles of its nodes. Prints ready, or which of $node and the nodes on $host do not answer.
-jq_list_silent_nodes() {
-  jq '
-    input as $database | input as $profiles
-    | [$node, ($database.instances[]? | select(.host_id == $host).node_name)] | unique
-    | map(select($profiles[.] or IN("\($database.id):\(.)"; $holds / "\n" | .[]) | not))
-    | if . == [] then "ready" else "no primary of \(join(", ")) answers" end' "$@"
-}
-
-# == move-subscription.sql
-
-# Makes a subscription resume at another position. Its worker holds the origin for a moment each time it tries to connect.
-# Writes: pg_replication_origin_advance
-sql_move_subscription() {
-  fill_sql "$@" <<'SQL'
-    SET plan.slot = :'slot';
-    SET plan.position = :'position';
-    DO $$ BEGIN
-      FOR attempt IN REVERSE 200..0 LOOP
-        BEGIN
-          PERFORM pg_replication_origin_advance(current_setting('plan.slot'),
-            '0/0'::pg_lsn + current_setting('plan.position')::numeric), pg_current_xact_id();
-          RETURN;
-        EXCEPTION WHEN object_in_use THEN
-          IF attempt = 0 THEN RAISE; END IF;
-          PERFORM pg_sleep(0.1);
-        END;
-      END LOOP;
-    END $$
-SQL
-}
-
-# == park-slots.sql
-
-# Renames the slot of each other node to plan_recovery_NODE. A slot that is invalid, or beyond this instance's WAL, is
-# dropped instead. Returns {NODE: {has_slot, position, last_commit}}: the end of the WAL, and the time of its last own commit.
-# Writes: pg_copy_logical_replication_slot and pg_drop_replication_slot
-sql_park_slots() {
-  cat <<'SQL'
-    DO $$ DECLARE slot record;
-    BEGIN
-      FOR slot IN
-        SELECT s.*, 'plan_recovery_' || peer.node_name AS parked
-        FROM spock.subscription JOIN spock.node own ON own.node_id = sub_target
-        JOIN spock.node peer ON peer.node_id = sub_origin
-        JOIN pg_replication_slots s ON slot_name = spock.spock_gen_slot_name(current_database(), own.node_name,
-          format('sub_%s_%s', own.node_name, peer.node_name)::name)
-      LOOP
-        -- Spock holds a slot while it makes its first copy from the primary. That copy goes with its process.
-        PERFORM pg_terminate_backend(slot.active_pid, 5000);
-        PERFORM pg_copy_logical_replication_slot(slot_name, slot.parked::name) FROM pg_replication_slots
-        WHERE slot_name = slot.slot_name AND wal_status <> 'lost' AND NOT EXISTS (
-            SELECT FROM pg_replication_slots WHERE slot_name = slot.parked)
-          AND (NOT pg_is_in_recovery() OR confirmed_flush_lsn <= pg_last_wal_replay_lsn());
-        PERFORM pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = slot.slot_name;
-      END LOOP;
-    END $$;
-    WITH own AS (
-        SELECT coalesce(max(c.timestamp) FILTER (WHERE c.roident = 0), min(c.timestamp), now()) AS last_commit
-        FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-          generate_series(greatest(next - 100000, 3), next) AS id,
-          pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c)
-    SELECT coalesce(jsonb_object_agg(node_name, jsonb_build_object(
-      'has_slot', EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = 'plan_recovery_' || node_name),
-      'position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0',
-      'last_commit', extract(epoch FROM last_commit)::text)), '{}')
-    FROM own, spock.subscription JOIN spock.node ON node_id = sub_origin
-SQL
-}
-
-# == record-promotion.jq
-
-# Reads the record of a node's last promotion or null, the result of park-slots.sql on $instance, and its progress.
-# A peer that has not been checked since an earlier promotion is compared with the earlier of the two.
-jq_record_promotion() {
-  jq '
-    input as $earlier | input as $peers | input as $progress
-    | ($earlier | select(.is_promoted).peers) // {} | . as $unchecked
-    | {$may_lag, peers: ($peers | with_entries(.key as $peer | .value += ($progress[$peer] | {received_until})
-        | .value |= (. as $now | [$unchecked[$peer] // empty, $now] | min_by(.position) | .has_slot = $now.has_slot)))}
-    | .read_only = (($earlier.read_only // []) + [select($may_lag or any(.peers[]; .has_slot | not)) | $instance]
-      | unique)' "$@"
-}
-
-# == refuse-writes.sql
-
-# Keeps ordinary clients from writing, also after a promotion or a restart.
-# Writes: postgresql.auto.conf
-sql_refuse_writes() {
-  cat <<'SQL'
-    ALTER SYSTEM SET default_transaction_read_only = on
-SQL
-}
-
-# == reload-settings.sql
-
-# Puts changed settings into force.
-sql_reload_settings() {
-  cat <<'SQL'
-    SELECT pg_reload_conf()
-SQL
-}
-
-# == skip-keys.sql
-
-# Skips 10,000 values of each sequence that is in use, or a hundredth of what it has left. The old primary may have handed
-# them out, and a row that got such a key again would overwrite the earlier one on the other nodes.
-# Writes: setval, on this node only
-sql_skip_keys() {
-  cat <<'SQL'
-    SELECT count(setval(format('%I.%I', schemaname, sequencename), (last_value + increment_by * steps)::bigint))
-    FROM pg_sequences, CAST(CASE WHEN increment_by > 0 THEN max_value ELSE min_value END AS numeric) AS bound,
-      least(10000, div(bound - last_value, increment_by * 100.0)) AS steps
-    WHERE last_value IS NOT NULL AND schemaname !~ '^(spock$|pg_temp_)'
-SQL
-}
-
-# == unpark-slot.sql
-
-# Gives a parked slot the name that its subscriber asks for. Without a name, or if a limit on its WAL has invalidated
-# it, it is only dropped.
-# Writes: pg_copy_logical_replication_slot and pg_drop_replication_slot
-sql_unpark_slot() {
-  fill_sql "$@" <<'SQL'
-    SELECT pg_copy_logical_replication_slot(slot_name, :'slot') FROM pg_replication_slots
-    WHERE slot_name = 'plan_recovery_' || :'peer' AND :'slot' <> '' AND wal_status IS DISTINCT FROM 'lost'
-      AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = :'slot');
-    SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = 'plan_recovery_' || :'peer'
-SQL
-}
-
-# ==== 13. Replacement =================================================================================================
-# Takes destroyed hosts out of their databases and the cluster, and gives their replacements the nodes back. A database without a
-# surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
-# One check says whether that can work, for the rehearsal, the removal and the addition.
+# State in plan-recovery/, on disk or in etcd: holds, stopped
+
+# == promote-script.sh
+# Promotion is a script of its own. The scripts that restore quorum only start it, and only if it may have work.
+
+run_promote_script() {
+  local script="${SELF%/*}/${PROMOTE_SCRIPT}" work status=0
+  local -a arguments
+  work=$(find_promotion_record)
+  if [[ -z "${work}" ]]; then return 0; fi
+  if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
+  mapfile -t arguments < <(list_given_options --address --moved --incident --verbose --also)
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" --apply "${arguments[@]}" </dev/null >&3 || status=$?
+  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`
+}
+
+# Prints the record of a hold, a quarantine or an unfinished promotion, or nothing. Files come first, because a held
+# node accepts no writes while etcd is asked.
+find_promotion_record() {
+  compgen -G 'plan-recovery/holds/*' || compgen -G 'plan-recovery/stopped/*' \
+    || read_etcd get --prefix --keys-only plan-recovery/ | sed -nE '/^plan-recovery\/(holds|quarantine|promotions)\//p'
+}
+
+# ==== 13. Hosts =======================================================================================================
+# Lets a new or emptied machine join the cluster as a host, with what was left of its old instances set aside. That also works in a
+# cluster that has kept its quorum.
 
 # == join.sh
 
@@ -4215,18 +2621,23 @@ report_split_brain() {
 
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it, with its changes.
+# Announces a step and calls its function. A dry run only lists it, with the changes that it may make. If the title has
+# further lines, they are the step's plan, which is shown instead.
 step() {
-  local title="$1"
+  local title line
+  local -a plan
+  { IFS= read -r title && mapfile -t plan; } <<<"$1"
   shift
   log "== ${title}"
   # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_line "  ${title}"
-    show_changes "${SELF}" "$*"
+    for line in "${plan[@]}"; do print_line "    ${line}"; done
+    if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
     print_line "${title}"
+    for line in "${plan[@]}"; do info "  ${line}"; done
     "$@"
   fi
 }
@@ -4342,7 +2753,7 @@ main() {
   record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
-  advise "Done. Next: ${NEXT}"
+  if ! is_step_of_another_script; then advise "Done. Next: ${NEXT}"; fi
 }
 
 set -Eeuo pipefail

@@ -6,8 +6,8 @@
 #
 # Run it again at any time: it verifies again, and reports what is left to do. To prove replication and archiving,
 # it makes each primary send a Spock sync event and close a WAL segment, even in a dry run. It compares the nodes' schemas,
-# and reads no application table. If a node may have missed something, it starts if-needed/repair-on-host-1.sh.
-# Cannot be undone: setting where nodes resume after a promotion.
+# and reads no application table. If a promotion is unfinished, it starts if-needed/promote-on-host-1.sh.
+# If a node may have missed something, it starts if-needed/repair-on-host-1.sh.
 #
 # Options:
 #   --apply   make the changes
@@ -41,19 +41,6 @@
 #       docker node update --label-rm plan.recovery <node>  @clear_recovery_mark:5
 #       POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]  @create_swarm_object:6
 #       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]  @repin_database_services:10
-#   finish_promotions:  [if a replica has been promoted while another node was away]
-#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
-#       psql SELECT pg_create_logical_replication_slot(...)  [rarely, if the replica has no copy of a slot yet]  @open_promoted_node:16
-#     ! psql SELECT setval(...)  (skips up to 10,000 keys that the old primary may have used)  [if an instance is left out]  @open_promoted_node:21
-#       psql ALTER SYSTEM ... default_transaction_read_only  (on, until the new primary is prepared)  [if an instance is left out, or the replica has no copy of a slot yet]  @set_read_only:6
-#       etcdctl del plan-recovery/promotions/<node>  @save_promotion:4
-#       etcdctl put plan-recovery/promotions/<node>  @save_promotion:7
-#       etcdctl put plan-recovery/losses/<database>/<loss>  @record_loss:6
-#       psql SELECT pg_current_xact_id()  (an empty transaction)  @move_subscription:8
-#     ! psql SELECT pg_replication_origin_advance(...)  (to the last commit that the subscriber shares with the new primary)  @move_subscription:13
-#       psql SELECT pg_copy_logical_replication_slot(...)  (gives a subscriber its slot back)  @resume_subscriber:17
-#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data)  @catch_up:6
 #   verify_databases:
 #       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
@@ -79,6 +66,7 @@ readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
 declare API_URL='http://192.168.104.1:3000'
 readonly -a OTHER_SERVERS=('host-2' 'host-3')
+readonly PROMOTE_SCRIPT='if-needed/promote-on-host-1.sh'
 readonly REPAIR_SCRIPT='if-needed/repair-on-host-1.sh'
 declare NEXT='take a backup now (see before/), and keep plan-recovery/ until you no longer need the old data'
 readonly REJOIN_ADVICE='restore the credentials of host-1 from a backup archive'
@@ -133,7 +121,7 @@ readonly -A OPTION_SYNTAX=(
   ['--compare']='DB,DB'
   ['--skip-verification']='DB,DB'
 )
-readonly IRREVERSIBLE='setting where nodes resume after a promotion.'
+readonly IRREVERSIBLE=''
 
 # ---- main: the preflight checks, then the steps.
 
@@ -180,8 +168,7 @@ apply() {
     step '8.4 Write the inventory with the new addresses' write_corrected_inventory
   fi
   step '8.4 Check the fault tolerance' report_cluster
-  # When: a replica has been promoted while another node was away
-  step '8.3 Compare each promoted node with the others, and let them subscribe again' finish_promotions
+  step "8.3 If a promotion is unfinished, start ${PROMOTE_SCRIPT}" run_promote_script
   step '8.3 Verify every database' verify_databases
   if [[ -e plan-recovery/new-swarm ]]; then
     step '8.3 Mark the new Swarm as complete' run rm -- plan-recovery/new-swarm
@@ -390,6 +377,19 @@ set_option() {
   fi
   OPTIONS["${flag}"]="${value}"
 }
+
+# Prints those of these flags that were given, and their values, one word per line.
+list_given_options() {
+  local flag
+  for flag in "$@"; do
+    if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
+    echo "${flag}"
+    if [[ -n "${OPTION_SYNTAX["${flag}"]:-}" ]]; then echo "${OPTIONS["${flag}"]}"; fi
+  done
+}
+
+# Succeeds if another script has started this one as one of its steps, and has lent it its lock.
+is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
 
 # == output.sh
 
@@ -1885,24 +1885,6 @@ die_unreadable() {
 # Compares the nodes of a database with what they were. Replication sets and sequences belong to each node, and are lost
 # with its disk, so every backup records them in etcd as the database's baseline.
 
-# Prints {NODE: PROFILE} for each primary that answers, with its `instance`. See sql_node_profile.
-get_profiles() {
-  local database="$1" database_file="$2"
-  local name instances instance sql
-  name=$(jq -r .spec.database_name "${database_file}")
-  instances=$(jq -r '.instances[]?.id' "${database_file}")
-  sql=$(sql_node_profile)
-  ( # so that it waits for no other job
-    for instance in ${instances}; do
-      ask_instance "${database}" "${instance}" "${name}" "${sql}" >"${SCRATCH}/profile.${instance}" &
-    done
-    wait
-  )
-  for instance in ${instances}; do
-    jq -c --arg instance "${instance}" 'values | {(.node): (. + {$instance})}' "${SCRATCH}/profile.${instance}"
-  done | jq -sc 'add // {}'
-}
-
 # Prints {NODE: PROFILE} as of the last backup, or {}.
 get_baseline() {
   local database="$1"
@@ -1995,13 +1977,6 @@ ask_instance() {
   echo null
 }
 
-get_instance_state() {
-  local database="$1" instance="$2" database_name="$3"
-  local sql
-  sql=$(sql_instance_state)
-  ask_instance "${database}" "${instance}" "${database_name}" "${sql}"
-}
-
 # Prints true if an instance has the commits of another, false if it lacks one, or null if that cannot be told.
 # Positions cannot show this: after a failover, both instances may have written different WAL up to the same position.
 probe_commits() {
@@ -2013,25 +1988,6 @@ probe_commits() {
   fi
   sql=$(sql_has_commits commits="${commits}")
   ask_instance "${database}" "${instance}" postgres "${sql}"
-}
-
-# Waits until a subscriber has applied all that a provider has committed so far, or fails. `from` and `to` are their primaries.
-catch_up() {
-  local database="$1" database_name="$2" provider="$3" from="$4" to="$5"
-  local sql position
-  sql=$(sql_sync_event)
-  # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data)
-  position=$(ask_instance "${database}" "${from}" "${database_name}" "${sql}")
-  [[ "${position}" != 'null' ]] && poll_until "${DEADLINE_FRESH}" "${to} to catch up with ${provider}" true \
-    probe_received "${database}" "${to}" "${database_name}" "${provider}" "${position}"
-}
-
-probe_received() {
-  local database="$1" instance="$2" database_name="$3" provider="$4" position="$5"
-  local sql
-  sql=$(sql_progress)
-  ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
-    | jq --arg provider "${provider}" --argjson position "${position}" '.[$provider].lsn >= $position'
 }
 
 # == relocation.sh
@@ -2218,11 +2174,6 @@ describe_restarting_instance() {
     "| xargs docker service update --force --no-resolve-image\""
 }
 
-# == swarm/subscriptions.sh
-
-# Spock's connection strings hold names on the database's own network, which follow a host that moves.
-repoint_subscriptions() { :; }
-
 # == configure-session.sql
 
 # Begins every session of these scripts, so that no setting of the user's applies to it. With the user's search path, a
@@ -2281,7 +2232,6 @@ jq_find_gaps() {
     def expected_sequence($node; $name):
       [recorded($node; .sequences[$name].definition), .profiles[$node].sequences[$name].definition][0] as $definition
       | .baseline[$node].sequences[$name] | values | .definition = $definition;
-
 
     def literal: if . == null then "NULL" else "\u0027\(gsub("\u0027"; "\u0027\u0027"))\u0027" end;
     def locally: "SET spock.enable_ddl_replication = off; \(.)";
@@ -2654,15 +2604,6 @@ SQL
 #   {node, origin, after, before}    those of the origin between two times
 #   {node, origin, after, reached}   those after a time, up to the furthest that any node has reached
 
-# The evidence for a loss does not last, so it waits in etcd until all nodes can be compared.
-record_loss() {
-  local database="$1" loss="$2"
-  local name
-  name=$(jq -r '"\(.node)-\(.origin)-\(.after)-\(.before // "")"' <<<"${loss}")
-  # Change: etcdctl put plan-recovery/losses/<database>/<loss>
-  run etcdctl_timed put "plan-recovery/losses/${database}/${name}" <<<"${loss}"
-}
-
 get_losses() {
   local database="$1"
   get_keys_below "plan-recovery/losses/${database}/" | jq -c '[.[]]'
@@ -2699,15 +2640,12 @@ may_read_rows() { [[ -z "${OPTIONS['--skip-rows']:-}" ]]; }
 # background because bash handles Ctrl-C at once only during `wait`.
 run_repair_script() {
   local database="$1" arguments=("${@:2}")
-  local script="${SELF%/*}/${REPAIR_SCRIPT}" pid_file="${SCRATCH%%/databases/*}/repair-script.${database}" flag status=0
+  local script="${SELF%/*}/${REPAIR_SCRIPT}" pid_file="${SCRATCH%%/databases/*}/repair-script.${database}" status=0
+  local -a options
   if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
-  for flag in --address --moved --incident --verbose --approve --source-of-truth --compare --compare-for --no-repair \
-    --rebuild --ask; do
-    if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
-    arguments+=("${flag}")
-    if [[ -n "${OPTION_SYNTAX["${flag}"]:-}" ]]; then arguments+=("${OPTIONS["${flag}"]}"); fi
-  done
-  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" --database "${database}" "${arguments[@]}" </dev/null >&3 &
+  mapfile -t options < <(list_given_options --address --moved --incident --verbose --approve --source-of-truth \
+    --compare --compare-for --no-repair --rebuild --ask)
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" --database "${database}" "${arguments[@]}" "${options[@]}" </dev/null >&3 &
   echo "$!" >"${pid_file}"
   wait "$!" || status=$?
   rm -f -- "${pid_file}"
@@ -2916,24 +2854,27 @@ jq_list_reasons() {
 # A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
 # itself has shown which one has the most commits.
 #
-# Sets: RESUMED
-# State in plan-recovery/, on disk or in etcd: holds, promotions, quarantine
+# State in plan-recovery/, on disk or in etcd: holds, quarantine, stopped
 
-# == promotion-hold.sh
-# Keeps Patroni from promoting an instance on the word of an etcd that may predate a failover.
-#
-# A node is held while its leader key names a member that does not exist. Every instance then runs as a replica and
-# serves reads, and none is promoted or rewound. The key has no lease, so a hold outlasts reboots.
+# == promote-script.sh
+# Promotion is a script of its own. The scripts that restore quorum only start it, and only if it may have work.
 
-# Prints the scopes that etcd or this host's disk lists as held.
-list_recorded_holds() {
-  local file
-  {
-    get_keys_below plan-recovery/holds/ | jq -r 'keys[]' || return
-    for file in plan-recovery/holds/*:*; do
-      if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
-    done
-  } | sort -u
+run_promote_script() {
+  local script="${SELF%/*}/${PROMOTE_SCRIPT}" work status=0
+  local -a arguments
+  work=$(find_promotion_record)
+  if [[ -z "${work}" ]]; then return 0; fi
+  if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
+  mapfile -t arguments < <(list_given_options --address --moved --incident --verbose --also)
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" --apply "${arguments[@]}" </dev/null >&3 || status=$?
+  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`
+}
+
+# Prints the record of a hold, a quarantine or an unfinished promotion, or nothing. Files come first, because a held
+# node accepts no writes while etcd is asked.
+find_promotion_record() {
+  compgen -G 'plan-recovery/holds/*' || compgen -G 'plan-recovery/stopped/*' \
+    || read_etcd get --prefix --keys-only plan-recovery/ | sed -nE '/^plan-recovery\/(holds|quarantine|promotions)\//p'
 }
 
 # == quarantine.sh
@@ -2951,449 +2892,21 @@ get_quarantined_instances() {
     | select($record and $record.created_at == .created_at) | . + $record'
 }
 
-# == slots.sh
-# Keeps a promotion from costing the other Spock nodes rows that are written after it.
-#
-# A subscriber may have received more of the old primary than the replica has. It would resume at that position, and skip
-# what the new primary writes before it. So the replica's slots are parked under other names, which keeps their WAL and
-# keeps subscribers out. Each gets its slot back once it has been checked, however much later its host returns.
-#
-# plan-recovery/promotions/NODE records what is left to do:
-#   read_only     the instances that accept no writes until they have all their slots, and have skipped keys
-#   may_lag       another instance, which is left out, may have had more commits
-#   is_promoted   the promotion has been seen
-#   peers         {PEER: {has_slot, position, last_commit, received_until}} as of the promotion: see sql_park_slots.
-#                 When a peer gets its slot back, sent_until says up to when it has this node's commits
-
-get_promotion() {
-  local scope="$1"
-  local record
-  record=$(read_etcd get --print-value-only "plan-recovery/promotions/${scope}") || return
-  echo "${record:-null}"
-}
-
-save_promotion() {
-  local scope="$1" record="$2"
-  if jq -e '.is_promoted and .peers == {} and .read_only == []' <<<"${record}" >/dev/null; then
-    # Change: etcdctl del plan-recovery/promotions/<node>
-    run etcdctl_timed del "plan-recovery/promotions/${scope}"
-  else
-    # Change: etcdctl put plan-recovery/promotions/<node>
-    run etcdctl_timed put "plan-recovery/promotions/${scope}" <<<"${record}"
-  fi
-}
-
-# ALTER SYSTEM has to be the only statement of its query.
-set_read_only() {
-  local database="$1" instance="$2" value="$3"
-  local sql
-  if [[ "${value}" == 'on' ]]; then sql=$(sql_refuse_writes); else sql=$(sql_accept_writes); fi
-  # Change: psql ALTER SYSTEM ... default_transaction_read_only (on, until the new primary is prepared)
-  run query_instance "${database}" "${instance}" postgres "${sql}" </dev/null || return
-  sql=$(sql_reload_settings)
-  run query_instance "${database}" "${instance}" postgres "${sql}" </dev/null
-}
-
-# A slot can only be created on a primary, and misses whatever was written before. Leaves the node read-only if that fails.
-open_promoted_node() {
-  local scope="$1"
-  local database="${scope%%:*}" record primary name missing sql instances instance
-  record=$(get_promotion "${scope}")
-  if jq -e '.is_promoted' <<<"${record}" >/dev/null; then return 0; fi
-  if ! poll_until "${DEADLINE_FRESH}" "the promotion of ${scope}" 'primary .*' probe_primary "${scope}"; then
-    warn "${scope} has no primary yet. Check its Patroni log, then run bash recover.sh again"
-    return 0
-  fi
-  primary="${LAST_STATE#primary }"
-  name=$(get_database "${database}" | jq -r .spec.database_name) || die_unreadable "${database}"
-  missing=$(jq -c '.peers | map_values(select(.has_slot | not)) | keys' <<<"${record}")
-  sql=$(sql_create_parked_slots peers="${missing}")
-  # Rarely: the replica has no copy of a slot yet
-  # Change: psql SELECT pg_create_logical_replication_slot(...)
-  run query_instance "${database}" "${primary}" "${name}" "${sql}" </dev/null
-  if jq -e .may_lag <<<"${record}" >/dev/null; then
-    sql=$(sql_skip_keys)
-    # When: an instance is left out
-    # Irreversible: psql SELECT setval(...) (skips up to 10,000 keys that the old primary may have used)
-    run query_instance "${database}" "${primary}" "${name}" "${sql}" </dev/null
-  fi
-  instances=$(jq -r '.read_only[]' <<<"${record}")
-  for instance in ${instances}; do
-    # When: an instance is left out, or the replica has no copy of a slot yet
-    set_read_only "${database}" "${instance}" off || die 75 "could not make ${instance} writable again" \
-      'start it, then run this script again'
-  done
-  record=$(jq -c '.is_promoted = true | .read_only = []' <<<"${record}")
-  save_promotion "${scope}" "${record}"
-}
-
-# Prints `primary` and the instance that has the leader key, once Postgres confirms it.
-probe_primary() {
-  local scope="$1"
-  local leader
-  leader=$(etcdctl_timed get --print-value-only "/patroni/${scope}/leader") || leader=''
-  get_instance_state "${scope%%:*}" "${leader:-none}" postgres \
-    | jq -r --arg leader "${leader}" 'if .is_primary then "primary \($leader)" else "not promoted" end'
-}
-
-# == subscribers.sh
-# Compares a promoted node with each of its peers, records the commits that either lacks, and gives the peer its slot back.
-
-# Does what can be done now for every promotion. A peer that is away is left for the script that brings it back.
-finish_promotions() {
-  local scopes scope pairs peer own theirs name
-  local -a RESUMED=()
-  scopes=$(list_promotions)
-  for scope in ${scopes}; do open_promoted_node "${scope}"; done
-  pairs=$(for scope in ${scopes}; do list_peers "${scope}"; done)
-  if [[ -z "${pairs}" ]]; then return 0; fi
-  # Rarely: a host has moved
-  for scope in ${scopes}; do repoint_subscriptions "${scope%%:*}"; done
-  while read -r scope peer own theirs name; do
-    resume_subscriber "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
-  done <<<"${pairs}"
-  # Only now can a promoted node receive anything from a peer that was promoted too.
-  while read -r scope peer own theirs name; do
-    if ! is_one_of "${scope}:${peer}" "${RESUMED[@]}"; then continue; fi
-    check_gaps "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
-  done <<<"${pairs}"
-}
-
-# Prints the nodes that have been given a primary, and have peers left to check.
-list_promotions() {
-  local scopes holds
-  scopes=$(get_keys_below plan-recovery/promotions/ | jq -r 'keys[]')
-  if [[ -z "${scopes}" ]]; then return 0; fi
-  holds=$(list_recorded_holds)
-  grep -vxF -f <(echo "${holds:-none}") <<<"${scopes}" || true
-}
-
-# Prints a line for each peer of a promoted node that answers or has been removed: see jq_list_peers.
-list_peers() {
-  local scope="$1"
-  local database="${scope%%:*}" database_file="${SCRATCH}/promoted.json" record
-  record=$(get_promotion "${scope}")
-  if ! jq -e '.is_promoted' <<<"${record}" >/dev/null; then return 0; fi
-  if ! get_database "${database}" >"${database_file}"; then
-    warn "could not read database ${database}, so the other nodes do not receive the changes of ${scope} yet"
-    return 0
-  fi
-  poll_until "${DEADLINE_FRESH}" "the nodes of ${database} on ${HOST}" ready probe_local_nodes "${scope}" || true
-  jq_list_peers -nr --arg node "${scope#*:}" - "${database_file}" "${SCRATCH}/profiles-${scope}" <<<"${record}"
-}
-
-# Prints ready once the promoted node answers, and so does every node that has an instance here and is not held.
-probe_local_nodes() {
-  local scope="$1"
-  local holds
-  holds=$(list_recorded_holds)
-  get_profiles "${scope%%:*}" "${SCRATCH}/promoted.json" >"${SCRATCH}/profiles-${scope}" || return
-  jq_list_silent_nodes -nr --arg node "${scope#*:}" --arg host "${HOST}" --rawfile holds <(echo "${holds}") \
-    "${SCRATCH}/promoted.json" "${SCRATCH}/profiles-${scope}"
-}
-
-resume_subscriber() {
-  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
-  local database="${scope%%:*}" node="${scope#*:}" sql progress slot=''
-  if [[ "${theirs}" != 'removed' ]]; then
-    sql=$(sql_progress)
-    progress=$(ask_instance "${database}" "${theirs}" "${name}" "${sql}")
-    if [[ "${progress}" == 'null' ]]; then return 0; fi
-    slot=$(jq -r --arg node "${node}" '.[$node].slot // empty' <<<"${progress}")
-  fi
-  # A peer that has its slot has been checked, or has been added again.
-  if [[ -n "${slot}" ]] && ! jq -e --arg node "${node}" --arg slot "${slot}" \
-    'any(.[$node].slots[]; . == $slot)' "${SCRATCH}/profiles-${scope}" >/dev/null; then
-    info "Resuming replication from ${scope} to ${peer}, and checking it for gaps"
-    check_subscriber "$@" "${progress}"
-  fi
-  sql=$(sql_unpark_slot peer="${peer}" slot="${slot}")
-  # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a subscriber its slot back)
-  run query_instance "${database}" "${own}" "${name}" "${sql}"
-  RESUMED+=("${scope}:${peer}")
-}
-
-check_subscriber() {
-  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5" progress="$6"
-  local database="${scope%%:*}" node="${scope#*:}" record state losses loss
-  record=$(get_promotion "${scope}")
-  state=$(jq_compare_subscriber -nc --arg node "${node}" --arg peer "${peer}" <<<"${record} ${progress}")
-  record=$(jq -c --arg peer "${peer}" --argjson state "${state}" \
-    '.peers[$peer].sent_until //= $state.received_until' <<<"${record}")
-  save_promotion "${scope}" "${record}"
-  losses=$(jq -c '.losses[]' <<<"${state}")
-  for loss in ${losses}; do record_loss "${database}" "${loss}"; done
-  if jq -e .is_ahead <<<"${state}" >/dev/null; then
-    info "${peer} has the last commits of the old primary of ${scope}. They will be copied back when all nodes are up"
-  fi
-  move_subscription "${database}" "${peer}" "${name}" "${own}" "${theirs}" "${state}"
-}
-
-move_subscription() {
-  local database="$1" peer="$2" name="$3" own="$4" theirs="$5" state="$6"
-  local fields slot position time sql exact='null'
-  fields=$(jq -r '"\(.slot) \(.position) \(.time)"' <<<"${state}")
-  read -r slot position time <<<"${fields}"
-  if [[ "${time}" != 'null' ]]; then
-    sql=$(sql_find_resume_position peer="${peer}" time="${time}")
-    # Change: psql SELECT pg_current_xact_id() (an empty transaction)
-    exact=$(ask_instance "${database}" "${own}" "${name}" "${sql}")
-  fi
-  if [[ "${exact}" != 'null' ]]; then position="${exact}"; fi
-  sql=$(sql_move_subscription slot="${slot}" position="${position}")
-  # Irreversible: psql SELECT pg_replication_origin_advance(...) (to the last commit that the subscriber shares with the new primary)
-  run query_instance "${database}" "${theirs}" "${name}" "${sql}"
-}
-
-# Replication can resume with a gap in either direction. A provider does not send again what the old primary has confirmed,
-# even if the replica never got it. And a replica's slot skips every commit until it has built a consistent snapshot.
-# If either node cannot tell yet, the promotion stays unfinished for a later script.
-check_gaps() {
-  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
-  local database="${scope%%:*}" node="${scope#*:}" record after before
-  record=$(get_promotion "${scope}")
-  if [[ "${theirs}" != 'removed' ]]; then
-    after=$(jq -r --arg peer "${peer}" '.peers[$peer].sent_until // empty' <<<"${record}")
-    if [[ -n "${after}" ]]; then
-      before=$(find_end_of_gap "${database}" "${name}" "${node}" "${own}" "${theirs}" "${after}") || return 0
-      record_gap "${database}" "${name}" "${node}" "${own}" "${peer}" "${after}" "${before}"
-    fi
-    after=$(jq -r --arg peer "${peer}" '.peers[$peer].received_until' <<<"${record}")
-    before=$(find_end_of_gap "${database}" "${name}" "${peer}" "${theirs}" "${own}" "${after}") || return 0
-    record_gap "${database}" "${name}" "${peer}" "${theirs}" "${node}" "${after}" "${before}"
-  fi
-  record=$(jq -c --arg peer "${peer}" 'del(.peers[$peer])' <<<"${record}")
-  save_promotion "${scope}" "${record}"
-}
-
-# Prints when an instance has next received a commit of a provider after a time. Fails if it does not catch up or answer.
-find_end_of_gap() {
-  local database="$1" name="$2" provider="$3" from="$4" to="$5" after="$6"
-  local sql
-  catch_up "${database}" "${name}" "${provider}" "${from}" "${to}" || return
-  sql=$(sql_first_applied provider="${provider}" after="${after}")
-  ask_instance "${database}" "${to}" "${name}" "${sql}" | jq -er .
-}
-
-# Records a loss, unless the provider has committed nothing between two times in which a subscriber has received nothing.
-record_gap() {
-  local database="$1" name="$2" provider="$3" instance="$4" subscriber="$5" after="$6" before="$7"
-  local sql answer loss
-  sql=$(sql_has_own_commits after="${after}" before="${before}")
-  answer=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
-  if [[ "${answer}" == 'false' ]]; then return 0; fi
-  loss=$(jq -nc --arg node "${subscriber}" --arg origin "${provider}" --argjson after "${after}" \
-    --argjson before "${before}" '{$node, $origin, $after, $before}')
-  record_loss "${database}" "${loss}"
-}
-
-# == accept-writes.sql
-
-# Undoes refuse-writes.sql.
-# Writes: postgresql.auto.conf
-sql_accept_writes() {
-  cat <<'SQL'
-    ALTER SYSTEM RESET default_transaction_read_only
-SQL
-}
-
-# == compare-subscriber.jq
-
-# Reads the record of the promotion of $node, and the progress of $peer. Prints the state of its subscription:
-#   time       of the last commit that both have, or null if it has applied none recently
-#   position   where it can resume without skipping anything
-#   losses     how far each of the two has got in the commits of $node
-jq_compare_subscriber() {
-  jq '
-    input.peers[$peer] as $promotion | ($promotion.last_commit | tonumber) as $last_commit | input[$node]
-    | ((.last_applied // 0 | tonumber) > $last_commit) as $has_later_commits
-    | ($has_later_commits or (.last_applied == null and .lsn > $promotion.position)) as $is_ahead
-    | {slot, received_until, $is_ahead,
-      time: (if $has_later_commits then $promotion.last_commit else .last_applied end),
-      position: ([.lsn, $promotion.position] | min),
-      losses: [{$node, origin: $node, after: $last_commit, reached: $last_commit},
-        {node: $peer, origin: $node,
-          after: (if $is_ahead or ($promotion.has_slot | not) then .received_at_least | tonumber else $last_commit end),
-          reached: (if $is_ahead then .received_until | tonumber else $last_commit end)}]}' "$@"
-}
-
-# == create-parked-slots.sql
-
-# Creates a parked slot for each of these nodes that has none.
-# Writes: pg_create_logical_replication_slot
-sql_create_parked_slots() {
-  fill_sql "$@" <<'SQL'
-    SELECT pg_create_logical_replication_slot(('plan_recovery_' || peer)::name, 'spock_output')
-    FROM jsonb_array_elements_text(:'peers') AS peer
-    WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = 'plan_recovery_' || peer)
-SQL
-}
-
-# == find-resume-position.sql
-
-# The position after the last commit from before the promotion that a subscriber has applied. Its own position cannot be
-# trusted: after a crash it is too low, and an old copy of the slot would then send rows twice. Spock searches the WAL
-# up to a later commit, so there has to be one.
-# Writes: an empty transaction
-sql_find_resume_position() {
-  fill_sql "$@" <<'SQL'
-    BEGIN;
-    SELECT pg_current_xact_id();
-    COMMIT;
-    SELECT spock.get_lsn_from_commit_ts(('plan_recovery_' || :'peer')::name, to_timestamp(:'time')) - '0/0'
-SQL
-}
-
-# == first-applied.sql
-
-# The moment before the first commit that this node has applied from a provider after a time. If there is none, it is a
-# moment ago, when the node had just caught up.
-sql_first_applied() {
-  fill_sql "$@" <<'SQL'
-    SELECT to_jsonb(extract(epoch FROM coalesce(min(c.timestamp) - interval '1 us', now() - interval '5 s'))::text)
-    FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-      generate_series(greatest(next - 1000000, 3), next) AS id,
-      pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
-    WHERE c.roident = (SELECT node_id FROM spock.node WHERE node_name = :'provider')
-      AND extract(epoch FROM c.timestamp) > :'after'
-SQL
-}
-
-# == has-own-commits.sql
-
-# Whether this node has made a commit of its own after one time and up to another.
-sql_has_own_commits() {
-  fill_sql "$@" <<'SQL'
-    SELECT to_jsonb(count(*) > 0) AS has_own_commits
-    FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-      generate_series(greatest(next - 1000000, 3), next) AS id,
-      pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c
-    WHERE c.roident = 0 AND extract(epoch FROM c.timestamp) > :'after' AND extract(epoch FROM c.timestamp) <= :'before'
-SQL
-}
-
-# == list-peers.jq
-
-# Reads the record of the promotion of $node, its database and the profiles. Prints a line for each peer that can be dealt
-# with now: the promoted node's scope, the peer, the primary of each or `removed`, and the database's name in Postgres.
-jq_list_peers() {
-  jq '
-    input as $record | input as {$id, $spec} | input as $profiles
-    | $record.peers | keys[] | select($profiles[$node] and ($profiles[.] or (IN($spec.nodes[].name) | not)))
-    | "\($id):\($node) \(.) \($profiles[$node].instance) \($profiles[.].instance // "removed") \($spec.database_name)"' "$@"
-}
-
-# == list-silent-nodes.jq
-
-# Reads a database and the profiles of its nodes. Prints ready, or which of $node and the nodes on $host do not answer.
-jq_list_silent_nodes() {
-  jq '
-    input as $database | input as $profiles
-    | [$node, ($database.instances[]? | select(.host_id == $host).node_name)] | unique
-    | map(select($profiles[.] or IN("\($database.id):\(.)"; $holds / "\n" | .[]) | not))
-    | if . == [] then "ready" else "no primary of \(join(", ")) answers" end' "$@"
-}
-
-# == move-subscription.sql
-
-# Makes a subscription resume at another position. Its worker holds the origin for a moment each time it tries to connect.
-# Writes: pg_replication_origin_advance
-sql_move_subscription() {
-  fill_sql "$@" <<'SQL'
-    SET plan.slot = :'slot';
-    SET plan.position = :'position';
-    DO $$ BEGIN
-      FOR attempt IN REVERSE 200..0 LOOP
-        BEGIN
-          PERFORM pg_replication_origin_advance(current_setting('plan.slot'),
-            '0/0'::pg_lsn + current_setting('plan.position')::numeric), pg_current_xact_id();
-          RETURN;
-        EXCEPTION WHEN object_in_use THEN
-          IF attempt = 0 THEN RAISE; END IF;
-          PERFORM pg_sleep(0.1);
-        END;
-      END LOOP;
-    END $$
-SQL
-}
-
-# == refuse-writes.sql
-
-# Keeps ordinary clients from writing, also after a promotion or a restart.
-# Writes: postgresql.auto.conf
-sql_refuse_writes() {
-  cat <<'SQL'
-    ALTER SYSTEM SET default_transaction_read_only = on
-SQL
-}
-
-# == reload-settings.sql
-
-# Puts changed settings into force.
-sql_reload_settings() {
-  cat <<'SQL'
-    SELECT pg_reload_conf()
-SQL
-}
-
-# == skip-keys.sql
-
-# Skips 10,000 values of each sequence that is in use, or a hundredth of what it has left. The old primary may have handed
-# them out, and a row that got such a key again would overwrite the earlier one on the other nodes.
-# Writes: setval, on this node only
-sql_skip_keys() {
-  cat <<'SQL'
-    SELECT count(setval(format('%I.%I', schemaname, sequencename), (last_value + increment_by * steps)::bigint))
-    FROM pg_sequences, CAST(CASE WHEN increment_by > 0 THEN max_value ELSE min_value END AS numeric) AS bound,
-      least(10000, div(bound - last_value, increment_by * 100.0)) AS steps
-    WHERE last_value IS NOT NULL AND schemaname !~ '^(spock$|pg_temp_)'
-SQL
-}
-
-# == unpark-slot.sql
-
-# Gives a parked slot the name that its subscriber asks for. Without a name, or if a limit on its WAL has invalidated
-# it, it is only dropped.
-# Writes: pg_copy_logical_replication_slot and pg_drop_replication_slot
-sql_unpark_slot() {
-  fill_sql "$@" <<'SQL'
-    SELECT pg_copy_logical_replication_slot(slot_name, :'slot') FROM pg_replication_slots
-    WHERE slot_name = 'plan_recovery_' || :'peer' AND :'slot' <> '' AND wal_status IS DISTINCT FROM 'lost'
-      AND NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = :'slot');
-    SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = 'plan_recovery_' || :'peer'
-SQL
-}
-
-# ==== 13. Replacement =================================================================================================
-# Takes destroyed hosts out of their databases and the cluster, and gives their replacements the nodes back. A database without a
-# surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
-# One check says whether that can work, for the rehearsal, the removal and the addition.
+# ==== 14. Database updates ============================================================================================
+# What the removal, the addition and the restoration share. An update replaces a database's whole spec and can outlast the script, so
+# it is noted in the database's removal record first. One check says whether a node could be rebuilt.
 #
 # State in plan-recovery/, on disk or in etcd: retired
 
-# == opening.sh
-# A copied node is added in two updates. The first creates it, closed to clients by a rule in its pg_hba_conf and by
-# another port. The second, the opening, undoes both and adds what had to wait:
-#   services   they cannot start while their node rejects them
-#   replicas   see jq_build_first_update and back_up_before_replicas
-# A restored node is closed and opened in the same way.
+# == jobs.sh
+# Works on several databases at a time.
 
-# The Control Plane puts the rules for its own users, which Spock and Patroni connect as, ahead of this one.
-get_closing_rule() { echo 'host all all all reject # closed by plan-recovery until this node is verified'; }
-
-# Prints the closed nodes, separated by commas. The API stores a spec before it applies it, so a node also counts as
-# closed from the moment the opening is sent until it has succeeded.
-get_closed_nodes() {
-  local record_file="$1" database_file="$2"
-  local rule
-  rule=$(get_closing_rule)
-  jq -nr --arg rule "${rule}" 'input.closed as $closed
-    | [input.spec.nodes[] | select(IN(.pg_hba_conf[]?; $rule) or IN(.name; $closed[]?)).name] | join(",")' \
-    "${record_file}" "${database_file}"
+wait_for_job_slot() {
+  while (($(jobs -pr | wc -l) >= ${OPTIONS[--parallel]:-4})); do wait -n || true; done
 }
 
-# == re-add.sh
-# Gives a replaced host its database nodes, replicas and supporting services back.
+# == unfinished.sh
+# Says what a replacement has left unfinished. A new node is closed to clients until it has been verified.
 
 # Prints what host removals have left to do for a database, one item per line.
 list_missing_redundancy() {
@@ -3405,11 +2918,20 @@ list_missing_redundancy() {
       --arg retired "${retired}"
 }
 
-# == updates.sh
-# Updates databases through the API: several at a time, and each update only once.
+# == list-closed-nodes.jq
 
-wait_for_job_slot() {
-  while (($(jobs -pr | wc -l) >= ${OPTIONS[--parallel]:-4})); do wait -n || true; done
+# Reads a removal record, and a database or a request. Prints the closed nodes, separated by commas.
+jq_list_closed_nodes() {
+  jq '
+    # The Control Plane puts the rules for its own users, which Spock and Patroni connect as, ahead of this one.
+    def closing_rule: "host all all all reject # closed by plan-recovery until this node is verified";
+    def has_closing_rule: any(.pg_hba_conf[]?; . == closing_rule);
+
+    # The API stores a spec before it applies it, so a node also counts as closed from the moment that its opening
+    # is sent until that has succeeded.
+    def list_closed_nodes($record): [.spec.nodes[] | select(has_closing_rule or IN(.name; $record.closed[]?)).name];
+
+    input as $record | input | list_closed_nodes($record) | join(",")' "$@"
 }
 
 # == list-missing-redundancy.jq
@@ -3428,7 +2950,7 @@ jq_list_missing_redundancy() {
         | "\(.) has no backup yet: run bash recover.sh here")' "$@"
 }
 
-# ==== 14. Verification ================================================================================================
+# ==== 16. Verification ================================================================================================
 # Asks every instance for evidence that its database is whole, and prints the final table.
 #
 # Sets: DATABASE_ROWS, JUDGED_ROW
@@ -3690,7 +3212,7 @@ add_closed_nodes() {
   local database="$1" row="$2"
   local file="${SCRATCH}/sampled-${database}.json" record closed command='bash recover.sh'
   record=$(retry_once get_removal_record "${database}" "${file}") || return
-  closed=$(get_closed_nodes - "${file}" <<<"${record}") || return
+  closed=$(jq_list_closed_nodes -nr - "${file}" <<<"${record}") || return
   if ! jq -e '.closed[0]' <<<"${record}" >/dev/null; then command+=" --database ${database}"; fi
   jq -c --arg closed "${closed}" --arg command "${command}" \
     '.problems += ($closed / "," | map(
@@ -3995,7 +3517,6 @@ jq_assess_database() {
       elif .archived == false then problem("\(.id) cannot archive its WAL: check its Postgres log and its repository")
       elif .archived then empty
       else unknown("could not tell whether \(.id) archives its WAL") end;
-
     # Judges the replication between primaries. A statement that the operator has to run ends its line.
     def advise($node; $sql): "run on \($node): \($sql)";
 
@@ -4047,7 +3568,6 @@ jq_assess_database() {
     def judge_gap:
       problem(if .sql then "\(.text): \(advise(.node; .sql))" else .text end)
       + {repair, is_final: (.is_of_rebuilt and .kind != "missing table")};
-
 
     def ratio($total): if $total == 0 then "-" else "\(.)/\($total)" end;
     def texts($kind): map(select(.kind == $kind).text);
@@ -4121,7 +3641,6 @@ jq_format_database_table() {
     def status: if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
       elif .needs_repair then "REPAIR" else "ok" end;
 
-
     [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
       (.[] | (.problems + .unknowns + .notes) as $items
         | [.id, status, (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
@@ -4148,7 +3667,6 @@ jq_list_remarks() {
     # The status of a row of the final table.
     def status: if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
       elif .needs_repair then "REPAIR" else "ok" end;
-
 
     (.[] | "Database \(.id): \(.remarks[]?)"),
     (map(select(.replicating and status == "ok" and (.is_compared | not)).id) | select(. != [])
@@ -4186,25 +3704,29 @@ jq_summarize_databases() {
     def status: if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
       elif .needs_repair then "REPAIR" else "ok" end;
 
-
     (group_by(status) | map("\(if length > 3 then length else map(.id) | join(", ") end) \(.[0] | status)") | join("; "))
     + if any(.notes[]?) or any(status != "ok") then ". The table above says what is left" else "" end' "$@"
 }
 
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it, with its changes.
+# Announces a step and calls its function. A dry run only lists it, with the changes that it may make. If the title has
+# further lines, they are the step's plan, which is shown instead.
 step() {
-  local title="$1"
+  local title line
+  local -a plan
+  { IFS= read -r title && mapfile -t plan; } <<<"$1"
   shift
   log "== ${title}"
   # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_line "  ${title}"
-    show_changes "${SELF}" "$*"
+    for line in "${plan[@]}"; do print_line "    ${line}"; done
+    if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
     print_line "${title}"
+    for line in "${plan[@]}"; do info "  ${line}"; done
     "$@"
   fi
 }
@@ -4320,7 +3842,7 @@ main() {
   record_new_addresses
   apply
   if [[ -d "${RUN_DIR}" ]]; then run touch -- "${RUN_DIR}/${SELF##*/}.done"; fi
-  advise "Done. Next: ${NEXT}"
+  if ! is_step_of_another_script; then advise "Done. Next: ${NEXT}"; fi
 }
 
 set -Eeuo pipefail

@@ -560,7 +560,7 @@ run_row() {
     run_script "${script}" "${role}" "${flags}"
   fi
   if [[ "${script}" != "${POSTPONED}" ]]; then FINISHED+=("${script}"); fi
-  # Phase 4 and reattach release what they can, but do not take these decisions from the operator.
+  # Phase 4 and reattach have started the promote script, but not with these decisions of the operator.
   if [[ "${LAST_APPLIED}" != "${script}" ]]; then return; fi
   if [[ "${role}" == 'start' && -n "${OPTIONS[--promote]:-}" ]] \
     || [[ "${role}" == 'reattach' && -n "${OPTIONS[--promote]:-}${OPTIONS[--also]:-}" ]]; then
@@ -686,6 +686,7 @@ show_restore_phases() {
     info "  ${title}"
     show_changes "${script}"
   done
+  info "  If a database node is held, if-needed/promote-on-${HOST}.sh then promotes its most advanced instance."
 }
 
 # If the databases have to wait, typically for a pause in writes, phase 8 still runs, so that backups resume.
@@ -1831,10 +1832,9 @@ jq_list_due_promotions() {
         or any(.value.peers | keys[] | "\($database):\(.)"; has_primary or (IN($instances[].scope) | not))).key' "$@"
 }
 
-# ==== 13. Replacement =================================================================================================
-# Takes destroyed hosts out of their databases and the cluster, and gives their replacements the nodes back. A database without a
-# surviving node is restored from its repository first. A copied node is added closed to clients, completed, and then opened.
-# One check says whether that can work, for the rehearsal, the removal and the addition.
+# ==== 13. Hosts =======================================================================================================
+# Lets a new or emptied machine join the cluster as a host, with what was left of its old instances set aside. That also works in a
+# cluster that has kept its quorum.
 
 # == join.sh
 

@@ -53,7 +53,7 @@ const harmless = [
   /^(enter_data_dir|load_backup|open_backup|load_databases?|plan_restoration): mkdir (-p )?-- \$\{directory\}$/u,
   /^(open_archive|unpack_manifest): (tar -xf \S+ -C \$\{directory\} |rm -- \$\{archive_head\}$)/u,
   /^(open_snapshot|write_manifest|read_archive_head|collect_configuration|pack_in_place|load_databases?|plan_\w+|compare_survivors|leave_out_lost_hosts): > (\$\{directory\}\/|manifest)/u,
-  /^(edit_removal_record|update_database|take_first_backups|start_first_backup): > \$\{directory\}\/\w+\.json$/u,
+  /^(edit_removal_record|attempt_update|observe_addition|save_request|take_first_backups|start_first_backup): > \$\{directory\}\/[\w${}]+\.json$/u,
   /^(write_archive_head|collect_stack_file): (>|truncate .*) (\$\{target\}|manifest\.sha256)$/u,
   /^call_tar: tar /u, // to standard output; its other uses go through run
   /: > \$\{(samples|response|task|error|database|profiles|request|plan|verdict|pid)_file\}$/u,
@@ -71,7 +71,7 @@ const unlogged = [
   /^start_temporary_etcd: (etcd |> \$\{log_file\}$)/u, // runs in the background, and logs its own command
   /^(run_api_task|create_swarm_object): \w+_request /u, // they log their requests, and need the response
   /^follow_task: \$\{watcher\} /u, // it is passed by name, and checked like a probe
-  /^take_first_backup: bash /u, // that script logs for itself
+  /^(take_first_backup|run_promote_script): bash /u, // that script logs for itself
   /^record_database_state: > \S+\.new$/u, // a draft, which `run` renames
 ];
 

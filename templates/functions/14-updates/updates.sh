@@ -1,8 +1,14 @@
 # Updates a database through the API, and sends each update only once.
 
-# Sends a request and waits for its task. An update can outlast the script, so the next run waits for the same one.
-# The kind is removal, addition, withdrawal or opening. The note stays in the record until the caller deletes it.
 update_database() {
+  local database="$1"
+  attempt_update "$@"
+  require_completed_task "the update of ${database}"
+}
+
+# Sends the request in KIND.json and waits for its task. An update can outlast the script, so the next run waits for the
+# same one. The kind is removal, addition, withdrawal or opening. The note stays in the record until the caller deletes it.
+attempt_update() {
   local database="$1" kind="$2" query="$3" watcher="${4:-}"
   local directory task
   directory=$(get_database_directory "${database}")
@@ -24,21 +30,6 @@ update_database() {
   forget_instance_access "${database}"
   # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
-  if [[ "${kind}" == 'opening' ]]; then advise_on_failed_opening "${database}"; fi
-  require_completed_task "the update of ${database}"
-}
-
-# A node needs a restart to get its port back. On systemd, Patroni denies the Control Plane that unless localhost is ::1.
-advise_on_failed_opening() {
-  local database="$1"
-  local directory instance host restart
-  if jq -e '.status == "completed"' "${SCRATCH}/task.json" >/dev/null; then return 0; fi
-  directory=$(get_database_directory "${database}")
-  jq -nr 'input.closed as $nodes | input.instances[]? | select(IN(.node_name; $nodes[]?)) | "\(.id) \(.host_id)"' \
-    "${directory}"/{record,database}.json | while read -r instance host; do
-    restart=$(describe_restarting_instance "${instance}")
-    warn "if the error below is that ${instance} on ${host} could not be restarted, ${restart}"
-  done
 }
 
 # An update fails unless each of its nodes has a primary, and no amount of waiting gives a held node one.

@@ -5,8 +5,8 @@ has_node_outside() {
   local database="$1" hosts="$2"
   local directory remaining
   directory=$(get_database_directory "${database}")
-  remaining=$(build_removal_request "${hosts}" <"${directory}/request.json" | jq '.spec.nodes | length') \
-    || die_unreadable "${database}"
+  remaining=$(jq --arg hosts "${hosts}" '[.spec.nodes[].host_ids[]] - $hosts / "," | length' \
+    "${directory}/request.json") || die_unreadable "${database}"
   [[ "${remaining}" != 0 ]]
 }
 

@@ -56,9 +56,11 @@ require_room_for_dump() {
 
 # Stops the writes on a node, lets the others receive its last commits, and dumps it.
 set_node_aside() {
-  local database="$1" node="$2"
-  local directory dump_file="${RUN_DIR}/${database}.${node}.dump" name primaries instance others other
+  local database="$1"
+  local directory node dump_file name primaries instance others other
   directory=$(get_database_directory "${database}")
+  node=$(get_node_to_rebuild "${database}")
+  dump_file="${RUN_DIR}/${database}.${node}.dump"
   if is_set_aside "${database}" "${node}"; then return 0; fi
   name=$(jq -r .spec.database_name "${directory}/database.json")
   primaries=$(get_database "${database}" | jq -c '[.instances[] | select(.postgres.role == "primary")]')

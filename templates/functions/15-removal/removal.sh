@@ -118,8 +118,8 @@ require_all_instances_lost() {
   fi
 }
 
-# Writes removal.json, the request that takes the hosts out of a database. They must all leave in one
-# update, because an update for one would wait forever for the others.
+# Writes removal-plan.json (see jq_plan_removal), and its request to removal.json. The hosts must all leave in one update,
+# because an update for one would wait forever for the others.
 plan_removal() {
   local database="$1" hosts="$2" fix_for_lost_host="$3"
   local directory rebuilt
@@ -128,9 +128,12 @@ plan_removal() {
     die 78 "removing a host from database ${database} requires Control Plane 0.7 or later" \
       'upgrade the Control Plane first'
   fi
-  echo "${hosts}" >"${directory}/removed-hosts"
   rebuilt=$(get_node_to_rebuild "${database}")
-  build_removal_request "${hosts}" "${rebuilt}" <"${directory}/request.json" >"${directory}/removal.json"
+  jq_observe_removal -c --arg id "${database}" --arg api "${RECOVERY_API}" --arg hosts "${hosts}" \
+    --arg rebuilt "${rebuilt}" --arg released "${OPTIONS[--release]:-}" \
+    --arg accepted "${OPTIONS['--accept-divergence']:-}" "${directory}/request.json" \
+    | jq_plan_removal -c >"${directory}/removal-plan.json"
+  read_removal "${database}" .request >"${directory}/removal.json"
   # Rarely: --rebuild is given
   if [[ -n "${rebuilt}" ]]; then
     require_rebuildable_node "${database}" "${rebuilt}"
@@ -141,13 +144,26 @@ plan_removal() {
   require_way_back "${database}" "${hosts}"
 }
 
+read_removal() {
+  local database="$1" filter="$2"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -rc "${filter}" "${directory}/removal-plan.json"
+}
+
+# Prints the hosts that leave a database, separated by commas.
+get_removed_hosts() {
+  local database="$1"
+  read_removal "${database}" '.hosts | join(",")'
+}
+
 # Dropping a node cannot be undone, so a copy has to be able to take its place, unless its hosts are retired.
 require_way_back() {
   local database="$1" hosts="$2"
   local directory nodes rebuilt host replaced=''
   directory=$(get_database_directory "${database}")
-  nodes=$(get_dropped_nodes "${directory}")
-  rebuilt=$(get_node_to_rebuild "${database}")
+  nodes=$(read_removal "${database}" '.dropped[]')
+  rebuilt=$(read_removal "${database}" .rebuilt)
   for host in ${hosts//,/ }; do
     if ! is_listed "${host}" "${OPTIONS[--retire]:-}"; then replaced+="${replaced:+,}${host}"; fi
   done
@@ -177,7 +193,7 @@ wait_for_primaries() {
   require_no_hold "${database}" "${directory}/removal.json" # waiting would not end it
   if ! poll_until "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
     probe_primaries "${database}" "${directory}/removal.json"; then
-    hosts=$(<"${directory}/removed-hosts")
+    hosts=$(get_removed_hosts "${database}")
     die 75 "timed out after ${DEADLINE_API} s waiting for the remaining nodes of ${database}: ${LAST_STATE}" \
       "if a primary still runs on ${hosts}, power its host off, so that its replica takes over. Then run this script again"
   fi
@@ -199,19 +215,14 @@ require_removable_host() {
   done
 }
 
-# Removes the hosts from the request on standard input, along with the nodes and services that have no other host.
-build_removal_request() {
-  local hosts="$1" rebuilt="${2:-}"
-  jq_remove_hosts -c --arg hosts "${hosts}" --arg rebuilt "${rebuilt}"
-}
-
 # Adds an entry to record.json for each host that is leaving.
 plan_removal_record() {
   local database="$1"
   local directory rebuilt hosts voters size record
   directory=$(get_database_directory "${database}")
-  rebuilt=$(get_node_to_rebuild "${database}")
-  hosts="$(<"${directory}/removed-hosts"),$(get_node_hosts "${database}" "${rebuilt}")"
+  rebuilt=$(read_removal "${database}" .rebuilt)
+  hosts=$(get_removed_hosts "${database}")
+  hosts+=",$(get_node_hosts "${database}" "${rebuilt}")"
   voters=$(get_voters)
   get_request_with_ports "${database}" >"${directory}/with-ports.json" || die_unreadable "${database}"
   size=$(get_disk_usage "${database}" | jq 'map(.size) | max')
@@ -241,48 +252,50 @@ save_database_specs() {
   run mv -T -- "${RUN_DIR}/specs.new" "${RUN_DIR}/specs"
 }
 
-# Prints the nodes that have no host left in removal.json, separated by commas.
-get_dropped_nodes() {
-  local directory="$1"
-  jq -sr 'map([.spec.nodes[].name]) | .[0] - .[1] | join(",")' "${directory}/request.json" "${directory}/removal.json"
-}
-
 describe_removal() {
   local database="$1"
-  local directory hosts nodes
-  directory=$(get_database_directory "${database}")
-  hosts=$(<"${directory}/removed-hosts")
-  nodes=$(get_dropped_nodes "${directory}")
-  if [[ -z "${hosts}" ]]; then
-    echo "Drop ${nodes:-the old node} of database ${database}"
-  else
-    echo "Remove ${hosts//,/, } from database ${database}${nodes:+, dropping ${nodes//,/, }}"
-  fi
+  read_removal "${database}" . | jq_format_actions -r
 }
 
 remove_database_hosts() {
   local database="$1"
-  local directory hosts others nodes rebuilt
+  local directory hosts actions action
   directory=$(get_database_directory "${database}")
-  hosts=$(<"${directory}/removed-hosts")
   if [[ ! -e "${directory}/progress.json" ]]; then
     wait_for_primaries "${database}"
     require_comparable_survivors "${database}"
   fi
-  others=$(select_lost_hosts "${hosts}")
-  require_hosts_down "${others}"
+  hosts=$(get_removed_hosts "${database}")
+  hosts=$(select_lost_hosts "${hosts}")
+  require_hosts_down "${hosts}"
   # Rarely: a host has moved
   repoint_subscriptions "${database}"
-  rebuilt=$(get_node_to_rebuild "${database}")
-  # Rarely: --rebuild is given
-  if [[ -n "${rebuilt}" ]]; then set_node_aside "${database}" "${rebuilt}"; fi
-  converge_survivors "${database}"
+  actions=$(read_removal "${database}" '.actions[].action')
+  for action in ${actions}; do
+    case "${action}" in
+      dump)
+        # Rarely: --rebuild is given
+        set_node_aside "${database}"
+        ;;
+      repair) repair_survivors "${database}" ;;
+      accept) accept_survivors "${database}" ;;
+      remove) send_removal "${database}" ;;
+      *) die 69 "unknown action ${action}" 'copy the reviewed bundle again' ;;
+    esac
+  done
+}
+
+send_removal() {
+  local database="$1"
+  local hosts nodes rebuilt
+  hosts=$(get_removed_hosts "${database}")
+  nodes=$(read_removal "${database}" '.dropped | join(",")')
+  rebuilt=$(read_removal "${database}" .rebuilt)
   plan_removal_record "${database}"
   # Irreversible: POST ${RECOVERY_API}/v1/databases/${database}?remove_host=... (drops the nodes on the lost hosts)
   update_database "${database}" removal "${hosts:+remove_host=}${hosts//,/'&remove_host='}"
   if [[ -n "${rebuilt}" ]]; then run touch -- "${RUN_DIR}/dropped.${database}.${rebuilt}"; fi
   edit_removal_record "${database}" 'del(.update)'
-  nodes=$(get_dropped_nodes "${directory}")
   # Rarely: Spock spells the database's name differently
   correct_slots "${database}" "${nodes}"
   # When: a dropped node had replicas

@@ -50,7 +50,7 @@ compare_survivors() {
   directory=$(get_database_directory "${database}")
   get_database "${database}" >"${directory}/status.json"
   mapfile -t survivors < <(jq -r '.spec.nodes[].name' "${directory}/removal.json")
-  lost_nodes=$(get_lost_nodes "${database}" "${directory}"/{request,removal}.json)
+  lost_nodes=$(read_removal "${database}" '.lost | join(",")')
   if is_divergence_accepted "${database}"; then will_repair=false; fi
 
   if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)); then
@@ -67,7 +67,7 @@ require_comparable_survivors() {
   local database directory nodes findings finding unknown=''
   for database in "${databases[@]}"; do
     directory=$(get_database_directory "${database}")
-    nodes=$(jq -c '[.spec.nodes[].name]' "${directory}/removal.json")
+    nodes=$(read_removal "${database}" .survivors)
     get_source_of_truth "${database}" "${nodes}" >/dev/null # exits if it is not one of them
     compare_survivors "${database}"
     findings=$(jq -r '.findings[]' "${directory}/progress.json")
@@ -90,37 +90,39 @@ is_divergence_accepted() {
   is_listed "${database}" "${OPTIONS['--accept-divergence']:-}"
 }
 
-# A dry run shows the plan that converge_survivors would apply, or the differences that the operator is accepting.
+# A dry run shows the plan that repair_survivors would apply, or the differences that the operator is accepting.
 preview_convergence() {
   local database="$1"
-  local directory status=0
-  directory=$(get_database_directory "${database}")
-  if is_dry_run && may_read_rows; then
-    run_repair_script "${database}" --also "$(<"${directory}/removed-hosts")," || status=$?
-  fi
+  local hosts status=0
+  hosts=$(get_removed_hosts "${database}")
+  if is_dry_run && may_read_rows; then run_repair_script "${database}" --also "${hosts}," || status=$?; fi
   if ((status == 78)) && ! is_divergence_accepted "${database}"; then die_diverged "${database}"; fi
 }
 
 # The lost node's name is needed to tell which rows were its own, and its slot keeps the WAL that names what it has
 # deleted. So this comes before the removal.
-converge_survivors() {
+repair_survivors() {
   local database="$1"
-  local directory nodes findings recorded status=0
+  local directory hosts nodes recorded status=0
   directory=$(get_database_directory "${database}")
-  nodes=$(jq -c '[.spec.nodes[].name]' "${directory}/removal.json")
-  # A node that is copied later would inherit a loss that nothing records for it.
-  if is_divergence_accepted "${database}" || jq -e 'length == 1' <<<"${nodes}" >/dev/null; then
-    findings=$(jq -r '.findings[]' "${directory}/progress.json")
-    if [[ -n "${findings}" ]]; then add_repair_note "${database}" "${findings}"; fi
-    forget_losses "${database}"
-    return
-  fi
   recorded=$(get_losses "${database}") || die_unreadable "${database}"
   if [[ "${recorded}" == '[]' ]] && jq -e '.losses == []' "${directory}/progress.json" >/dev/null; then return 0; fi
+  hosts=$(get_removed_hosts "${database}")
+  nodes=$(read_removal "${database}" .survivors)
   require_checked_promotions "${database}" "${nodes}"
   # When: a surviving node has missed commits
-  run_repair_script "${database}" --apply --also "$(<"${directory}/removed-hosts")," || status=$?
+  run_repair_script "${database}" --apply --also "${hosts}," || status=$?
   if ((status != 0)); then die_diverged "${database}"; fi
+}
+
+# The losses are forgotten, or a node that is copied later would inherit one that nothing records for it.
+accept_survivors() {
+  local database="$1"
+  local directory findings
+  directory=$(get_database_directory "${database}")
+  findings=$(jq -r '.findings[]' "${directory}/progress.json")
+  if [[ -n "${findings}" ]]; then add_repair_note "${database}" "${findings}"; fi
+  forget_losses "${database}"
 }
 
 die_diverged() {

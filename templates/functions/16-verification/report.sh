@@ -18,7 +18,7 @@ add_closed_nodes() {
   local database="$1" row="$2"
   local file="${SCRATCH}/sampled-${database}.json" record closed command='bash recover.sh'
   record=$(retry_once get_removal_record "${database}" "${file}") || return
-  closed=$(get_closed_nodes - "${file}" <<<"${record}") || return
+  closed=$(jq_list_closed_nodes -nr - "${file}" <<<"${record}") || return
   if ! jq -e '.closed[0]' <<<"${record}" >/dev/null; then command+=" --database ${database}"; fi
   jq -c --arg closed "${closed}" --arg command "${command}" \
     '.problems += ($closed / "," | map(

@@ -3,6 +3,21 @@
 #
 # Each step starts from what Postgres shows, so it can be repeated. Verification names what is still missing afterwards.
 
+# --skip-verification is the way past a node that cannot be completed.
+complete_nodes() {
+  local database="$1" nodes="$2"
+  local directory node
+  directory=$(get_database_directory "${database}")
+  if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then return 0; fi
+  if ! can_query_database "${directory}/database.json"; then
+    warn "Postgres accepts no query on database ${database} from ${HOST}. Check the replication sets, sequences and \
+materialized views of ${nodes//$'\n'/, } yourself"
+    return 0
+  fi
+  for node in ${nodes}; do complete_node "${database}" "${node}"; done
+  repair_copies "${database}" "${nodes}"
+}
+
 complete_node() {
   local database="$1" node="$2"
   get_database "${database}" >"${SCRATCH}/completion.json" || die_unreadable "${database}"

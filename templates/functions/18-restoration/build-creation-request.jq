@@ -2,6 +2,7 @@
 # The services follow with the other hosts. The user's scripts have already run on this data.
 # If $is_closing, clients are kept out: a restore that fails late starts over, without the rows that they have written.
 include "closing";
+include "new-repositories";
 
 .id = $id | .spec as $spec | del(.spec | .services, .scripts, .restore_config)
 | .spec.nodes |= map(select(.name == $node)
@@ -9,4 +10,4 @@ include "closing";
   | if $is_closing then close_node($spec + {nodes: [.]}) else open_node end
   | .restore_config = {source_database_id: $id, source_node_name: $node, source_database_name: $spec.database_name,
     repository: ((.backup_config // $spec.backup_config).repositories[0] | del(.retention_full, .retention_full_type))})
-| select(.spec.nodes[0].host_ids != [])
+| select(.spec.nodes[0].host_ids != []) | assign_new_repositories($now)

@@ -53,12 +53,12 @@ plan_attempts() {
 # Prints a request that restores one node of the spec on standard input, or nothing if none of its hosts is up.
 build_creation_request() {
   local database="$1" node="$2"
-  local healthy rule is_closing=true
+  local healthy now is_closing=true
   healthy=$(jq -c 'map(select(.status.state == "healthy").id)' <<<"${HOST_ENTRIES}")
-  rule=$(get_closing_rule)
+  now=$(date -u +%Y%m%d-%H%M%S)
   if [[ -n "${OPTIONS['--writes-paused']:-}" ]]; then is_closing=false; fi
   jq_build_creation_request -c --arg id "${database}" --arg node "${node}" --argjson healthy "${healthy}" \
-    --arg rule "${rule}" --argjson is_closing "${is_closing}" | assign_new_repositories
+    --arg now "${now}" --argjson is_closing "${is_closing}"
 }
 
 # Prints a request with the script that gets the Control Plane through the replication sets of the restored data.
@@ -83,7 +83,7 @@ describe_restoration() {
 
 restore_from_repository() {
   local database="$1"
-  local directory task node voters
+  local directory task hosts
   directory=$(get_database_directory "${database}")
   if is_created_by_others "${database}"; then
     info "Database ${database} has been created by somebody else, and is left as it is"
@@ -97,26 +97,27 @@ restore_from_repository() {
   load_database "${database}"
   report_restore_point "${database}"
   report_dropped_repositories "${database}"
-  node=$(jq -r '.spec.nodes[0].name' "${directory}/request.json")
-  # Completing a node restarts sequences, which clients may be using by now.
-  if ! is_opening_sent "${database}"; then complete_nodes "${database}" "${node}"; fi
-  open_restored_node "${database}"
-  voters=$(get_voters)
-  record_missing_hosts "${database}" "${voters}"
+  hosts=$(observe_hosts "${REGISTERED_HOSTS}")
+  open_restored_node "${database}" "${hosts}"
+  record_missing_hosts "${database}" "${hosts}"
   close_restoration "${database}"
-  plan_addition "${database}" "${REGISTERED_HOSTS}" "${voters}"
-  rebuild_database "${database}"
+  plan_addition "${database}" "${hosts}"
+  extend_database "${database}"
 }
 
 # This has an update of its own, so that applications need not wait until the other nodes have been copied.
 open_restored_node() {
-  local database="$1"
-  if needs_opening "${database}"; then
-    open_database "${database}"
-    load_database "${database}"
-  else
-    show_closed_nodes "${database}" '' # an older Control Plane has ignored the rule
+  local database="$1" hosts="$2"
+  local node known
+  node=$(jq -r '.spec.nodes[0].name' "${SCRATCH}/request.json")
+  # Completing a node restarts sequences, which clients may be using once its opening has been sent.
+  if ! jq -e '.update.kind == "opening"' "${SCRATCH}/record.json" >/dev/null; then
+    complete_nodes "${database}" "${node}"
   fi
+  known=$(jq -c '.is_restoring = true' <<<"${hosts}")
+  plan_addition "${database}" "${known}"
+  extend_database "${database}"
+  show_closed_nodes "${database}" '' # an older Control Plane ignores the rule, so there was nothing to open
 }
 
 # Restores from each repository in turn, until one works. After a resumed attempt, it goes on with the next.
@@ -189,14 +190,15 @@ close_restoration() {
   run etcdctl_timed del "plan-recovery/restore/${database}"
 }
 
-# Succeeds if other nodes will be copied from the restored one right away.
-has_nodes_to_follow() {
-  local database="$1"
-  local directory
-  directory=$(get_database_directory "${database}")
-  jq -ne --arg registered "${REGISTERED_HOSTS}" 'input.spec.nodes[0].name as $restored
-    | any(input.request.spec.nodes[] | select(.name != $restored).host_ids[]; IN($registered / "\n" | .[]))' \
-    "${directory}"/{creation,order}.json >/dev/null
+# Prints the databases that will have other nodes copied from the restored one right away.
+list_restorations_with_copies() {
+  local database directory
+  for database in "${RESTORATIONS[@]}"; do
+    directory=$(get_database_directory "${database}")
+    jq -nr --arg registered "${REGISTERED_HOSTS}" 'input as $creation | $creation.spec.nodes[0].name as $restored
+      | select(any(input.request.spec.nodes[] | select(.name != $restored).host_ids[]; IN($registered / "\n" | .[])))
+      | $creation.id' "${directory}"/{creation,order}.json
+  done
 }
 
 # Prints the task that is creating the database, or has done so.
@@ -232,7 +234,7 @@ create_from_repository() {
   echo "${order}" >"${directory}/order.json"
   # Change: etcdctl put plan-recovery/restore/${database}
   run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${order}"
-  closed=$(get_closed_nodes - "${directory}/creation.json" <<<'{}')
+  closed=$(jq_list_closed_nodes -nr - "${directory}/creation.json" <<<'{}')
   show_closed_nodes "${database}" "${closed}"
   add_restore_script "${directory}/creation.json" >"${SCRATCH}/restore-request.json"
   # Change: POST ${RECOVERY_API}/v1/databases (with restore_config)
@@ -256,11 +258,11 @@ report_restore_point() {
 
 # From here on, the other hosts are added like any that were removed. So is this one, if it had other nodes or services.
 record_missing_hosts() {
-  local database="$1" voters="$2"
+  local database="$1" hosts="$2"
   local directory
   directory=$(get_database_directory "${database}")
   jq_list_missing_hosts -nc "${directory}"/{order,request}.json >"${SCRATCH}/missing.json"
   # shellcheck disable=SC2016  # jq variables
-  edit_removal_record "${database}" --slurpfile missing "${SCRATCH}/missing.json" --arg voters "${voters}" \
-    --arg moved "${MOVES}" '. + $missing[0] | .voters = $voters / "\n" | .moved = $moved / "\n"'
+  edit_removal_record "${database}" --slurpfile missing "${SCRATCH}/missing.json" --argjson hosts "${hosts}" \
+    '. + $missing[0] | .voters = $hosts.voters | .moved = $hosts.moves'
 }

@@ -1,0 +1,25 @@
+# Reads what plan_removal has observed of a database. Prints the `request` that takes the hosts out, the nodes that it
+# drops, those of them that are lost, the survivors, and the actions:
+#   dump     if --rebuild names a node
+#   repair   if the survivors can differ, or else
+#   accept
+#   remove   always
+include "remove-hosts";
+include "update-details";
+
+def names: join(", ");
+
+. as {$id, $hosts, $rebuilt} | (.request | remove_hosts($hosts; $rebuilt)) as $request
+| [$request.spec.nodes[].name] as $survivors | ([.request.spec.nodes[].name] - $survivors) as $dropped
+| (if $hosts == [] then "Drop \($rebuilt) of database \($id)"
+  else "Remove \($hosts | names) from database \($id)" + if $dropped == [] then "" else ", dropping \($dropped | names)" end
+  end) as $title
+| {$title, $request, $hosts, $rebuilt, $survivors, $dropped, lost: ($dropped - [$rebuilt]), actions: [
+  (select($rebuilt != "") | {action: "dump",
+    text: "Make \($rebuilt) refuse writes, let the other nodes catch up with it, and dump it to a file"}),
+  if $survivors[1] == null then {action: "accept", text: "Keep the rows of \($survivors | names), the only node left"}
+  elif .accepts_divergence then {action: "accept",
+    text: "Leave the rows of \($survivors | names) as they are, as --accept-divergence asks, and note any difference"}
+  else {action: "repair", text: "If one of \($survivors | names) has missed commits, start the repair script"} end,
+  {action: "remove", is_irreversible: true, details: describe_update($request),
+    text: (if $dropped == [] then "Drop what was on \($hosts | names)" else "Drop node \($dropped | names)" end)}]}

@@ -1,0 +1,231 @@
+# Applies the plan for a database, with one function for each action. They run in the database's job, whose SCRATCH is
+# the database's directory.
+
+# Applies the first action, observes the database again, and plans again, until nothing is left.
+extend_database() {
+  local database="$1"
+  local action known
+  action=$(read_action '.action // empty')
+  while [[ -n "${action}" ]]; do
+    apply_action "${database}" "${action}"
+    known=$(jq -nc 'input | .last_transition = input.actions[0].transition' \
+      "${SCRATCH}"/{observation,addition-plan}.json)
+    load_database "${database}"
+    observe_addition "${database}" "${known}"
+    plan_actions "${database}"
+    action=$(read_action '.action // empty')
+  done
+}
+
+apply_action() {
+  local database="$1" action="$2"
+  debug "Database ${database}: ${action}"
+  case "${action}" in
+    remove)
+      # Rarely: the recovery host is a new machine, or a node is rebuilt
+      remove_database_hosts "${database}"
+      ;;
+    withdraw)
+      # Rarely: an earlier attempt has failed
+      withdraw_hosts "${database}"
+      ;;
+    add) add_hosts "${database}" ;;
+    complete)
+      # When: a node is copied
+      complete_copies "${database}"
+      ;;
+    verify) require_verified_nodes "${database}" ;;
+    accept)
+      # When: a node is copied
+      accept_copies "${database}"
+      ;;
+    open)
+      # When: a node is copied
+      open_nodes "${database}"
+      ;;
+    forget) forget_closed_nodes "${database}" ;;
+    back-up)
+      # When: the database has backups
+      take_first_backups "${database}"
+      ;;
+    *) die 69 "unknown action ${action}" 'copy the reviewed bundle again' ;;
+  esac
+}
+
+# Prints part of the action that is being applied.
+read_action() {
+  local filter="$1"
+  jq -rc ".actions[0] | ${filter}" "${SCRATCH}/addition-plan.json"
+}
+
+# Stores the action's `record` or `record_before` as the removal record.
+save_record() {
+  local database="$1" field="$2"
+  # shellcheck disable=SC2016  # jq variables
+  edit_removal_record "${database}" --slurpfile plan "${SCRATCH}/addition-plan.json" --arg field "${field}" \
+    '$plan[0].actions[0][$field]'
+}
+
+withdraw_hosts() {
+  local database="$1"
+  save_request "${database}" withdrawal
+  # Irreversible: POST ${RECOVERY_API}/v1/databases/${database} (deletes the half-added instances)
+  update_database "${database}" withdrawal ''
+  save_record "${database}" record
+}
+
+add_hosts() {
+  local database="$1"
+  local hosts closed resumed query=''
+  save_request "${database}" addition
+  # The plan has been made again since its checks.
+  if has_nodes_to_copy "${database}"; then require_source_node "${database}" "${SCRATCH}/addition.json"; fi
+  hosts=$(read_action '.unfinished_hosts | join(",")')
+  if [[ -n "${hosts}" ]]; then
+    add_repair_note "${database}" "an earlier attempt to add ${hosts} did not finish, so its copy may be incomplete"
+  fi
+  save_record "${database}" record_before
+  closed=$(read_action '.record_before.closed[]')
+  show_closed_nodes "${database}" "${closed}"
+  resumed=$(find_update_to_resume "${database}" addition)
+  # When: a node is copied
+  if [[ -z "${resumed}" ]] && has_nodes_to_copy "${database}"; then prepare_sources "${database}"; fi
+  if [[ -z "${resumed}" ]] && ! mark_patroni_configs "${database}"; then
+    info "This update changes Patroni's etcd passwords in database ${database}. If it stalls, the primaries step down"
+    query='force_update=true'
+  fi
+  # Change: POST ${RECOVERY_API}/v1/databases/${database} (with force_update, if nothing could be marked)
+  update_database "${database}" addition "${query}" check_node_copies
+  report_reset_services "${database}"
+  save_record "${database}" record
+}
+
+prepare_sources() {
+  local database="$1"
+  local sources
+  sources=$(read_action '[.copies[].source]')
+  extend_own_addresses "${database}"
+  omit_generated_columns "${database}" "${sources}"
+}
+
+# Makes the next update rewrite each patroni.yaml, which would otherwise keep its old list of etcd members. force_update
+# does that too, but changes Patroni's etcd passwords first: if its task stalls then, the primaries step down.
+# Fails if only force_update will do: a moved instance needs new certificates, and a running task overwrites the marks.
+mark_patroni_configs() {
+  local database="$1"
+  local state has_moved marked
+  state=$(probe_database_state "${database}")
+  has_moved=$(read_action .has_moved_instances)
+  if [[ "${has_moved}" != 'false' ]] || is_one_of "${state}" modifying unknown; then return 1; fi
+  # Rarely: the last update was cancelled
+  save_cancelled_work "${database}" || return 1 # after the marks, its history would look outdated
+  marked=$(get_stored_value "/resource_state/${database}" | jq_mark_patroni_configs -ce) || return 1
+  require_unchanged_spec "${database}"
+  # Change: etcdctl put <key root>/resource_state/${database} (bypasses the API, to have patroni.yaml rewritten)
+  run etcdctl_timed put "${KEY_ROOT}/resource_state/${database}" <<<"${marked}"
+}
+
+# The Control Plane waits forever for a copy that has failed. Adds to LAST_STATE why a copy is interrupted, or exits if
+# Spock cannot go on with it.
+check_node_copies() {
+  local path="$1" database="$2"
+  local causes
+  causes=$(jq -r 'map(select(.is_down) | "\(.node) is not receiving, and has logged: \(.errors[0] // "no error")"
+    + (.errors[1:] | map("; " + .) | add // "")) | join(". ")' "${SCRATCH}/copies.json")
+  if [[ -z "${causes}" ]]; then return 0; fi
+  LAST_STATE+=". ${causes}"
+  if ! jq -e 'any(.has_failed)' "${SCRATCH}/copies.json" >/dev/null; then return 0; fi
+  warn "database ${database}: ${causes}"
+  # Rarely: the copy of a node fails
+  cancel_task "${database}" "${path##*/}"
+  die 1 "the copy of a node of database ${database} has failed, for the reason above" \
+    'remove the cause, then run this script again, which deletes the new node and copies it again'
+}
+
+report_reset_services() {
+  local database="$1"
+  local services
+  services=$(read_action '.reset_services | join(", ")')
+  if [[ -n "${services}" ]]; then
+    warn "database ${database}: service ${services} has lost its tokens and users. Create them again"
+  fi
+}
+
+complete_copies() {
+  local database="$1"
+  local nodes
+  nodes=$(read_action '.nodes[]')
+  # Rarely: Spock spells the database's name differently
+  correct_slots "${database}" "${nodes}"
+  complete_nodes "${database}" "${nodes}"
+  remove_column_lists "${database}"
+}
+
+require_verified_nodes() {
+  local database="$1"
+  local nodes findings finding
+  poll_until "${DEADLINE_API}" "the verification of ${database}" 'verified|final' probe_verification "${database}" || true
+  if [[ "${LAST_STATE}" == 'verified' ]]; then return 0; fi
+  nodes=$(read_action '.nodes | join(", ")')
+  findings=$(jq -r '(.problems + .unknowns)[]' "${SCRATCH}/row.json")
+  while read -r finding; do warn "database ${database}: ${finding}"; done <<<"${findings:-it could not be read}"
+  die 75 "node ${nodes} of database ${database} stays closed to clients" \
+    "follow the warnings above (see Closed nodes in replacing-hosts.md), then run this script again. To open it \
+as it is, add --skip-verification ${database}"
+}
+
+# Prints verified, final if waiting would not help, or the first finding. Saves the database's row to a file.
+probe_verification() {
+  local database="$1"
+  get_database_row "${database}" >"${SCRATCH}/row.json" 2>/dev/null \
+    && jq -r 'if .problems + .unknowns == [] then "verified" elif .is_final then "final"
+      else (.problems + .unknowns)[0] end' "${SCRATCH}/row.json" || echo unknown
+}
+
+accept_copies() {
+  local database="$1"
+  local nodes
+  nodes=$(read_action '.nodes[]')
+  if [[ -n "${nodes}" ]] && ! record_baseline "${database}"; then
+    warn "could not record the new nodes of database ${database} as complete. Take a backup, which does that"
+  fi
+  save_record "${database}" record
+}
+
+open_nodes() {
+  local database="$1"
+  local nodes hosts
+  nodes=$(read_action '.nodes | join(", ")')
+  hosts=$(read_action '.hosts[]')
+  save_request "${database}" opening
+  require_valid_update "${database}" "${SCRATCH}/opening.json" '' 'run recover.sh --gone'
+  if [[ -n "${nodes}" ]]; then info "Opening node ${nodes} of database ${database} to clients"; fi
+  if [[ -n "${hosts}" ]]; then info "Adding the replicas and services of database ${database}"; fi
+  save_record "${database}" record_before
+  # Change: POST ${RECOVERY_API}/v1/databases/${database} (opens the new nodes, and adds their replicas and services)
+  attempt_update "${database}" opening ''
+  advise_on_failed_opening "${database}"
+  require_completed_task "the update of ${database}"
+  extend_own_addresses "${database}"
+  report_reset_services "${database}"
+  forget_closed_nodes "${database}"
+}
+
+# A node needs a restart to get its port back. On systemd, Patroni denies the Control Plane that unless localhost is ::1.
+advise_on_failed_opening() {
+  local database="$1"
+  local directory instance host restart
+  if jq -e '.status == "completed"' "${SCRATCH}/task.json" >/dev/null; then return 0; fi
+  directory=$(get_database_directory "${database}")
+  jq -nr 'input.closed as $nodes | input.instances[]? | select(IN(.node_name; $nodes[]?)) | "\(.id) \(.host_id)"' \
+    "${directory}"/{record,database}.json | while read -r instance host; do
+    restart=$(describe_restarting_instance "${instance}")
+    warn "if the error below is that ${instance} on ${host} could not be restarted, ${restart}"
+  done
+}
+
+forget_closed_nodes() {
+  local database="$1"
+  show_closed_nodes "${database}" ''
+  save_record "${database}" record
+}

@@ -1,0 +1,91 @@
+# The actions of an addition. Each turns the observation of a database into all that is needed to show and to
+# apply it:
+#   action, text, details   its name, and what the plan shows
+#   kind, request           the update that it sends, if any
+#   record_before           the removal record while that update is under way
+#   record                  the removal record afterwards
+include "addition-facts";
+include "addition-requests";
+include "closing-rule";
+include "remove-hosts";
+include "update-details";
+
+def names: join(", ");
+
+# What $hosts get from a request, in words.
+def describe_parts($hosts):
+  [.spec | .nodes[], .services[]? | select(IN(.host_ids[]; $hosts[]))
+    | if .service_id then "service \(.service_id)"
+      elif has("source_node") then "node \(.name), copied from \(.source_node)"
+        + if .backup_config.repositories[0] then ", with a new backup repository" else "" end
+      elif .host_ids - $hosts == [] then "node \(.name), which an earlier run has begun"
+      else "a replica of \(.name)" end];
+
+# An MCP server keeps its tokens and users on its host's disk, and the API takes new ones only for a new service.
+def list_reset_services($hosts):
+  [.spec.services[]? | select(.service_type == "mcp") | "\(.service_id) on \(.host_ids[] | select(IN($hosts[])))"];
+
+# Brings the lists of nodes in a record up to date with a $request.
+def note_new_nodes($request):
+  $request.spec.nodes as $nodes | ($nodes | map(select(.source_node))) as $new
+  | def earlier: (. // []) - [$new[].name] | map(select(IN($nodes[].name)));
+  .copied |= earlier + [$new[].name]
+  | .closed |= (earlier + [$nodes[] | select(has_closing_rule).name] | unique)
+  | .first_backups |= earlier + [$new[] | select(.backup_config.repositories[0]).name];
+
+def removal: {action: "remove", is_irreversible: true, text: .removal.title, request: .removal.request,
+  details: [.removal.actions[] | .details[]? // .text], record: (.record | del(.update))};
+
+def withdrawal:
+  half_added_hosts as $hosts | (.request | remove_hosts($hosts; "")) as $request
+  | {action: "withdraw", is_irreversible: true, text: "Delete what the failed attempt has added on \($hosts | names)",
+    kind: "withdrawal", $request, details: describe_update($request), record: (.record | del(.update))};
+
+# A host that gets only a part of what it had is postponed until the opening. One that somebody else has put
+# back must survive a withdrawal.
+def addition:
+  . as {$id, $voters, $moves} | hosts_to_add as $hosts | build_goal($hosts) as $goal
+  | build_first_update($goal) as $request | ($request | describe_parts($hosts)) as $parts
+  | ($hosts - (.request | placed_hosts)) as $absent
+  | ([$goal, $request | .spec | [(.nodes | map(.host_ids)), .services // []]]
+    | if .[0] == .[1] then $hosts else [] end) as $complete
+  | (.record | .hosts[$absent[]].is_being_added = true | note_new_nodes($request)) as $record_before
+  | {action: "add", kind: "addition", $request, $record_before,
+    text: (if $parts == [] then "Update the etcd members in the Patroni configuration of database \($id)"
+      else "Add \($hosts | names) to database \($id): \($parts | join("; "))" end),
+    details: describe_update($request),
+    copies: [$request.spec.nodes[] | select(has("source_node")) | {name, source: .source_node}],
+    kept_ports: [$request.spec | .port as $inherited | .nodes[]
+      | select(has_closing_rule and (.port // $inherited // 0) > 0).name],
+    has_moved_instances: ((new_moves | map(split(" ")[0])) as $moved
+      | any(.request.spec.nodes[].host_ids[]; IN($moved[]))),
+    unfinished_hosts: (if $absent != $hosts and .state == "failed" then $hosts else [] end),
+    reset_services: ($request | list_reset_services($complete)),
+    record: ($record_before | .hosts[$hosts[]] |= del(.is_being_added) + {is_postponed: true}
+      | del(.update, .hosts[$complete[]]) | .voters = $voters | .moved = $moves)};
+
+def completion: copied_nodes as $nodes | {action: "complete", $nodes,
+  text: (if .skips_verification then "Leave \($nodes | names) as it was copied, as --skip-verification asks"
+    else "Give \($nodes | names) its replication sets, sequences, views and settings, and make its rows equal to its source's" end)};
+
+def verification: closed_nodes as $nodes | {action: "verify", $nodes,
+  text: (if .skips_verification then "Leave \($nodes | names) unverified, as --skip-verification asks"
+    else "Verify that \($nodes | names) replicates in both directions" end)};
+
+def acceptance: copied_nodes as $nodes | {action: "accept", $nodes, record: (.record | del(.copied)),
+  text: (if $nodes == [] then "Forget the copy of \(.record.copied | names), which has been lost again"
+    else "Record \($nodes | names) as complete" end)};
+
+def opening:
+  closed_nodes as $nodes | postponed_hosts as $hosts | build_opening($hosts) as $request
+  | {action: "open", kind: "opening", $request, $nodes, $hosts, record_before: (.record | .closed = $nodes),
+    text: ([($nodes | select(. != []) | "Open \(names) to clients"),
+      ($hosts | select(. != []) | "Give \(names) the remaining replicas and services")] | join(". ")),
+    details: describe_update($request), reset_services: ($request | list_reset_services($hosts)),
+    record: (.record | del(.closed, .update, .hosts[$hosts[]]))};
+
+def forgetting: {action: "forget", text: "Forget the closed node \(.record.closed | names), which has been lost again",
+  record: (.record | del(.closed, (select(.update.kind == "opening") | .update)))};
+
+def backup: {action: "back-up", text: "Take the first backups of \(.record.first_backups | names)",
+  record: (.record | del(.first_backups, .backup_tasks))};

@@ -1,0 +1,29 @@
+# Builds the requests of an addition from what was observed of a database. A copied node is added in two
+# updates. The first creates it, closed to clients. The second opens it, and adds what had to wait:
+#   services   they cannot start while their node rejects them
+#   replicas   the Control Plane would switch over to one when the node gets its port back
+include "add-hosts";
+include "closing";
+include "closing-rule";
+include "new-repositories";
+
+# The request that gives $hosts everything back. The rest of the current spec is kept.
+def build_goal($hosts):
+  . as {$record, $chosen_source, $host, $now}
+  | .request | add_hosts($hosts; $record; $chosen_source; $host) | assign_new_repositories($now);
+
+# The part of the $goal that can be sent first.
+def build_first_update($goal):
+  . as {$record, $is_closing} | .request.spec as $current | $goal
+  | .spec.nodes |= map(.name as $name
+    | if has("source_node") then
+        if $is_closing then close_node($goal.spec) else open_node end
+        | if $is_closing or .backup_config.repositories[0] then .host_ids |= .[:1] else . end
+      elif has_closing_rule or (IN($record.copied[]?; $name) and IN($record.first_backups[]?; $name)) then
+        .host_ids = ($current.nodes[] | select(.name == $name).host_ids)
+      else . end)
+  | if any(.spec.nodes[]; has_closing_rule) then .spec.services = $current.services else . end;
+
+def build_opening($hosts):
+  . as {$record, $chosen_source, $host}
+  | .request | add_hosts($hosts; $record; $chosen_source; $host) | .spec.nodes[] |= open_node;

@@ -1,0 +1,54 @@
+# Until its first backup, the WAL that a node archives cannot be restored.
+take_first_backups() {
+  local database="$1"
+  local directory nodes node
+  local -A task_of=()
+  directory=$(get_database_directory "${database}")
+  get_database "${database}" >"${directory}/status.json" || die_unreadable "${database}"
+  wait_for "${DEADLINE_API}" "the nodes of ${database}" ready probe_primaries "${database}" "${directory}/status.json"
+  nodes=$(jq -rn 'input.first_backups as $nodes | input.spec.nodes[].name | select(IN($nodes[]))' \
+    "${directory}"/{record,status}.json)
+  for node in ${nodes}; do
+    info "Taking the first backup of node ${node} of database ${database}"
+    task_of["${node}"]=$(start_first_backup "${database}" "${node}" "${#task_of[@]}")
+  done
+  for node in ${nodes}; do
+    wait_for_task "the backup of ${database} ${node}" "/v1/databases/${database}/tasks/${task_of["${node}"]}"
+    # shellcheck disable=SC2016  # jq variables
+    edit_removal_record "${database}" --arg node "${node}" 'del(.backup_tasks[$node])'
+    require_completed_task "the backup of ${database} ${node}"
+    # shellcheck disable=SC2016  # jq variables
+    edit_removal_record "${database}" --arg node "${node}" '.first_backups -= [$node]'
+  done
+  edit_removal_record "${database}" 'del(.first_backups, .backup_tasks)'
+}
+
+# Prints the task, which an earlier run may have started. While one of these backups runs, the API needs force for the next.
+start_first_backup() {
+  local database="$1" node="$2" running="$3"
+  local directory task query=''
+  directory=$(get_database_directory "${database}")
+  task=$(jq -r --arg node "${node}" '.backup_tasks[$node] // empty' "${directory}/record.json")
+  if [[ -z "${task}" ]]; then
+    warn_if_replica_sorts_first "${database}" "${node}"
+    echo '{"type": "full"}' >"${directory}/backup.json"
+    if ((running > 0)); then query='?force=true'; fi
+    # Change: POST ${RECOVERY_API}/v1/databases/${database}/nodes/<node>/backups...
+    task=$(run_api_task POST "/v1/databases/${database}/nodes/${node}/backups${query}" "${directory}/backup.json")
+    # shellcheck disable=SC2016  # jq variables
+    edit_removal_record "${database}" --arg node "${node}" --arg task "${task}" '.backup_tasks[$node] = $task'
+  fi
+  echo "${task}"
+}
+
+# This is left after a failover, or by a release that added the replicas first. See lacks_backup_for.
+warn_if_replica_sorts_first() {
+  local database="$1" node="$2"
+  local directory replica
+  directory=$(get_database_directory "${database}")
+  replica=$(jq -r --arg node "${node}" '.instances | map(select(.node_name == $node)) | min_by(.id)
+    | select(.postgres.role == "replica").id' "${directory}/status.json")
+  if [[ -z "${replica}" ]]; then return 0; fi
+  warn "Control Plane 0.10 backs up ${node} only while ${replica} is its primary. If it refuses, send \
+{\"candidate_instance_id\": \"${replica}\"} to POST /v1/databases/${database}/nodes/${node}/switchover"
+}

@@ -1,0 +1,6 @@
+# Prints what an addition needs to know about the hosts and the options. The lists have an item on each line.
+def lines: . / "\n" - [""];
+
+{$api, $host, $now, candidates: ($candidates | lines), up: ($up | lines), voters: ($voters | lines),
+  moves: ($moves | lines), retired: ($retired | lines | map(sub(".*/"; ""))),
+  $chosen_source, is_closing: ($writes_paused == "")}

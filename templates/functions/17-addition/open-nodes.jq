@@ -1,4 +1,0 @@
-# Opens every node of a request.
-include "closing";
-
-.spec.nodes[] |= open_node

@@ -1,0 +1,201 @@
+# Observes each database, plans its actions, and checks them before anything changes.
+
+# The Control Plane still lists the instances that were on this host's previous disk, and only rebuilds them after they
+# have been removed. Sets REMOVALS to their databases, and DELETIONS to those that have nothing else.
+plan_lost_instance_removals() {
+  local database directory lost rebuilt
+  REMOVALS=() DELETIONS=()
+  for database in "${DATABASES[@]}"; do
+    directory=$(get_database_directory "${database}")
+    lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
+    if [[ -n "${lost}" ]]; then require_all_instances_lost "${database}" "${lost}"; fi
+    if is_being_deleted "${database}" || { [[ -n "${lost}" ]] && ! has_node_outside "${database}" "${HOST}"; } \
+      || { is_deletion_confirmed "${database}" && is_deleted_since_backup "${database}"; }; then
+      DELETIONS+=("${database}")
+    elif [[ -z "${lost}" ]]; then
+      rebuilt=$(get_node_to_rebuild "${database}")
+      if [[ -z "${rebuilt}" ]]; then continue; fi
+      plan_removal "${database}" '' 'run recover.sh --gone'
+      REMOVALS+=("${database}")
+    elif jq -e --arg host "${HOST}" 'all(.instances[]; .host_id == $host or .state == "stopped")' \
+      "${directory}/database.json" >/dev/null; then
+      warn "skipping database ${database}: no other host has a running instance to copy from"
+    else
+      plan_removal "${database}" "${HOST}" 'run recover.sh --gone'
+      wait_for_primaries "${database}"
+      REMOVALS+=("${database}")
+    fi
+  done
+  require_consent_to_delete "${DELETIONS[@]}"
+  if ((${#DELETIONS[@]} > 0)); then return 0; fi
+  require_comparable_survivors "${REMOVALS[@]}"
+  for database in "${REMOVALS[@]}"; do plan_removal_record "${database}"; done
+}
+
+# Sets ADDITIONS to the databases that get one of the candidate hosts back, whose Patroni is missing an etcd member, or
+# whose addition an earlier run has not finished.
+plan_additions() {
+  local candidates="$1"
+  local hosts database actions
+  hosts=$(observe_hosts "${candidates}")
+  for database in "${DATABASES[@]}"; do
+    if is_one_of "${database}" "${RESTORATIONS[@]}"; then continue; fi
+    plan_addition "${database}" "${hosts}"
+    actions=$(read_plan "${database}" '.actions[].action')
+    if [[ -n "${actions}" ]]; then ADDITIONS+=("${database}"); fi
+  done
+}
+
+# Prints the part of an observation that is the same for all databases.
+observe_hosts() {
+  local candidates="$1"
+  local now up voters moves retired
+  now=$(date -u +%Y%m%d-%H%M%S)
+  up=$(list_hosts_up)
+  voters=$(get_voters)
+  moves=$(list_moves)
+  retired=$(read_etcd get --prefix --keys-only plan-recovery/retired/)
+  jq_observe_hosts -nc --arg api "${RECOVERY_API}" --arg host "${HOST}" --arg now "${now}" --arg up "${up}" \
+    --arg candidates "${candidates}" --arg voters "${voters}" --arg moves "${moves}" --arg retired "${retired}" \
+    --arg chosen_source "${OPTIONS['--source-node']:-}" --arg writes_paused "${OPTIONS['--writes-paused']:-}"
+}
+
+plan_addition() {
+  local database="$1" hosts="$2"
+  local directory update removal='null' known awaited
+  directory=$(get_database_directory "${database}")
+  update=$(get_noted_update "${database}") || die_unreadable "${database}"
+  if [[ -e "${directory}/removal-plan.json" ]]; then removal=$(read_removal "${database}" .); fi
+  known=$(jq -sc '.[0] + {removal: .[1], update: (.[2] // .[3].update), last_transition: 0}' - \
+    "${directory}/record.json" <<<"${hosts} ${removal} ${update:-null}")
+  observe_addition "${database}" "${known}"
+  plan_actions "${database}"
+  awaited=$(read_plan "${database}" '.awaited_hosts | join(", ")')
+  if [[ -n "${awaited}" ]]; then
+    info "Database ${database} gets its nodes back once ${awaited} has joined too: with its name, they can only be added together"
+  fi
+  require_possible_addition "${database}"
+}
+
+# Writes observation.json, from what load_database has read and what is known besides:
+#   request, state, record   the database as it is now
+#   update                   the last update that these scripts had sent when this run began: see get_noted_update
+#   removal                  what has to leave the database first: see jq_plan_removal
+#   last_transition          the last one that this run has taken
+#   the hosts and options    see jq_observe_hosts
+observe_addition() {
+  local database="$1" known="$2"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq_observe_addition -nc --arg released "${OPTIONS[--release]:-}" --arg skipped "${OPTIONS['--skip-verification']:-}" \
+    - "${directory}"/{request,database,record}.json <<<"${known}" >"${directory}/observation.json"
+}
+
+plan_actions() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq_plan_addition -c "${directory}/observation.json" >"${directory}/addition-plan.json"
+}
+
+read_plan() {
+  local database="$1" filter="$2"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -rc "${filter}" "${directory}/addition-plan.json"
+}
+
+describe_addition() {
+  local database="$1"
+  read_plan "${database}" . | jq_format_actions -r
+}
+
+# Writes the request of the planned addition, withdrawal or opening to KIND.json, if there is one.
+save_request() {
+  local database="$1" kind="$2"
+  local directory
+  directory=$(get_database_directory "${database}")
+  read_plan "${database}" ".actions[] | select(.kind == \"${kind}\").request" >"${directory}/${kind}.json"
+}
+
+require_possible_addition() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  save_request "${database}" addition
+  if [[ ! -s "${directory}/addition.json" ]]; then return 0; fi
+  require_valid_update "${database}" "${directory}/addition.json" '' 'run recover.sh --gone'
+  if ! has_nodes_to_copy "${database}"; then return 0; fi
+  require_source_node "${database}" "${directory}/addition.json"
+  require_copyable_database "${database}" "${directory}/addition.json" 'To go on with other databases, name them with --database'
+}
+
+has_nodes_to_copy() {
+  local database="$1"
+  local nodes
+  nodes=$(read_plan "${database}" '.actions[].copies[]?.name')
+  [[ -n "${nodes}" ]]
+}
+
+require_source_node() {
+  local database="$1" request_file="$2"
+  local source_node candidates
+  source_node=$(jq -r 'first(.spec.nodes[].source_node | strings)' "${request_file}")
+  candidates=$(jq -r '[.spec.nodes[] | select(has("source_node") | not).name] | join(",")' "${request_file}")
+  if ! is_listed "${source_node}" "${candidates}"; then
+    die 78 "could not choose the node of database ${database} to copy from" \
+      "repair any differences, then add --database ${database} --source-node NODE: ${candidates//,/ or }"
+  fi
+}
+
+# A new node accepts writes before its peers subscribe to it, and those rows never replicate. So it is closed to clients
+# meanwhile, or else the applications have to pause. Takes the restored databases that get further nodes.
+require_safe_copies() {
+  local restored="$1"
+  local database copied=''
+  for database in "${ADDITIONS[@]}"; do
+    if ! has_nodes_to_copy "${database}"; then continue; fi
+    copied+="${copied:+, }${database}"
+    check_room_for_wal "${database}"
+    warn_of_kept_ports "${database}"
+  done
+  for database in ${restored}; do copied+="${copied:+, }${database}"; done
+  if [[ -z "${copied}" ]]; then return 0; fi
+  if [[ -z "${OPTIONS['--writes-paused']:-}" ]] && can_close_nodes; then
+    info "The new nodes of ${copied} stay closed to clients until they are verified"
+    return 0
+  fi
+  warn "pause writes to ${copied} until this script finishes: rows written while a node is added may never replicate"
+  if [[ -z "${OPTIONS['--writes-paused']:-}" ]]; then
+    die 78 "cannot close the new nodes of ${copied} to clients: the API shows no pg_hba_conf, which came with 0.9" \
+      'pause the applications, then add --writes-paused'
+  fi
+}
+
+# An older Control Plane would ignore the field. Its version is no guide, because a build from source reports none.
+can_close_nodes() { api_query /v1/openapi.json -e 'any(.. | objects; has("pg_hba_conf"))' >/dev/null; }
+
+# The rule alone does not stop every client: see can_move in closing.jq.
+warn_of_kept_ports() {
+  local database="$1"
+  local nodes
+  nodes=$(read_plan "${database}" '[.actions[].kept_ports[]?] | join(", ")')
+  if [[ -z "${nodes}" ]]; then return 0; fi
+  warn "node ${nodes} of database ${database} keeps its port while it is closed. Stop any application or connection \
+pooler on its own host, and take it out of the host lists of libpq clients"
+}
+
+# A survivor keeps all of its WAL from the start of a copy until the new node has caught up. A full disk stops Postgres,
+# but this is an estimate, so it only warns.
+check_room_for_wal() {
+  local database="$1"
+  local usage findings finding
+  usage=$(get_disk_usage "${database}")
+  if [[ "${usage}" == '[]' ]]; then
+    warn "could not check the free disk space of the surviving nodes of ${database}"
+    return 0
+  fi
+  findings=$(jq_find_full_disks -r <<<"${usage}")
+  if [[ -z "${findings}" ]]; then return 0; fi
+  while read -r finding; do warn "${finding}"; done <<<"${findings}"
+}
