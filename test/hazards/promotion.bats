@@ -148,6 +148,32 @@ finish_recovery() {
   assert_equal "$(get_rows host-2)" '0 1 2'
 }
 
+@test "run by hand, phase 4 and the reattachment start the promote script" {
+  with_replica "${three}" host-2 host-1
+  lose_quorum
+  applied "${prepare}" "${fenced[@]}"
+  applied "${restore}"
+  applied "${rewrite}"
+  applied "${start}"
+  assert_output --regexp 'promote-on-host-1\.sh.*Promoting app-n1-host1.*Done\. Next: 05-'
+  refute_output --partial 'continue with bash recover.sh'
+  assert_primary host-1 '0 1'
+  switch_on host-2
+  applied "${three}/05-reattach-on-host-2.sh"
+  assert_output --regexp 'promote-on-host-2\.sh.*app-n1-host2 may rejoin'
+}
+
+@test "a held node stays held if the promote script is missing, and the operator is told" {
+  cp -r -- "${GENERATED}/${three}" "${GENERATED}/without-promote"
+  rm -- "${GENERATED}"/without-promote/if-needed/promote-*
+  with_replica without-promote host-2 host-1
+  lose_quorum
+  recover host-1 --yes "${fenced[@]}"
+  assert_ended 69
+  assert_output --partial 'promote-on-host-1.sh is missing'
+  assert_held
+}
+
 @test "a row that the fenced primary had not sent is set aside, and verification asks for the repair" {
   with_replica "${three}" host-2 host-1
   in_world commit_row unsent

@@ -11,6 +11,12 @@ load case
   assert_order 'endpoint health' 'mount-add .*control-plane_host-3' 'put plan-recovery '
 }
 
+@test "phase 4 does not start the promote script if no node is held" {
+  world_before "${start}"
+  applied "${start}"
+  refute_line --regexp '  promote-on-host-1\.sh$'
+}
+
 # start_fails STATUS MESSAGE: no other host is told that the cluster has been restored.
 start_fails() {
   fails "$1" "$2" "${start}"
