@@ -57,6 +57,7 @@ stop_comparison() {
   if ((${#COMPARISON[@]} == 0)); then return 0; fi
   sql=$(sql_stop_comparison session='plan-recovery comparison')
   # Change: psql SELECT pg_terminate_backend(...) (its own session, when it is interrupted or runs out of time)
+  # Change: psql DELETE FROM plan_comparison.changes (so that no late call applies the plan)
   stopped=$(ask_instance "${COMPARISON[@]}" postgres "${sql}")
   if [[ "${stopped}" != 'true' ]]; then
     warn "could not stop the session 'plan-recovery comparison' on ${COMPARISON[1]}: check pg_stat_activity there"
@@ -72,7 +73,7 @@ plan_repair() {
   plan_file=$(get_comparison_file "${database}" plan)
   echo '{"is_planned": false, "waiting": []}' >"${plan_file}"
   prelude=$(get_node_prelude)
-  # Change: psql CREATE SCHEMA plan_comparison (in the database postgres, until the comparison ends; even in a dry run)
+  # Change: psql CREATE SCHEMA plan_comparison ... CREATE UNLOGGED TABLE ... (in the database postgres, until the comparison ends; even in a dry run)
   # Change: psql ... plan_comparison ... (keeps the keys that differ there)
   sql=$(sql_start_comparison && sql_scan_tables && sql_read_candidates && sql_prove_changes && sql_offer_choices \
     && sql_advance_comparison)
@@ -112,11 +113,14 @@ show_plan() {
 change_nodes() {
   local database="$1" repair="$2" nodes_to_undo="${3:-null}"
   local prelude sql
-  # Change: psql CREATE SCHEMA IF NOT EXISTS plan_recovery (on each changed node, with the table that --undo reads)
-  # Change: psql SELECT pg_replication_origin_create('plan_recovery') (until the commit, so that it does not replicate)
+  # Change: psql CREATE SCHEMA IF NOT EXISTS plan_recovery ... REVOKE ALL ON SCHEMA plan_recovery (on each changed node; it stays until you drop it)
+  # Change: psql {CREATE TABLE IF NOT EXISTS,INSERT INTO,UPDATE} plan_recovery.changes ... (the old and new rows, which --undo reads)
+  # Change: psql SELECT pg_replication_origin_{create,drop}('plan_recovery') (until the commit, so that it does not replicate)
   # Change: psql CREATE SCHEMA plan_sandbox ... ALTER ROLE (to run a statement as the table's owner; never committed)
   prelude=$(get_node_prelude && sql_run_as_owner && sql_write_rows)
-  # Change: psql INSERT ... UPDATE ... DELETE ... (application rows, as the plan shows them; --undo reverses that)
+  # Change: psql {LOCK,ALTER TABLE} ONLY ... (within the transaction: locks a table if it has to, and disables its triggers)
+  # Change: psql {INSERT,UPDATE,DELETE} ... (application rows, as the plan shows them; --undo reverses that)
+  # Change: psql {INSERT INTO,DELETE FROM} plan_comparison. ... (records that the plan has been applied)
   sql=$(sql_change_nodes repair="${repair}" nodes_to_undo="${nodes_to_undo}")
   if ! call_comparison "${database}" "${prelude}" "${sql}" "${SCRATCH}/changed.json" "${DEADLINE_TRANSFER}"; then
     die 75 "could not tell whether the rows of database ${database} have been changed" \

@@ -1,6 +1,6 @@
 -- Renames the slot of each other node to plan_recovery_NODE. A slot that is invalid, or beyond this instance's WAL, is
 -- dropped instead. Returns {NODE: {has_slot, position, last_commit}}: the end of the WAL, and the time of its last own commit.
--- Writes: pg_copy_logical_replication_slot and pg_drop_replication_slot
+-- Writes: pg_terminate_backend, pg_copy_logical_replication_slot and pg_drop_replication_slot
 DO $$ DECLARE slot record;
 BEGIN
   FOR slot IN

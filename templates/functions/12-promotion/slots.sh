@@ -24,7 +24,9 @@ park_slots() {
   fi
   sql=$(sql_park_slots)
   # When: the database has other nodes
-  # Change: psql SELECT pg_copy_logical_replication_slot(...) (renames each Spock slot to plan_recovery_<subscriber>)
+  # Change: psql SELECT pg_terminate_backend(...) (the process that holds one of the replica's Spock slots)
+  # Change: psql SELECT pg_copy_logical_replication_slot(...) (copies each Spock slot to plan_recovery_<subscriber>)
+  # Irreversible: psql SELECT pg_drop_replication_slot(...) (each original, even one that is invalid or too far ahead to be copied)
   peers=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
   sql=$(sql_progress)
   progress=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
@@ -69,6 +71,7 @@ set_read_only() {
   # Change: psql ALTER SYSTEM ... default_transaction_read_only (on, until the new primary is prepared)
   run query_instance "${database}" "${instance}" postgres "${sql}" </dev/null || return
   sql=$(sql_reload_settings)
+  # Change: psql SELECT pg_reload_conf()
   run query_instance "${database}" "${instance}" postgres "${sql}" </dev/null
 }
 

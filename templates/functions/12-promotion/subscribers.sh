@@ -91,6 +91,7 @@ resume_subscriber() {
   fi
   sql=$(sql_unpark_slot peer="${peer}" slot="${slot}")
   # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a subscriber its slot back)
+  # Irreversible: psql SELECT pg_drop_replication_slot(...) (the copy plan_recovery_<subscriber>, even if it is not given back)
   run query_instance "${database}" "${own}" "${name}" "${sql}"
   RESUMED+=("${scope}:${peer}")
 }

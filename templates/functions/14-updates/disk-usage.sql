@@ -1,5 +1,5 @@
 -- The bytes that this instance holds, that are free on the disk of its WAL, and that it has lately written to it per second.
--- Writes: a temporary table, for the output of df
+-- Writes: a temporary table, for the output of df, which it runs
 CREATE TEMP TABLE disk (line text);
 COPY disk FROM PROGRAM 'df -Pk pg_wal/';
 SELECT jsonb_build_object('size', (SELECT sum(pg_database_size(oid)) FROM pg_database),

@@ -78,7 +78,8 @@ close_gaps() {
   if [[ -z "${batches}" ]]; then return 0; fi
   while read -r target sql; do
     sql=$(jq -r . <<<"${sql}")
-    # Change: psql ... (the replication sets, subscriptions, extensions and materialized views that the rebuilt node had)
+    # Change: psql SELECT spock.{repset_create,repset_alter,repset_add_table,repset_remove_table,sub_add_repset}(...) (as the rebuilt node had them)
+    # Change: psql {CREATE EXTENSION,REFRESH MATERIALIZED VIEW} ... (on the rebuilt node)
     change_node "${database}" "${node}" "${target}" "${sql}" || warn_failed_statement "${database}" "${target}"
   done <<<"${batches}"
   wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_profiles "${database}" "${node}"
@@ -107,7 +108,7 @@ copy_own_sets() {
     change_node "${database}" "${node}" "${node}" "${sql}"
     for provider in ${providers}; do wait_until_received "${database}" "${node}" "${source}" "${provider}"; done
     sql=$(sql_copy_tables order="${order}")
-    # Change: psql SELECT spock.sub_resync_table(...) (on the rebuilt node)
+    # Change: psql SELECT spock.{sub_add_repset,sub_resync_table}(...) (on the rebuilt node)
     change_node "${database}" "${node}" "${node}" "${sql}"
     wait_for_table_copies "${database}" "${node}"
   fi
@@ -157,7 +158,8 @@ restart_table_copies() {
   # Change: psql CREATE SCHEMA plan_sandbox ... ALTER ROLE (to run a statement as the table's owner; never committed)
   sql=$(sql_run_as_owner && sql_restart_table_copies)
   # Rarely: Spock has failed to copy a table
-  # Change: psql DELETE FROM ... (on the rebuilt node only: the rows of that copy, which starts over)
+  # Change: psql LOCK ... DELETE FROM ... (on the rebuilt node only: the rows of that copy, which starts over)
+  # Change: psql UPDATE spock.local_sync_status ... pg_terminate_backend(...) (on the rebuilt node: restarts the subscription's worker)
   tables=$(query_seconds="${DEADLINE_TRANSFER}" ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
     | jq -r 'arrays | join(", ")')
   if [[ -n "${tables}" ]]; then warn "Spock failed to copy ${tables} to ${node} in database ${database}. Retrying"; fi
@@ -183,7 +185,7 @@ restore_sequences() {
   while read -r sequence; do
     # Change: psql CREATE SCHEMA plan_sandbox ... ALTER ROLE (to run a statement as the table's owner; never committed)
     sql=$(sql_run_as_owner && sql_restore_sequence sequence="${sequence}")
-    # Change: psql ALTER SEQUENCE ... (on the rebuilt node only: its old range, after its last key)
+    # Change: psql ALTER SEQUENCE ... setval(...) (on the rebuilt node only: its old range, after its last key)
     query_seconds="${DEADLINE_TRANSFER}" change_node "${database}" "${node}" "${node}" "${sql}" \
       || warn_failed_statement "${database}" "${node}"
   done <<<"${sequences}"

@@ -47,8 +47,8 @@ restore_settings_and_grants() {
   info "Giving ${node} in database ${database} the settings and grants of its database back"
   while read -r sql; do
     sql=$(jq -r . <<<"${sql}")
-    # Change: psql ALTER ... DATABASE ... SET ... (on the rebuilt node: the settings of its database, and of roles in it)
-    # Change: psql REVOKE ALL ON DATABASE ... (on the rebuilt node, and grants what it had)
+    # Change: psql ALTER {DATABASE,ROLE} ... SET ... (on the rebuilt node: the settings of its database, and of roles in it)
+    # Change: psql {REVOKE,GRANT} ... ON DATABASE ... (on the rebuilt node: the grants that it had)
     change_node "${database}" "${node}" "${node}" "${sql}" || warn_failed_statement "${database}" "${node}"
   done <<<"${statements}"
 }

@@ -1,3 +1,4 @@
+# Requires that each database to be restored has backups of its source node.
 # Sets RESTORATIONS to the databases that can be restored now, and writes these files for each:
 #   order.json      see request_restoration
 #   attempts.json   one revision of the old spec per line, to be tried in this order
@@ -66,9 +67,10 @@ add_restore_script() {
   local request_file="$1"
   local name statements settings script
   name=$(jq -r .spec.database_name "${request_file}")
-  # Change: psql DELETE FROM replication_set_table ... (run by the Control Plane, before it creates Spock again)
+  # Change: psql {DELETE FROM,ALTER TABLE,UPDATE} replication_set_table ... (run by the Control Plane, before it creates Spock again)
   statements=$(sql_prepare_replication_sets)
   settings=$(sql_set_statements database="${name}" statements="${statements}")
+  # Change: psql COPY ... TO PROGRAM ... (a post_init script in the spec, which starts psql for those statements)
   script=$(sql_run_in_database)
   jq -c --arg settings "${settings}" --arg script "${script}" '.spec.scripts.post_init = [$settings, $script]' \
     "${request_file}"

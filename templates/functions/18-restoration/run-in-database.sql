@@ -1,5 +1,6 @@
 -- Runs plan_recovery.statements in plan_recovery.database, because a post_init script is connected to postgres. It logs
 -- in by trust or certificate, or else as a peer on the socket.
+-- Writes: whatever those statements do
 DO $$ DECLARE db text := current_setting('plan_recovery.database');
   certs text := regexp_replace(current_setting('ssl_ca_file'), '[^/]*$', '');
 BEGIN

@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { expectExit } from '../host.ts';
+import { logWrites } from './logged-writes.ts';
 import { hasSpock, startNodes } from './nodes.ts';
 
 const schema = `
@@ -57,16 +58,14 @@ const showSets = `SELECT string_agg(format('%s %s %s', set_reloid, set_name, pg_
   WHERE set_reloid <> 'events'::regclass`;
 
 test('a copied node gets back what the last backup recorded, and continues after its last keys', async () => {
-  const { sql, replicate, rebuild, verify, complete, backUp } = await startDatabase(
-    'n1',
-    'n2',
-    'n3',
-  );
+  const nodes = await startDatabase('n1', 'n2', 'n3');
+  const { sql, replicate, rebuild, verify, complete, backUp } = nodes;
   expectExit(await backUp(), 0);
   const sets = sql('n2', showSets);
   await replicate('n2', keys('orders', 2_000_000, 2_000_009) + keys('"Line Items"', 2, 29, 3));
   await replicate('n3', keys('"Line Items"', 3, 90, 3));
   await rebuild('n2');
+  const expectListedBy = logWrites(nodes, 'n1', 'n2', 'n3');
 
   // A backup must not take the incomplete node for the model.
   expectExit(await backUp(), 0);
@@ -92,6 +91,7 @@ test('a copied node gets back what the last backup recorded, and continues after
     expect(sql(node, 'SELECT count(*) FROM offers')).toBe('3');
   expectExit(await complete('n2'), 0);
   expect(sql('n2', "SELECT nextval('orders_id_seq')")).toBe('2000011');
+  expectListedBy('re-add', ['spock.repset_add_table', 'REFRESH', 'setval']);
 });
 
 test('without a backup, what cannot be known is named with a statement, after which verification passes', {

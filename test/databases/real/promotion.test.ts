@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { $, sleep } from 'zx';
 import { expectExit } from '../host.ts';
+import { logWrites } from './logged-writes.ts';
 import { hasSpock, idOf, startNodes } from './nodes.ts';
 
 const slot = 'spk_app_n1_sub_n1_n2';
@@ -152,12 +153,15 @@ test.skipIf(hasSpock)(
 );
 
 test('a promoted replica skips the keys that its old primary may have used', async () => {
-  const { sql, promote, finish } = await startWithLaggingReplica('without slots');
+  const nodes = await startWithLaggingReplica('without slots');
+  const { sql, promote, finish } = nodes;
+  const expectListedBy = logWrites(nodes, 'n1b', 'n2');
   await promote();
   expectExit(await finish(), 0);
   expect(sql('n1b', "SELECT nextval('wide'), nextval('narrow'), nextval('unused')")).toBe(
     '10002|-11|1',
   );
+  expectListedBy('promote', ['pg_terminate_backend', 'pg_drop_replication_slot', 'setval']);
 });
 
 test('the slot for a node that has been removed is dropped, so that it keeps no WAL', async () => {

@@ -3,6 +3,7 @@
 
 import { expect, test } from 'vitest';
 import { expectExit } from '../host.ts';
+import { logWrites } from '../real/logged-writes.ts';
 import { hasSpock, startNodes } from '../real/nodes.ts';
 import { findChoice, startSurvivors } from './survivors.ts';
 
@@ -20,8 +21,8 @@ const line = (id: number, note: string) =>
 const findRepair = (output: string) => /--undo ([\d-]+)/u.exec(output)?.[1] ?? '';
 
 test('a survivor gets the inserts, updates and deletes that it has missed, and one command undoes that', async () => {
-  const { sql, commit, loseN3, removeN3, runScript, repair, verify, rowsOf } =
-    await startSurvivors(schema);
+  const site = await startSurvivors(schema);
+  const { sql, commit, loseN3, removeN3, runScript, repair, verify, rowsOf } = site;
   await commit('n3', `${line(1, "'x'")}; ${line(2, "'y'")}; INSERT INTO log VALUES ('a')`);
   await loseN3(
     `DELETE FROM "Order Lines" WHERE id = 1; ${line(3, "'x'")}`,
@@ -52,10 +53,12 @@ test('a survivor gets the inserts, updates and deletes that it has missed, and o
   expectExit(await verify(), 0, /db1 +ok/u);
 
   const undo = ['--undo', findRepair(removal.output)];
+  const expectListedBy = logWrites(site, 'n1', 'n2');
   expectExit(await repair(...undo), 3, /n2 +public."Order Lines" +1 +1 +2 /u);
   expectExit(await repair('--apply', ...undo), 0, 'on n2 (1 insert, 1 update, 5 deletes)');
   expect([rowsOf('n1', ...tables), rowsOf('n2', ...tables)]).toEqual([complete, lagging]);
   expectExit(await repair('--apply', ...undo), 78, 'that is still to be undone');
+  expectListedBy('repair', ['CREATE SCHEMA plan_recovery', 'DELETE']);
   expectExit(await verify(), 0, /db1 +REPAIR/u);
   expect(rowsOf('n2', ...tables)).toBe(lagging);
 });
