@@ -42,9 +42,9 @@ export interface ReviewResult {
   readonly engines: readonly string[];
   readonly functionsVariants: number;
   readonly kinds: readonly Omit<ReturnType<typeof describeKind>, 'mutating'>[];
-  /** All scripts, including utilities such as triage.sh, in the order of REVIEW.md. */
+  /** All scripts, including utilities such as triage.sh. Those of the usual recovery come first. */
   readonly readingList: readonly { readonly paths: readonly string[]; readonly lines: number }[];
-  /** The code by subject, as REVIEW.md has it. The scripts of earlier releases have no subjects. */
+  /** The code by subject: that of the usual recovery, and the rest. The scripts of earlier releases have no subjects. */
   readonly parts: Readonly<Record<keyof CodeParts, ReturnType<typeof describePart>>>;
   readonly engine: readonly ReviewedPiece[];
   readonly functions: readonly ReviewedPiece[];

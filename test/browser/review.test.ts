@@ -1,5 +1,5 @@
 // @module-tag slow
-// REVIEW.html in a real Chromium: a change opens its code, offline, and the usual recovery fits on two pages.
+// REVIEW.html in a real Chromium: it opens with its overview, and a change opens its code, offline.
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -59,7 +59,9 @@ test.each([1400, 400])(
     await change.scrollIntoViewIfNeeded();
     const place = await change.boundingBox();
     await change.click();
-    expect(await panel.locator('header').textContent()).toContain('8. Swarm: the usual recovery');
+    expect(await panel.locator('header').textContent()).toContain(
+      'Swarm: restoring quorum, on the usual path',
+    );
     expect(await page.locator('mark:target').textContent()).toMatch(
       /^ +# Irreversible: docker swarm init/u,
     );
@@ -73,6 +75,16 @@ test.each([1400, 400])(
     await panel.getByRole('link', { name: 'Close', exact: true }).click();
     expect(await panel.count()).toBe(0);
     expect(await change.boundingBox()).toEqual(place);
+  },
+);
+
+test.each(['three-servers-two-lost', 'systemd'])(
+  'the first screen of %s shows what every part may do',
+  async (example) => {
+    const page = await open(await bundleOf(example), 1280);
+    const { y = 0, height = Infinity } = (await page.getByRole('table').boundingBox()) ?? {};
+    expect(y + height).toBeLessThanOrEqual(800);
+    expect(await page.locator('html').evaluate(({ scrollWidth }) => scrollWidth)).toBe(1280);
   },
 );
 
@@ -90,13 +102,18 @@ test('every link leads to a place on the page', async () => {
 
 test.each([
   ['three-servers-two-lost', 3],
-  ['total-loss', 3],
+  ['total-loss', 4],
   ['systemd', 3],
-])('the usual recovery of %s prints on %i pages', async (example, pages) => {
+])('the usual changes of %s print on %i pages', async (example, pages) => {
   const page = await open(await bundleOf(example));
-  const later = '#questions-for-the-clusters-owner';
-  await page.locator(`${later}, ${later} ~ *`).evaluateAll((all) => {
-    for (const element of all) element.remove();
+  await page
+    .getByRole('heading', { name: 'Further changes' })
+    .first()
+    .evaluate((heading) => {
+      while (heading.nextSibling !== null) heading.nextSibling.remove();
+    });
+  await page.locator('#restoring-quorum').evaluate((heading) => {
+    while (heading.previousSibling !== null) heading.previousSibling.remove();
   });
   for (const format of ['A4', 'Letter']) {
     const sheets = (await page.pdf({ format })).toString('latin1').match(/\/MediaBox/gu);
@@ -113,10 +130,7 @@ test('it is accessible with code open', { tags: ['exhaustive'] }, async () => {
   await page.evaluate(
     readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8'),
   );
-  // The list of functions is long, and all its links are alike.
-  const context = {
-    exclude: ['#the-code-of-the-usual-recovery ~ ul', 'aside section:not(:has(:target))'],
-  };
+  const context = { exclude: ['aside section:not(:has(:target))'] };
   const { violations } = await page.evaluate<AxeResults>(`axe.run(${JSON.stringify(context)})`);
   expect(violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`)).toEqual([]);
 });

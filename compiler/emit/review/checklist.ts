@@ -7,7 +7,8 @@ import { createScriptEmitter, type EmittedFile } from '../scripts/script.ts';
 import type { Templates } from '../templates.ts';
 import { emitReviewHtml } from './html.ts';
 import { createReadingList } from './reading-list.ts';
-import { arrangeBySubject } from './subjects.ts';
+import { describeParts } from './review-parts.ts';
+import { arrangeByPart } from './subjects.ts';
 import { selectExamples, summarizeChanges } from './summary.ts';
 import { buildReviewView } from './view.ts';
 
@@ -33,7 +34,7 @@ export function createReviewEmitter() {
       ...examples.map(({ path, script }) => [path, emitScript(script).text] as const),
     ]);
     const summary = summarizeChanges(examples, (path) => scripts.get(path) ?? null);
-    const parts = arrangeBySubject(kinds, summary);
+    const parts = arrangeByPart(kinds, summary, describeParts(plan));
     const view = buildReviewView({ plan, folder, summary, examples, scripts, parts });
     const markdown = render(templates.review, { ...view, title });
     yield { path: 'REVIEW.md', mode: 0o644, text: markdown };

@@ -9,11 +9,13 @@ import { escapeHtml } from '../runbook/inline.ts';
 import { convertMarkdownToHtml } from '../runbook/markdown.ts';
 import type { Templates } from '../templates.ts';
 import { locateSections } from './sections.ts';
-import type { CodeParts, Piece } from './subjects.ts';
+import type { CodePart, PartCode, Piece } from './subjects.ts';
 
 /** What a link opens next to the text: a main section, the runtime, or one part of a subject. */
 interface Panel {
   readonly title: string;
+  /** That of its subject, if it has one. */
+  readonly introduction: string;
   readonly pieces: readonly Piece[];
 }
 
@@ -22,7 +24,7 @@ export function emitReviewHtml(
   title: string,
   markdown: string,
   scripts: ReadonlyMap<string, string>,
-  parts: CodeParts,
+  parts: readonly PartCode[],
   templates: Templates,
 ): string {
   const panels = listPanels(parts);
@@ -46,10 +48,11 @@ export function emitReviewHtml(
     return `<a href="#${id}">`;
   }
 
-  const { intro, rest, sections } = convertMarkdownToHtml(markdown);
+  const { intro, rest } = convertMarkdownToHtml(markdown);
   const body = rest.replace(/<a href="([\w./-]+\.sh)(?:#(\w+)(?:-(\d+))?)?">/gu, linkToCode);
   const mainPanels = [...mainSections].map(([path, piece]) => ({
     title: `Main section of ${path}`,
+    introduction: '',
     pieces: [piece],
   }));
   const style = `${templates.runbookStyle}${templates.reviewStyle}`;
@@ -58,11 +61,11 @@ export function emitReviewHtml(
     style,
     // Allows only this style sheet, so that injected markup could not run or load anything.
     policy: `default-src 'none'; style-src 'sha256-${createHash('sha256').update(style).digest('base64')}'; base-uri 'none'; form-action 'none'`,
-    sections,
     intro: { html: intro },
     rest: { html: body },
-    panels: [...mainPanels, ...panels].map(({ title, pieces }) => ({
+    panels: [...mainPanels, ...panels].map(({ title, introduction, pieces }) => ({
       title,
+      introduction,
       pieces: pieces.map((piece, index) => ({
         id: getLineId(piece.name, 1),
         heading: piece.file === pieces[index - 1]?.file ? '' : piece.file,
@@ -72,13 +75,18 @@ export function emitReviewHtml(
   });
 }
 
-function listPanels({ usual, other }: CodeParts): Panel[] {
-  return [usual, other].flatMap((part) => [
-    ...part.unheaded.map((piece) => ({ title: `The ${piece.name}`, pieces: [piece] })),
-    ...part.subjects.map(({ number, title, functions }) => ({
-      title: `${number}. ${title}: ${part === usual ? 'the usual recovery' : 'the remaining code'}`,
+function listPanels(parts: readonly PartCode[]): Panel[] {
+  const list = ({ unheaded, subjects }: CodePart, scope: string) => [
+    ...unheaded.map((piece) => ({ title: `The ${piece.name}`, introduction: '', pieces: [piece] })),
+    ...subjects.map(({ number, title, introduction, functions }) => ({
+      title: `${number}. ${title}: ${scope}`,
+      introduction,
       pieces: functions,
     })),
+  ];
+  return parts.flatMap(({ part: { title }, usual, rest }) => [
+    ...list(usual, `${title.toLowerCase()}, on the usual path`),
+    ...list(rest, `${title.toLowerCase()}${usual.lines > 0 ? ', on rarer paths' : ''}`),
   ]);
 }
 

@@ -13,7 +13,7 @@ interface ConditionalNode {
 }
 
 /** The commands and words of a piece of bash, each with the conditions that comments declare for it. */
-export const listConditionalNodes = memoize((code): readonly ConditionalNode[] => {
+const listConditionalNodes = memoize((code): readonly ConditionalNode[] => {
   const visit = (node: Outline, outer: readonly Condition[]): readonly ConditionalNode[] => {
     const declared = 'comments' in node ? node.comments.flatMap(readCondition) : [];
     if (declared.length === 0 && !/# (?:When|Rarely): /u.test(code.slice(node.start, node.end))) {
@@ -34,9 +34,19 @@ export const listConditionalNodes = memoize((code): readonly ConditionalNode[] =
 });
 
 /** The code of every function of a script by its name, including those of the main section. */
-export function indexFunctions({ main, functions }: Sections): ReadonlyMap<string, string> {
+export type Functions = ReadonlyMap<string, string>;
+
+export function indexFunctions({ main, functions }: Sections): Functions {
   const all = [...extractFunctions(main.text).functions, ...functions];
   return new Map(all.map(({ name, text }) => [name, text]));
+}
+
+export function listCommands(name: string, functions: Functions) {
+  return listConditionalNodes(functions.get(name) ?? '').flatMap(({ node, conditions }) =>
+    node.kind === 'command'
+      ? { program: node.words[0]?.text ?? '', operands: node.words.slice(1), conditions }
+      : [],
+  );
 }
 
 /** The conditions that a main section marks with `When`. The library, which knows no plan, may call them rare. */

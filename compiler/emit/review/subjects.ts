@@ -1,10 +1,11 @@
-// Arranges the code of a bundle by subject, in two parts: what the usual recovery reaches, and the rest.
+// Divides the code of a bundle, so that each function is read once, and arranges each share by subject.
 
 import { sha256 } from '../../io/sha256.ts';
 import { compareFiles, readFileHeading, readSubjectHeading } from '../headings.ts';
 import { findUsualFunctions, listExpectedConditions } from './paths.ts';
 import type { ScriptKind } from './reading-list.ts';
-import { locateSections, type Section, sumLines } from './sections.ts';
+import { getPartOf, isRecoverScript, type ReviewPart } from './review-parts.ts';
+import { locateSections, type Section, type Sections, sumLines } from './sections.ts';
 import type { ChangeSummary } from './summary.ts';
 
 /** A section, and the first script that has it. */
@@ -32,34 +33,97 @@ export interface CodeParts {
   readonly other: CodePart;
 }
 
-/** Every function is in exactly one part. */
+/** The code that is listed under one part of the review. */
+export interface PartCode {
+  readonly part: ReviewPart;
+  /** Only quorum, which everyone reads, has its usual path set apart. */
+  readonly usual: CodePart;
+  readonly rest: CodePart;
+  /** The earlier parts that list functions which this one calls too. */
+  readonly borrowsFrom: readonly ReviewPart[];
+}
+
+interface LocatedScript {
+  readonly kind: ScriptKind;
+  readonly path: string;
+  readonly sections: Sections;
+  readonly isUsual: boolean;
+}
+
+/** What the usual recovery reaches, whichever part it belongs to, and the rest. */
 export function arrangeBySubject(kinds: readonly ScriptKind[], summary: ChangeSummary): CodeParts {
+  const scripts = locateScripts(kinds, summary);
+  const take = createDivider(scripts);
+  const usual = scripts.filter(({ isUsual }) => isUsual);
+  const other = scripts.filter(({ isUsual }) => !isUsual);
+  return { usual: take(usual, findUsualCode(usual)), other: take(other, listCode(scripts)) };
+}
+
+/** A function belongs to the first part whose scripts have it. */
+export function arrangeByPart(
+  kinds: readonly ScriptKind[],
+  summary: ChangeSummary,
+  parts: readonly ReviewPart[],
+): readonly PartCode[] {
+  const scripts = locateScripts(kinds, summary);
+  const take = createDivider(scripts);
+  const owners = new Map<string, ReviewPart>();
+  return parts.map((part) => {
+    const own = scripts.filter(({ path }) => getPartOf(path) === part.name);
+    const usual = own.filter(({ isUsual }) => isUsual && part.name === 'quorum');
+    const code = listCode(own);
+    const lenders = new Set([...code].map((text) => owners.get(text)));
+    for (const text of code) owners.set(text, owners.get(text) ?? part);
+    return {
+      part,
+      usual: take(usual, findUsualCode(usual)),
+      rest: take(
+        own.filter((script) => !usual.includes(script)),
+        code,
+      ),
+      borrowsFrom: parts.filter((each) => lenders.has(each)),
+    };
+  });
+}
+
+function locateScripts(kinds: readonly ScriptKind[], summary: ChangeSummary): LocatedScript[] {
   const isUsualPath = (path: string) =>
-    /(?:^|\/)recover\.sh$/u.test(path) || summary.usual.some((script) => script.path === path);
-  const scripts = kinds.map((kind) => {
+    isRecoverScript(path) || summary.usual.some((script) => script.path === path);
+  return kinds.map((kind) => {
     const [path = ''] = kind.paths;
     const sections = locateSections(kind.text);
     return { kind, path, sections, isUsual: kind.paths.some(isUsualPath) };
   });
-  const usual = scripts.flatMap(({ isUsual, sections }) => (isUsual ? sections : []));
-  const expected = usual.flatMap(listExpectedConditions);
-  const usualCode = new Set(usual.flatMap((sections) => findUsualFunctions(sections, expected)));
-  const functions = mergeInOrder(
-    scripts.map(({ path, sections }) => sections.functions.map((each) => ({ ...each, path }))),
+}
+
+function listCode(scripts: readonly LocatedScript[]): ReadonlySet<string> {
+  return new Set(scripts.flatMap(({ sections }) => sections.functions.map(({ text }) => text)));
+}
+
+function findUsualCode(scripts: readonly LocatedScript[]): ReadonlySet<string> {
+  const expected = scripts.flatMap(({ sections }) => listExpectedConditions(sections));
+  return new Set(scripts.flatMap(({ sections }) => findUsualFunctions(sections, expected)));
+}
+
+/** Returns a function that takes main sections, and those functions that no earlier call has taken. */
+function createDivider(all: readonly LocatedScript[]) {
+  let remaining = mergeInOrder(
+    all.map(({ path, sections }) => sections.functions.map((each) => ({ ...each, path }))),
   );
-  const buildPart = (isUsual: boolean): CodePart => {
-    const kindsHere = scripts
-      .filter((script) => script.isUsual === isUsual)
-      .map(({ kind, path, sections }) => ({ ...kind, own: { ...sections.main, path } }));
-    const functionsHere = functions.filter(({ text }) => usualCode.has(text) === isUsual);
+  return (scripts: readonly LocatedScript[], code: ReadonlySet<string>): CodePart => {
+    const kinds = scripts.map(({ kind, path, sections }) => ({
+      ...kind,
+      own: { ...sections.main, path },
+    }));
+    const functions = remaining.filter(({ text }) => code.has(text));
+    remaining = remaining.filter(({ text }) => !code.has(text));
     return {
-      kinds: kindsHere,
-      unheaded: functionsHere.filter(({ subject }) => subject === ''),
-      subjects: groupBySubject(functionsHere.filter(({ subject }) => subject !== '')),
-      lines: sumLines([...kindsHere.map(({ own }) => own), ...functionsHere]),
+      kinds,
+      unheaded: functions.filter(({ subject }) => subject === ''),
+      subjects: groupBySubject(functions.filter(({ subject }) => subject !== '')),
+      lines: sumLines([...kinds.map(({ own }) => own), ...functions]),
     };
   };
-  return { usual: buildPart(true), other: buildPart(false) };
 }
 
 /** Lists each function once, after the one that precedes it in its first script. */

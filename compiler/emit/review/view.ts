@@ -1,23 +1,28 @@
 // The values that review.md.hbs reads.
 
 import type { Plan } from '../../plan/ir.ts';
+import { actions } from '../../plan/names.ts';
 import { pluralize } from '../../text/pluralize.ts';
 import { toolPath } from '../../tools/tool.ts';
-import { readFileHeading } from '../headings.ts';
-import { summarizeScript } from '../parts.ts';
-import { code, type Inline, joinSpans } from '../runbook/inline.ts';
+import { readChangeList } from '../changes/list.ts';
+import { code, joinSpans } from '../runbook/inline.ts';
+import { toAnchor } from '../runbook/markdown.ts';
 import { getPlanConstants, getScriptConstants } from '../scripts/constants.ts';
 import { createViewBuilder } from '../scripts/view.ts';
-import { sumLines } from './sections.ts';
-import type { CodePart, CodeParts, Piece } from './subjects.ts';
+import { listChecks } from './checks.ts';
+import { identify, mergeChanges } from './part-changes.ts';
+import { indexFunctions } from './paths.ts';
+import { findRole, getPartOf, type ReviewPart } from './review-parts.ts';
+import { locateSections, sumLines } from './sections.ts';
+import { describeIrreversibleStep, listSteps } from './steps.ts';
+import type { CodePart, PartCode, Piece } from './subjects.ts';
 import {
   abbreviateList,
   type ChangeSummary,
   type Example,
   groupByCondition,
-  type ScriptChanges,
+  type SummaryChange,
 } from './summary.ts';
-import { describeUndo, walkThrough } from './walkthrough.ts';
 
 interface Review {
   readonly plan: Plan;
@@ -27,155 +32,181 @@ interface Review {
   readonly examples: readonly Example[];
   /** The text of each example, by path. */
   readonly scripts: ReadonlyMap<string, string>;
-  readonly parts: CodeParts;
+  readonly parts: readonly PartCode[];
 }
+
+type ListedChange = SummaryChange & { readonly path: string };
 
 export function buildReviewView(review: Review) {
   const { plan, folder, summary, parts } = review;
   const { recovery, tools = [] } = plan;
   const { planView } = createViewBuilder(plan);
   const codes = (texts: readonly string[]) => joinSpans([...new Set(texts)].map(code), ', ');
-  const findChanges = (pattern: RegExp) => listMatchingChanges(summary, pattern);
-  const describeWalkthroughs = createWalkthroughDescriber(review);
+  const usual = summary.usual.flatMap(({ changes }) => changes);
   return {
     ...planView,
     hasSeveralPlans: folder !== '' && recovery.chosen === 'each',
-    parts: [
-      {
-        isUsual: true,
-        lists: [{ title: 'The usual recovery', scripts: describeScripts(summary.usual) }],
-        walkthroughs: describeWalkthroughs(summary.usual),
-        code: describeCode(parts.usual),
-      },
-      {
-        isUsual: false,
-        lists: [
-          { title: 'Rarer paths of the same scripts', scripts: describeScripts(summary.rare) },
-          { title: 'Scripts that run only on request', scripts: describeScripts(summary.other) },
-        ],
-        walkthroughs: describeWalkthroughs(summary.other),
-        code: describeCode(parts.other),
-      },
-    ],
+    usualCount: pluralize(usual.length, 'change'),
+    irreversibleCount: usual.filter(({ isIrreversible }) => isIrreversible).length || 'none',
+    parts: parts
+      .filter(({ rest, usual }) => rest.lines + usual.lines > 0)
+      .map((part) => ({
+        ...describePart(part.part, review),
+        ...describeCode(part),
+      })),
     serverList: codes(planView.servers.map(({ id, address }) => `${id} ${address}`)),
     dataDirectories: codes(planView.servers.map(({ data }) => data)),
-    etcdWrites: findChanges(/^etcdctl (?:(?:put|del) (?!plan-recovery)|user )/u),
-    swarmLeaves: findChanges(/^docker swarm leave /u),
-    kills: findChanges(/^(?:docker|systemctl) kill /u),
     tools: tools.map((tool) => ({ ...tool, path: toolPath(tool) })),
   };
 }
 
-function describeScripts(scripts: readonly ScriptChanges[]) {
-  const findEarlierScript = createRepetitionFinder();
-  return scripts.map(({ path, title, similar, changes }) => {
-    const repeated: string[] = [];
-    const groups = groupByCondition(changes).flatMap(({ condition, changes: group }) => {
-      if (repeated.some((outer) => condition.startsWith(outer))) return [];
-      const all =
-        condition === '' ? [] : changes.filter((each) => each.condition.startsWith(condition));
-      const sameAs = findEarlierScript(path, all);
-      if (sameAs !== '') repeated.push(condition);
-      return {
-        condition: condition === '' ? null : [condition],
-        sameAs,
-        isIrreversible: all.some(({ isIrreversible }) => isIrreversible),
-        changes: (sameAs === '' ? group : []).map(({ command, note, place, isIrreversible }) => ({
-          command: [code(command)] satisfies Inline,
-          note: note === '' ? null : [note],
-          isIrreversible,
-          link: linkToPlace(path, place),
-        })),
+function describePart(part: ReviewPart, review: Review) {
+  const isHere = ({ path }: { readonly path: string }) => getPartOf(path) === part.name;
+  const examples = review.examples.filter(isHere);
+  const usualScripts = review.summary.usual.filter(isHere);
+  const usual = usualScripts.flatMap(({ path, changes }) =>
+    changes.map((change) => ({ ...change, path })),
+  );
+  const listed = new Set(usual.map(identify));
+  const other = mergeChanges(
+    examples
+      .flatMap(({ path }) =>
+        (readChangeList(review.scripts.get(path) ?? '') ?? []).map((each) => ({ ...each, path })),
+      )
+      .filter((change) => !listed.has(identify(change))),
+  );
+  const findChanges = (pattern: RegExp) => listMatchingChanges([...usual, ...other], pattern);
+  return {
+    ...part,
+    anchor: toAnchor(part.title),
+    isQuorum: part.name === 'quorum',
+    isPromotion: part.name === 'promotion',
+    isRepair: part.name === 'repair',
+    isHosts: part.name === 'hosts',
+    isNodes: part.name === 'nodes',
+    isRollback: part.name === 'rollback',
+    isBackups: part.name === 'backups',
+    lists: [
+      ...usualScripts.map(({ path, similar }) => ({
+        path,
+        similar: abbreviateList(similar),
+        groups: describeChanges(usual.filter((change) => change.path === path)),
+      })),
+      ...(other.length === 0 ? [] : [{ path: '', similar: '', groups: describeChanges(other) }]),
+    ],
+    hasUsualScripts: usualScripts.length > 0,
+    etcdWrites: findChanges(/^etcdctl (?:(?:put|del) (?!(?:--prefix )?plan-recovery)|user |txn)/u),
+    swarmLeaves: findChanges(/^docker swarm leave /u),
+    kills: findChanges(/^(?:docker|systemctl) kill /u),
+    checks: describeChecks(examples, review),
+    walkthroughs: describeSteps(
+      examples.filter(({ script }) => script.when === 'always'),
+      review,
+    ),
+  };
+}
+
+function describeChanges(changes: readonly ListedChange[]) {
+  return groupByCondition(changes).map(({ condition, changes: group }) => ({
+    condition: condition === '' ? null : [condition],
+    changes: group.map((change) => ({
+      ...linkToChange(change),
+      note: change.note === '' ? null : [change.note],
+      isIrreversible: change.isIrreversible,
+    })),
+  }));
+}
+
+/** The first change with each command that matches. */
+function listMatchingChanges(changes: readonly ListedChange[], pattern: RegExp) {
+  return changes
+    .filter(({ command }) => pattern.test(command))
+    .filter(
+      ({ command }, index, all) => all.findIndex((each) => each.command === command) === index,
+    )
+    .map(linkToChange);
+}
+
+function linkToChange({ path, place, command }: ListedChange) {
+  return { command: [code(command)], link: `${path}#${place.replace(':', '-')}` };
+}
+
+/** Each check once, with the scripts that make it unless all of them do. */
+function describeChecks(examples: readonly Example[], { scripts }: Review) {
+  const getAction = (path: string) => actions[findRole(path) ?? 'prepare'];
+  const allActions = new Set(examples.map(({ path }) => getAction(path)));
+  const checks = new Map<string, { readonly link: string; readonly users: Set<string> }>();
+  for (const { path } of examples) {
+    const functions = indexFunctions(locateSections(scripts.get(path) ?? ''));
+    for (const { name, requirement } of listChecks(functions)) {
+      const check = checks.get(requirement || name) ?? {
+        link: `${path}#${name}`,
+        users: new Set(),
       };
-    });
-    return { path, title: [title], similar: abbreviateList(similar), groups };
+      check.users.add(getAction(path));
+      checks.set(requirement || name, check);
+    }
+  }
+  return [...checks].map(([requirement, { link, users }]) => ({
+    requirement: [requirement],
+    link,
+    users: users.size === allActions.size ? '' : [...users].join(', '),
+  }));
+}
+
+function describeSteps(examples: readonly Example[], { plan, scripts }: Review) {
+  const { viewOf } = createViewBuilder(plan);
+  return examples.map(({ path, script }) => {
+    const constants = { ...getScriptConstants(script, viewOf(script)), ...getPlanConstants(plan) };
+    const steps = listSteps(scripts.get(path) ?? '', constants);
+    return {
+      path,
+      steps: steps.map(({ title, condition, changes }) => {
+        const warning = describeIrreversibleStep(changes);
+        return {
+          title: [condition === '' ? title : `If ${condition}: ${title}`],
+          warning: warning === '' ? null : [warning],
+        };
+      }),
+    };
   });
 }
 
-/** Several scripts make the same long series of changes, such as a promotion. It is listed only for the first. */
-function createRepetitionFinder() {
-  const firstPaths = new Map<string, string>();
-  return (path: string, changes: ScriptChanges['changes']): string => {
-    const key = JSON.stringify(
-      changes.map(({ command, note, condition }) => [command, note, condition]),
-    );
-    const first = firstPaths.get(key) ?? path;
-    firstPaths.set(key, first);
-    return first === path || changes.length < 4 ? '' : first;
-  };
-}
-
-/** The first change of each kind that matches, wherever it is listed. */
-function listMatchingChanges({ usual, rare, other }: ChangeSummary, pattern: RegExp) {
-  const links = new Map<string, string>();
-  for (const { path, changes } of [...usual, ...rare, ...other]) {
-    for (const { command, place } of changes) {
-      if (pattern.test(command) && !links.has(command))
-        links.set(command, linkToPlace(path, place));
-    }
-  }
-  return [...links].map(([command, link]) => ({ command: [code(command)], link }));
-}
-
-function linkToPlace(path: string, place: string): string {
-  return `${path}#${place.replace(':', '-')}`;
-}
-
-/** A check's errors are listed only at the first script that has it. */
-function createWalkthroughDescriber({ plan, examples, scripts }: Review) {
-  const { viewOf } = createViewBuilder(plan);
-  const planConstants = getPlanConstants(plan);
-  const explained = new Set<string>();
-  const describe = ({ path, script }: Example) => {
-    const text = scripts.get(path) ?? '';
-    const { title, lasting } = summarizeScript(text);
-    const { checks, steps } = walkThrough(text, {
-      ...getScriptConstants(script, viewOf(script)),
-      ...planConstants,
-    });
-    return {
+function describeCode({ usual, rest, borrowsFrom }: PartCode) {
+  const formatCount = (lines: number) => String(lines).replace(/\B(?=(?:\d{3})+$)/gu, ',');
+  const isDivided = usual.lines > 0;
+  return {
+    lines: isDivided
+      ? `${formatCount(usual.lines)}, and ${formatCount(rest.lines)} on rarer paths`
+      : formatCount(rest.lines),
+    borrowsFrom: borrowsFrom.map(({ title }) => ({ title, anchor: toAnchor(title) })),
+    kinds: [...usual.kinds, ...rest.kinds].map(({ paths: [path = '', ...others], title, own }) => ({
       path,
       title: [title],
-      lasting: lasting === '' ? null : [lasting],
-      checks: checks.map(({ name, errors }) => {
-        const key = [name, ...errors].join();
-        const isNew = !explained.has(key);
-        explained.add(key);
-        return {
-          title: name.replaceAll('_', ' ').replace(/^./u, (letter) => letter.toUpperCase()),
-          link: `${path}#${name}`,
-          errors: isNew ? errors.map((error) => [error]) : [],
-        };
-      }),
-      steps: steps.map(({ title, condition, changes }) => ({
-        title: [condition === '' ? title : `If ${condition}: ${title}`],
-        undo: [describeUndo(changes)],
-        isIrreversible: changes.some(({ isIrreversible }) => isIrreversible),
-      })),
-    };
-  };
-  return (listed: readonly ScriptChanges[]) =>
-    examples.filter(({ path }) => listed.some((each) => each.path === path)).map(describe);
-}
-
-function describeCode({ kinds, unheaded, subjects, lines }: CodePart) {
-  const describePiece = ({ path, name }: Piece) => ({ name, link: `${path}#${name}` });
-  return {
-    lines,
-    kinds: kinds.map(({ paths: [path = '', ...others], own }) => ({
-      path,
       others: others.length === 0 ? '' : pluralize(others.length, 'similar script'),
       lines: sumLines([own]),
     })),
-    unheaded: unheaded.map((piece) => ({ ...describePiece(piece), lines: sumLines([piece]) })),
-    subjects: subjects.map(({ functions, introduction, ...subject }) => ({
-      ...subject,
-      introduction: [introduction],
-      link: functions.map(describePiece)[0]?.link,
-      files: [...new Set(functions.map(({ file }) => file))].map((file) => ({
-        path: readFileHeading(file),
-        functions: functions.filter((piece) => piece.file === file).map(describePiece),
-      })),
-    })),
+    portions: [
+      { caption: 'On the usual path:', items: describeFunctions(usual) },
+      { caption: isDivided ? 'Only on rarer paths:' : '', items: describeFunctions(rest) },
+    ].filter(({ items }) => items.length > 0),
   };
+}
+
+function describeFunctions({ unheaded, subjects }: CodePart) {
+  const linkTo = (piece?: Piece) => `${piece?.path}#${piece?.name}`;
+  return [
+    ...unheaded.map((piece) => ({
+      title: `The ${piece.name}`,
+      link: linkTo(piece),
+      lines: sumLines([piece]),
+      fingerprint: '',
+    })),
+    ...subjects.map(({ number, title, functions, lines, fingerprint }) => ({
+      title: `${number}. ${title}`,
+      link: linkTo(functions[0]),
+      lines,
+      fingerprint,
+    })),
+  ];
 }

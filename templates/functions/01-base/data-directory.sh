@@ -13,6 +13,7 @@ has_any_file() {
   return 1
 }
 
+# Requires that the data is writable, and has no symlink or mount point in it.
 # Data is set aside by renaming, which is atomic only within one writable file system.
 require_renamable_data() {
   local path obstacles

@@ -48,6 +48,7 @@ require_executable_tools() {
   fi
 }
 
+# Requires that the programs that the script calls are installed.
 require_commands() {
   local name
   for name in "$@"; do
@@ -55,7 +56,7 @@ require_commands() {
   done
 }
 
-# Requires version 3.6 of the named etcd tools: the Control Plane cannot read data that etcd 3.7 has opened.
+# Requires that etcd's tools are installed in version 3.6. The Control Plane cannot read data that etcd 3.7 has opened.
 require_etcd_tools() {
   local name argument version
   local fix='install etcd 3.6 from https://github.com/etcd-io/etcd/releases in /usr/local/bin'
@@ -94,6 +95,7 @@ require_base_tools() {
   fi
 }
 
+# Requires that GNU tar 1.29 or later is installed.
 require_gnu_tar() {
   local version
   require_commands tar

@@ -1,5 +1,6 @@
 # Finds what still uses the address that a host had before it moved.
 
+# Requires that no etcd listens at the former address of a server that has moved.
 # Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
 # It allows for one lost packet, unless the caller lowers connect_seconds.
 require_silent_former_addresses() {

@@ -90,6 +90,7 @@ probe_hosts() {
   echo healthy
 }
 
+# Requires that this host's clock is within 15 s of the recovery host's.
 # The Control Plane lists a host whose clock is 30 s off as unreachable.
 require_synchronized_clock() {
   local header remote_time local_time skew
@@ -104,6 +105,7 @@ require_synchronized_clock() {
   fi
 }
 
+# Requires that this machine has any certificates that the API asks for.
 require_api_certificates() {
   local argument
   for argument in "${API_TLS[@]}"; do

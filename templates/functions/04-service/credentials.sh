@@ -1,11 +1,12 @@
-# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
+# Requires that this is the script's host, and that it has its own etcd credentials. Logs etcdctl in with them.
 require_own_host() {
   require_this_machine
   require_commands 'etcdctl'
   require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
 }
 
-# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
+# with them.
 require_credentials() {
   local directory="$1" fix="$2"
   if ! load_credentials "${directory}"; then

@@ -27,6 +27,7 @@ assess_data_currency() {
   if [[ "${has_leader}" == 'no' ]]; then IS_DATA_CURRENT='yes'; fi
 }
 
+# Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
 # Reads the checkpoint into CHECKPOINT, and sets RUN_DIR and RECOVERY_ID from it.
 load_checkpoint() {
   local key value
@@ -49,7 +50,8 @@ load_checkpoint() {
   require_matching_incident
 }
 
-# The checkpoint is valid for one hour, on the same boot, while the original data is unchanged.
+# Requires that phase 1 ran less than an hour ago and since the last boot, that the Control Plane is still stopped, and
+# that the original data is unchanged.
 require_valid_checkpoint() {
   local uptime original digest
   local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
@@ -87,6 +89,7 @@ exit_if_phase_done() {
   exit_if_done
 }
 
+# Requires that the previous script has finished, and that the restored data is still in place.
 require_previous_phase() {
   if ! has_marker "${PREVIOUS_SCRIPT}.done"; then
     die 78 "${PREVIOUS_SCRIPT} has not finished" "run ${PREVIOUS_SCRIPT} first"
@@ -99,7 +102,8 @@ require_previous_phase() {
   fi
 }
 
-# If a survivor of phase 1 has gone silent and this recovery did not stop it, someone else may be recovering it.
+# Requires that no server that was running in phase 1 has gone silent, unless this recovery stopped it. Someone else may
+# be recovering it.
 require_no_rival_recovery() {
   local host
   for host in ${CHECKPOINT[survivors]}; do

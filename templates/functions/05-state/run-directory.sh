@@ -40,6 +40,7 @@ select_current_run() {
 
 select_next_run() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
 
+# Requires that no rollback was interrupted here, and that a cluster which an unfinished recovery has started is down.
 # Sets RUN_DIR for phase 1: the recovery in progress, or a new one if the latest got as far as phase 4.
 select_run_to_prepare() {
   local state
@@ -89,12 +90,14 @@ is_start_interrupted() {
 
 has_finished_start() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
 
+# Requires that no rollback was interrupted on this host.
 require_no_partial_rollback() {
   if is_in_state rolling-back; then
     die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
   fi
 }
 
+# Requires that no other recovery is unfinished on this host.
 # What another recovery has set aside here may be the only complete data.
 require_no_unfinished_recovery() {
   local directory host command='bash recover.sh'
@@ -170,8 +173,8 @@ close_gate() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
 
 get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
-# Requires the cluster that this plan restored, and sets RECOVERY_ID and RUN_DIR from what phase 4 published.
-# Reading it also proves that the cluster accepts this host's certificate and password.
+# Requires that etcd answers, accepts this host's certificate and password, and was restored by this plan. Sets
+# RECOVERY_ID and RUN_DIR from what phase 4 published.
 require_restored_cluster() {
   local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"

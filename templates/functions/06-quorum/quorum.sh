@@ -9,7 +9,8 @@ assess_survey() {
   IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
 }
 
-# Returns only if there is no leader and too few voters can run to elect one. require_fencing completes the proof.
+# Requires that no server has a leader, and that too few voting members can run to elect one. require_fencing completes
+# the proof.
 # The source is `local` if this host's own data is to be restored.
 require_quorum_lost() {
   local source="$1"
@@ -62,7 +63,8 @@ require_no_new_leader() {
   fi
 }
 
-# Repeats the proof before each of phases 2 to 4, because a fenced host may have come back.
+# Requires that the other servers still have no leader and no majority, and that none has newer data. Each of phases 2
+# to 4 repeats this proof, because a fenced host may have come back.
 require_no_other_cluster() {
   local revision
   require_silent_former_addresses
@@ -74,6 +76,7 @@ require_no_other_cluster() {
   fi
 }
 
+# Requires that the other servers still have no leader and no majority, judging by a shorter wait.
 # For a phase that shows the restored data to no other host. Databases are down meanwhile, so this does not wait for a
 # lost packet to be sent again. Phase 4 does, before it starts anything.
 require_no_other_cluster_quickly() { connect_seconds=0.3 require_no_other_cluster; }
@@ -117,6 +120,7 @@ require_known_server() {
   fi
 }
 
+# Requires that --fenced names only other servers.
 # A backup may name voters that the inventory does not.
 require_valid_fenced_option() {
   local backup_voters="$1"
@@ -129,7 +133,7 @@ require_valid_fenced_option() {
   done
 }
 
-# Silence proves nothing, so the operator confirms that each unreachable server is off.
+# Requires that the operator confirms that each unreachable server is off. Silence proves nothing.
 require_fencing() {
   local source="$1"
   local unreachable host machine typed

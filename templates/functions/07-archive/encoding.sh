@@ -16,6 +16,7 @@ get_backup_format() {
   esac
 }
 
+# Requires that a key given with --identity is not empty.
 # Copies the key that --identity names into memory, because a pipe can be read only once.
 load_identity() {
   local identity="${OPTIONS[--identity]:-}"

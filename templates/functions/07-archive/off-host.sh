@@ -46,6 +46,7 @@ get_target_problem() {
   fi
 }
 
+# Requires that each destination for backups is off this host, and that its program is installed.
 require_off_host_target() {
   local program="$1" target="$2"
   local problem login

@@ -1,3 +1,4 @@
+# Requires that this machine is in the recovery host's Swarm, or has a token to join it.
 # Finds out whether this machine is in the recovery host's Swarm, and sets SWARM_MEMBERSHIP to member, foreign or
 # none. If it has to join, this also reads the join token for the given role.
 assess_swarm_membership() {

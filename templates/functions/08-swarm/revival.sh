@@ -1,3 +1,5 @@
+# Requires that this machine manages a Swarm that has a leader or can be revived, and that no other recovery has marked,
+# or else has a stack file to create one.
 # Decides how this machine gets a Swarm with a leader, and sets SWARM_ACTION to keep, revive, create or replace.
 assess_swarm() {
   local node_state
@@ -67,6 +69,7 @@ get_swarm_action() {
   fi
 }
 
+# Requires that the Swarm has kept its quorum since phase 1.
 # A lost manager that returns to the revived Swarm is a manager again, so losing it again can cost the quorum.
 require_swarm_quorum() {
   local counts reachable others
@@ -170,6 +173,7 @@ close_manager_connections() {
   run ss --kill --tcp state established "sport = :${port}" || true
 }
 
+# Requires that Docker's overlay networking is not down.
 # A revival sometimes leaves Docker without its network agent, for good (moby/moby#36860). The Control Plane uses the
 # host's network and works, but the databases on this host are cut off from all others.
 require_overlay_networking() {

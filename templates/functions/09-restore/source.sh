@@ -1,4 +1,6 @@
-# The phase 1 checks that also hold on a healthy cluster, on the credentials in a data directory or an opened backup.
+# Requires that this host has etcd's tools, valid credentials and certificates, data that can be renamed, free loopback
+# ports, and the service that the inventory describes. These phase 1 checks also hold on a healthy cluster. The
+# credentials are in a data directory or an opened backup.
 require_recoverable_host() {
   local directory="${1:-${DATA_DIR}}"
   local version
@@ -18,6 +20,8 @@ require_recoverable_host() {
   fi
 }
 
+# Requires that there is data or a backup to restore, with the inventory's checksum if it gives one, and that a second
+# attempt restores the same.
 # Decides what to restore, given the inventory's choice. Sets BACKUP_FILE, CREDENTIALS_DIR and SOURCE:
 #   local      this host's etcd/, or BACKUP_FILE if there is one and it is newer
 #   backup     BACKUP_FILE
@@ -126,6 +130,8 @@ load_backup() {
   fi
 }
 
+# Requires that the data to restore is intact and fits on the disk, and that no server that answers has a higher
+# revision.
 require_usable_source() {
   if [[ -n "${BACKUP_FILE}" ]]; then require_room_to_restore; fi
   if [[ "${SOURCE}" == 'backup' ]]; then
@@ -160,6 +166,7 @@ require_backup_voters_fenced() {
   done
 }
 
+# Requires that this host's etcd data is complete and belongs to this cluster, and that there is room to restore it.
 require_local_data() {
   local fingerprint
   if ! compgen -G 'etcd/member/wal/*.wal' >/dev/null; then die_with_backups 'etcd/ has no write-ahead log'; fi

@@ -1,6 +1,7 @@
 # What a host needs when it, or the recovery host, has a new address.
 
-# Another host may have moved to this address, or have been added at it.
+# Requires that a host that has moved does not have the address of another. Another host may have moved to this address,
+# or have been added at it.
 require_free_address() {
   local owner
   if ! has_moved "${HOST}"; then return 0; fi

@@ -1,5 +1,6 @@
 # Rows are read and written by a script of their own, which the removal, the addition and verification start.
 
+# Requires that the options for row repair name only databases that exist.
 # A misspelled database would leave its rows as they are, without a word.
 require_valid_repair_options() {
   local flag choices choice

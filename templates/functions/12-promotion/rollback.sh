@@ -21,6 +21,7 @@ select_outdated_instances() {
   fi
 }
 
+# Requires that each instance that the original data could promote wrongly can be stopped, or is confirmed as stopped.
 require_stoppable_instances() {
   local scope instance host
   if [[ -z "${OUTDATED}" ]]; then return 0; fi

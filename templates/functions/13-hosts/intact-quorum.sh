@@ -1,7 +1,8 @@
 # Replaces a host of a cluster that has kept its quorum. Phases 1 to 4 are not needed then, but the later scripts
 # look for the announcement that phase 4 makes.
 
-# Like require_restored_cluster, but also accepts a cluster that this plan has not restored, and sets IS_UNANNOUNCED.
+# Requires that the cluster has quorum, is not divided, and has no unfinished recovery. Unlike require_restored_cluster,
+# it also accepts a cluster that this plan has not restored, and sets IS_UNANNOUNCED.
 require_cluster_with_quorum() {
   local published
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"

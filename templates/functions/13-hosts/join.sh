@@ -1,3 +1,4 @@
+# Requires that no rollback was interrupted on this host.
 # Sets RUN_DIR on a host that cannot log in to ask which recovery this is: an unfinished attempt, or a new one.
 select_run_to_join() {
   select_latest_run
@@ -15,6 +16,7 @@ has_joined() {
   [[ "${api_state}" == 'serving' ]]
 }
 
+# Requires that the cluster no longer has an entry for the joining host.
 require_unregistered() {
   local host="$1"
   if is_registered "${host}"; then

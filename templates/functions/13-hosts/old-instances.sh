@@ -1,6 +1,7 @@
 # A removed host's instances belong to nodes that have been dropped. The Control Plane would start a node that is added
 # again on whatever it finds in the same directory, instead of copying it.
 
+# Requires that no directory of a dropped database instance is a mount point.
 require_movable_instances() {
   local directories directory
   directories=$(list_instance_directories)

@@ -1,5 +1,6 @@
 # Removes a permanently lost host from its databases and from the cluster.
 
+# Requires that the host to be removed is down, both by its ports and as the cluster sees it.
 # The API also removes a host that is running, so this is checked here: at first, and again before each removal.
 require_hosts_down() {
   local hosts="$1"
@@ -23,6 +24,7 @@ require_hosts_down() {
   done
 }
 
+# Requires that every other host that is declared lost is down too.
 # A host that has been removed already loses nothing by this run, and may be joining again.
 require_other_hosts_down() {
   local subject="$1" lost_hosts="$2"
@@ -72,6 +74,8 @@ select_lost_hosts() {
     <<<"${HOST_ENTRIES}"
 }
 
+# Requires that each database can drop its lost instances and has comparable survivors, and that an option names any
+# database that would be deleted.
 # Finds the databases that have anything on the lost hosts, and checks all of their updates before the first one is
 # sent. Sets REMOVALS to those with a surviving node, and DELETIONS to the rest.
 plan_removals() {
@@ -199,6 +203,7 @@ wait_for_primaries() {
   fi
 }
 
+# Requires that each database that removing the host would update can be updated.
 # Since Control Plane 1.0, removing a host updates every database that can be modified, and so waits for all their hosts.
 require_removable_host() {
   local lost_hosts="$1"

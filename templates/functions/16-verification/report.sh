@@ -100,6 +100,7 @@ save_repair_notes() {
   for key in ${keys}; do run etcdctl_timed del "plan-recovery/repairs/${key}"; done
 }
 
+# Requires that every database has been verified as healthy.
 require_healthy_databases() {
   local broken unverified unfinished
   broken=$(jq -sr 'map(select(.problems != []).id) | join(", ")' <<<"${DATABASE_ROWS}")

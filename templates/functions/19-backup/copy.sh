@@ -19,6 +19,7 @@ encrypt_backup() {
   remove_partial_backup
 }
 
+# Requires that age can encrypt to the inventory's recipients.
 require_valid_recipients() {
   local error
   require_commands age

@@ -1,6 +1,6 @@
 # Writing backups. An archive is built in snapshots/.partial, and gets its name once it is verified and on disk.
 
-# Points etcdctl at this host's member. Without a leader, nobody can log in to it.
+# Requires that this host's etcd member has a leader. Without one, nobody can log in. Points etcdctl at that member.
 require_live_etcd() {
   export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
   if ! poll_until 5 'an etcd leader' yes probe_leader "${ETCDCTL_ENDPOINTS}"; then
@@ -31,6 +31,7 @@ require_backup_space() {
   fi
 }
 
+# Requires that the disk has room for another backup.
 # What an interrupted backup has left may be all that fills the disk, so create_backup checks after removing it.
 require_room_for_backup() {
   require_backup_disk
@@ -41,7 +42,8 @@ require_backup_disk() {
   require_responding "${DATA_DIR}/plan-recovery/snapshots" 'start its server, then run this script again'
 }
 
-# Keeps other backups and rehearsals out. On a host's very first backup, there is nothing to lock yet.
+# Requires that no other backup or rehearsal is running here. Keeps them out from now on. On a host's very first backup,
+# there is nothing to lock yet.
 lock_backups() {
   if [[ -n "${BACKUP_LOCK_FD:-}" || ! -d plan-recovery ]]; then return; fi
   exec {BACKUP_LOCK_FD}<plan-recovery

@@ -1,5 +1,6 @@
 # The rehearsal: restore the newest archive in a directory of its own, and compare it with the running cluster.
 
+# Requires that no other backup or rehearsal is running here, and that the disk for backups responds.
 # From here on, any failure is recorded. Otherwise watch.sh would keep reporting the last success.
 begin_rehearsal() {
   lock_backups
@@ -28,6 +29,7 @@ fail_rehearsal() {
 
 remove_rehearsal_data() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/snapshot.db"; }
 
+# Requires that every voting member is a server of the inventory.
 require_known_voters() {
   local voters voter
   if ! voters=$(get_known_voters "${PEER_URL}"); then

@@ -1,5 +1,6 @@
 # The systemd timers for backups and rehearsals. Their units and their directory share one name.
 
+# Requires that one of /usr/local/lib, /opt and /var/lib is writable.
 # Prints the directory for the installed scripts. On an immutable operating system, all of /usr is read-only.
 get_install_directory() {
   local name="$1"
@@ -14,12 +15,14 @@ get_install_directory() {
   die 78 '/usr/local/lib, /opt and /var/lib are all read-only' 'use the cron lines in RUNBOOK.md'
 }
 
+# Requires that /etc/systemd/system is writable.
 require_writable_unit_directory() {
   local existing
   existing=$(get_existing_parent /etc/systemd/system)
   if [[ ! -w "${existing}" ]]; then die 78 '/etc/systemd/system is read-only' 'use the cron lines in RUNBOOK.md'; fi
 }
 
+# Requires that the bundle has this host's backup, rehearsal and monitoring scripts.
 require_timer_scripts() {
   local script
   for script in "${SELF%/*}/"{snapshot,rehearse}"-on-${HOST}.sh" "${SELF%/*}/watch.sh"; do

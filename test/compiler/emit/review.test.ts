@@ -2,9 +2,12 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { parseFunctions } from '../../../compiler/bash/functions.ts';
 import { emitBundle } from '../../../compiler/bundle/bundle.ts';
+import { readChangeList } from '../../../compiler/emit/changes/list.ts';
 import { memoize } from '../../../compiler/emit/memoize.ts';
 import { stripValues } from '../../../compiler/emit/parts.ts';
+import { mergeChanges } from '../../../compiler/emit/review/part-changes.ts';
 import { findUsualFunctions } from '../../../compiler/emit/review/paths.ts';
+import { describeParts, getPartOf } from '../../../compiler/emit/review/review-parts.ts';
 import { locateSections } from '../../../compiler/emit/review/sections.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';
 import { parseInventory } from '../../../compiler/inventory/parse.ts';
@@ -38,12 +41,21 @@ test('every change links to its declaration', () => {
   }
 });
 
-const listFunctionLinks = (text: string) => [...text.matchAll(/\[`(\w+)`\]\((\S+)#\1\)/gu)];
+/** The functions in the panels of REVIEW.html whose titles match. */
+function listShownFunctions(html: string, title: RegExp): readonly string[] {
+  return html
+    .split('<section ')
+    .filter((panel) => title.test(/<strong>(\d+\. .*?)</u.exec(panel)?.[1] ?? ''))
+    .flatMap((panel) => panel.match(/(?<=<pre id="_)\w+/gu) ?? []);
+}
 
-test('every shared function is listed once, and links to a script that has it', () => {
-  const links = listFunctionLinks(sheet);
-  expect(links.length).toBeGreaterThan(200);
-  expect(links.filter(([, name, path]) => findFunction(path, name) === undefined)).toEqual([]);
+const getPart = (title: string) =>
+  sheet.split('\n## ').find((section) => section.startsWith(`${title}\n`)) ?? '';
+
+test('every shared function is shown once, and every link to one leads to a script that has it', () => {
+  const links = [...sheet.matchAll(/\]\((\S+\.sh)#(?!runtime)(\w+)\)/gu)];
+  expect(links.length).toBeGreaterThan(100);
+  expect(links.filter(([, path, name]) => findFunction(path, name) === undefined)).toEqual([]);
   const shared = files.flatMap(({ path, text }) =>
     path.endsWith('.sh')
       ? (text
@@ -52,19 +64,49 @@ test('every shared function is listed once, and links to a script that has it', 
           ?.match(/^\w+(?=\(\) )/gmu) ?? [])
       : [],
   );
-  expect(links.map(([, name]) => name).sort()).toEqual([...new Set(shared)].sort());
+  expect([...listShownFunctions(textOf('REVIEW.html'), /./u)].sort()).toEqual(
+    [...new Set(shared)].sort(),
+  );
 });
 
-test('the code of the usual recovery comes first, without what only a rare path reaches', () => {
-  const [usual, remaining] = sheet
-    .split('\n## The remaining code\n')
-    .map((part) => listFunctionLinks(part).map(([, name]) => name));
-  expect(usual).toEqual(
-    expect.arrayContaining(['require_quorum_lost', 'revive_swarm', 'hold_promotions']),
+test.each([
+  [/quorum, on the usual path/u, ['require_quorum_lost', 'revive_swarm', 'hold_promotions']],
+  [/quorum, on rarer paths/u, ['create_swarm', 'apply_new_address', 'load_backup']],
+  [/row repair/u, ['change_nodes']],
+  [/backups and monitoring/u, ['prune_backups']],
+])('the code of %s has %j', (title, names) => {
+  expect(listShownFunctions(textOf('REVIEW.html'), title)).toEqual(expect.arrayContaining(names));
+});
+
+test('the overview gives the sum of the lines that each part lists, and each part is signed alone', () => {
+  const rows = [...sheet.matchAll(/^\| \[(.+?)\].*\| (.+) \|$/gmu)];
+  const sum = (numbers: readonly string[] | null) =>
+    (numbers ?? []).reduce((total, each) => total + Number(each.replace(',', '')), 0);
+  expect(rows).toHaveLength(7);
+  for (const [, title = '', lines = ''] of rows) {
+    expect(sum(getPart(title).match(/\d+(?= lines)/gu))).toBe(sum(lines.match(/\d[\d,]*\d/gu)));
+    expect(getPart(title)).toContain(`**${title}.** Reviewed by:`);
+  }
+});
+
+test('the overview counts the changes of the usual recovery', () => {
+  const usual = getPart('Restoring quorum').split('\n### ')[1] ?? '';
+  const [all, irreversible] = [/^ *- (?!If )/gmu, /^ *- \*\*!/gmu].map(
+    (item) => usual.match(item)?.length,
   );
-  expect(remaining).toEqual(
-    expect.arrayContaining(['create_swarm', 'apply_new_address', 'load_backup', 'prune_backups']),
-  );
+  expect(sheet).toContain(`**${all} changes, ${irreversible} of them irreversible**`);
+});
+
+test('a part lists every change of its scripts', () => {
+  const parts = buildPlans(inventoryOf(lost)).flatMap(describeParts);
+  const missing = files.flatMap(({ path, text }) => {
+    const part = parts.find(({ name }) => name === getPartOf(path));
+    const listed = getPart(part?.title ?? '');
+    return (path.endsWith('.sh') ? (readChangeList(text) ?? []) : []).filter(
+      ({ place }) => !listed.includes(`#${place.replace(':', '-')})`),
+    );
+  });
+  expect(missing).toEqual([]);
 });
 
 test('what a total loss needs is part of its usual recovery', () => {
@@ -74,10 +116,9 @@ test('what a total loss needs is part of its usual recovery', () => {
   );
   const plans = buildPlans(unwrap(parseInventory(text, 'total-loss')).inventory);
   const review = [...emitBundle(plans, null, loadTemplates())].find(
-    ({ path }) => path === 'REVIEW.md',
+    ({ path }) => path === 'REVIEW.html',
   );
-  const [usual = ''] = review?.text.split('\n## The remaining code\n') ?? [];
-  expect(listFunctionLinks(usual).map(([, name]) => name)).toEqual(
+  expect(listShownFunctions(review?.text ?? '', /on the usual path/u)).toEqual(
     expect.arrayContaining(['load_backup', 'require_stack_source', 'create_swarm']),
   );
 });
@@ -91,27 +132,39 @@ test('the test of a rare branch is on the usual path, and the branch is not', ()
   ]);
 });
 
-test('a promotion is listed for the first script that makes it, and the others refer to it', () => {
-  const [usual = ''] = sheet.split('\n## Questions');
-  expect(usual.match(/`etcdctl txn`.*promotes it/gu)).toHaveLength(1);
-  expect(usual).toContain(
-    'has replicas: the same changes as in `04-start-on-s-1.sh`, including those marked **!**',
-  );
+test.each([
+  [
+    [
+      ['a', 'b'],
+      ['c', 'b'],
+    ],
+    'b',
+  ],
+  [[['a', 'b'], ['c']], 'b; or if c'],
+  [[['a'], []], ''],
+  [[['a', 'b']], 'a, and b'],
+])('a change that is made under %j is listed once, under "%s"', (paths, condition) => {
+  const changes = paths.map((texts, index) => ({
+    path: 'a.sh',
+    command: index === 0 ? 'rm $file' : 'rm <file>',
+    note: '',
+    isIrreversible: false,
+    place: 'remove:1',
+    line: 1,
+    step: { name: 'remove', conditions: [] },
+    conditions: texts.map((text) => ({ text, isRare: true })),
+  }));
+  expect(mergeChanges(changes)).toMatchObject([{ condition }]);
 });
 
-test('checks and steps are shown in words, and every step says whether it can be undone', () => {
-  expect(sheet).toMatch(/^- \[Require quorum lost\]\(\S+\)\n {2}- \S/mu);
+test('a check is shown by its sentence, and a step says if it cannot be undone', () => {
+  expect(sheet).toContain(
+    '- [the operator confirms that each unreachable server is off](01-prepare-on-s-1.sh#require_fencing) (prepare)',
+  );
   expect(sheet).toContain(
     '1. If the Swarm has no leader: Revive the Swarm with s-1 as its only manager. **Cannot be undone.**',
   );
-  expect(sheet).toContain('1. Stop control-plane\\_s-1. *Can be undone.*');
-  const steps = sheet.match(/^1\. .*/gmu) ?? [];
-  expect(steps.length).toBeGreaterThan(50);
-  expect(
-    steps.filter(
-      (step) => !/\*(?:Nothing to undo|Can be undone|Cannot be undone.*)\.\*+$/u.test(step),
-    ),
-  ).toEqual([]);
+  expect(sheet).toContain('1. Stop control-plane\\_s-1.\n');
 });
 
 test('a new line in a function changes only a few other lines of the bundle', () => {
@@ -132,7 +185,7 @@ test('a new line in a function changes only a few other lines of the bundle', ()
 test.each([/etcdctl put [^`]*\/databases\//u, /docker swarm leave --force/u, /docker kill/u])(
   'the owner is asked about %s',
   (command) => {
-    expect(/^## Questions.*?^## /msu.exec(sheet)?.[0]).toMatch(command);
+    expect(sheet.match(/^### Questions.*?^### /gmsu)?.join()).toMatch(command);
   },
 );
 

@@ -222,7 +222,7 @@ test.each([lost, { servers: ['-', '-'] }] as const)(
       .find(({ path }) => path === 'REVIEW.md')
       ?.text.match(/(?<=^- \[ \] \[`)[^`]+/gmu);
     expect(rows).toContain('recover.sh');
-    expect(result?.readingList.map(({ paths }) => paths[0])).toEqual(rows);
+    expect(result?.readingList.map(({ paths }) => paths[0]).sort()).toEqual(rows?.sort());
   },
 );
 

@@ -80,6 +80,7 @@ probe_swarm_leader() {
   if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
 }
 
+# Requires that the Swarm has a leader.
 require_swarm_leader() {
   if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
     die 75 'the Swarm has no leader, or Docker does not answer' \

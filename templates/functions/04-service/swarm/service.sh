@@ -21,7 +21,8 @@ get_stop_command() {
 
 get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
 
-# Requires the inventory's data directory and ports: on other ports, a healthy cluster looks like a lost one.
+# Requires that the Control Plane's service has the inventory's data directory and ports. On other ports, a healthy
+# cluster looks like a lost one.
 require_service_as_planned() {
   local container sources environment config
   container=$(get_latest_container)
@@ -168,7 +169,7 @@ probe_returning_service() {
   if [[ "${node_state}" == 'error' ]]; then echo 'swarm error'; else echo 'no container'; fi
 }
 
-# A rollback on a returning host must be able to keep its Control Plane stopped, by the gate or by scaling it down.
+# Requires that a returning host can keep its Control Plane stopped, by the gate or by scaling it down.
 require_stoppable_service() {
   local leader state gated
   leader=$(probe_swarm_leader)

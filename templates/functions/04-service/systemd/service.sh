@@ -15,6 +15,8 @@ get_start_command() {
   echo "rm -f ${drop_in} && systemctl daemon-reload && systemctl start ${SERVICE}"
 }
 
+# Requires that systemd can load the Control Plane's unit, that its configuration matches the inventory, and that the
+# Postgres packages are installed.
 # The credentials are in the data directory or in an opened backup, which also has a configuration.
 require_service_as_planned() {
   local credentials_dir="$1"

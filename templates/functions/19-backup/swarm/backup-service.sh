@@ -112,6 +112,7 @@ require_service_in_backup() {
   report_new_swarm_settings
 }
 
+# Requires that a Swarm manager could revive its Swarm, which autolock prevents.
 # A worker revives nothing: it would create a new Swarm from the stack file.
 require_revivable_swarm() {
   local role

@@ -1,0 +1,45 @@
+// Lists each change of a part once, however many of its scripts and paths make it.
+
+import type { Change } from '../changes/list.ts';
+
+interface ScriptChange extends Change {
+  readonly path: string;
+}
+
+/** A change that is made in several situations keeps its first script, and a condition that covers all of them. */
+export function mergeChanges(changes: readonly ScriptChange[]) {
+  const merged = [...groupBy(changes, identify).values()].map((occurrences) => ({
+    ...occurrences[0],
+    condition: mergeConditions(occurrences),
+  }));
+  // The changes without a condition come first.
+  const groups = groupBy(merged, ({ condition }) => condition);
+  return [...groups.values()].flat().sort((a, b) => Number(!!a.condition) - Number(!!b.condition));
+}
+
+/** Callers differ in whether a dry run knows a value, `$name`, or only the step does, `<name>`. */
+export function identify({ place, command }: Pick<Change, 'place' | 'command'>): string {
+  return `${place} ${command.replace(/\$([a-z]\w*)/gu, '<$1>')}`;
+}
+
+/** The conditions that all occurrences share, or else the innermost one of each. */
+function mergeConditions(occurrences: readonly Change[]): string {
+  const paths = occurrences.map(({ step, conditions }) => [
+    ...new Set([...step.conditions, ...conditions].map(({ text }) => text)),
+  ]);
+  const shared = paths[0]?.filter((text) => paths.every((path) => path.includes(text))) ?? [];
+  if (shared.length > 0) return shared.join(', and ');
+  if (paths.some((path) => path.length === 0)) return '';
+  return [...new Set(paths.map((path) => path.at(-1)))].join('; or if ');
+}
+
+/** Node 20 has no Map.groupBy. */
+function groupBy<Item>(items: readonly Item[], getKey: (item: Item) => string) {
+  const groups = new Map<string, [Item, ...Item[]]>();
+  for (const item of items) {
+    const group = groups.get(getKey(item));
+    if (group === undefined) groups.set(getKey(item), [item]);
+    else group.push(item);
+  }
+  return groups;
+}

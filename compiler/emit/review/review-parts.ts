@@ -1,0 +1,132 @@
+// The parts of a review, each of which can be signed alone, and what each may do in plain words.
+// test/compiler/emit/review-overview.test.ts compares these words with the changes that the scripts declare.
+
+import type { Plan, Role } from '../../plan/ir.ts';
+import { actions } from '../../plan/names.ts';
+
+type PartName = 'quorum' | 'promotion' | 'repair' | 'hosts' | 'nodes' | 'rollback' | 'backups';
+
+export interface ReviewPart {
+  readonly name: PartName;
+  readonly title: string;
+  readonly etcd: string;
+  readonly hosts: string;
+  readonly data: string;
+  readonly irreversible: string;
+}
+
+const partOfRole: Readonly<Record<Role, PartName>> = {
+  prepare: 'quorum',
+  restore: 'quorum',
+  rewrite: 'quorum',
+  start: 'quorum',
+  reattach: 'quorum',
+  'client-swarm': 'quorum',
+  'client-restart': 'quorum',
+  clients: 'quorum',
+  verify: 'quorum',
+  promote: 'promotion',
+  repair: 'repair',
+  remove: 'hosts',
+  join: 'hosts',
+  'client-clear': 'hosts',
+  'client-join': 'hosts',
+  're-add': 'nodes',
+  undo: 'rollback',
+  snapshot: 'backups',
+  rehearse: 'backups',
+  'install-timer': 'backups',
+};
+
+/** The longest action comes first, because `start` is a prefix of `start-clients`. */
+const roles = (Object.keys(actions) as Role[]).sort(
+  (a, b) => actions[b].length - actions[a].length,
+);
+
+/** Goes by the name, because a pre-incident bundle has the scripts of several plans. A utility has no role. */
+export function findRole(path: string): Role | undefined {
+  const name = path.replace(/^(?:.*\/)?(?:\d+-)?/u, '');
+  return roles.find((role) => name.startsWith(`${actions[role]}-`));
+}
+
+export function isRecoverScript(path: string): boolean {
+  return /(?:^|\/)recover\.sh$/u.test(path);
+}
+
+/** Except for recover.sh, the utilities set up, watch or diagnose. */
+export function getPartOf(path: string): PartName {
+  const role = findRole(path);
+  if (role !== undefined) return partOfRole[role];
+  return isRecoverScript(path) ? 'quorum' : 'backups';
+}
+
+/** In reading order. The words are Markdown, and contain no value of the inventory. */
+export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[] {
+  const swarm = cluster.orchestrator === 'swarm';
+  const repairsRows = recovery.repairRows !== false;
+  const onSwarm = (words: string) => (swarm ? words : '');
+  const queries = swarm ? 'Runs short-lived containers for queries.' : 'Nothing.';
+  return [
+    {
+      name: 'quorum',
+      title: 'Restoring quorum',
+      etcd: "Replaces its data with a snapshot, and keeps the old data. Resets the members. Holds Patroni's leader keys, suspends the logins of lost instances, and adds its own keys.",
+      hosts: `Kills and restarts the Control Plane, and edits configuration files.${onSwarm(' May revive or rebuild the Swarm, which restarts every container on the recovery host. Runs short-lived containers.')}`,
+      data: 'Changes no row. Databases may be down or read-only meanwhile. Writes markers to the WAL, to test replication and archiving.',
+      irreversible: `${onSwarm('Reviving, creating or leaving a Swarm, and removing its old nodes. ')}Once etcd has started, a rollback loses its writes.`,
+    },
+    {
+      name: 'promotion',
+      title: 'Promotion',
+      etcd: "Hands Patroni's leader key to the most advanced instance. Suspends and restores logins, and adds its own keys.",
+      hosts: `May restart Postgres, and set aside the data of an instance that has diverged. ${swarm ? 'Runs short-lived containers.' : 'Edits its configuration if a host has moved.'}`,
+      data: 'Changes no row, but may pause writes and skip sequence values. Recreates replication slots, and ends their sessions.',
+      irreversible:
+        'The promotion, dropped slots, skipped sequence values, and where a subscription resumes.',
+    },
+    {
+      name: 'repair',
+      title: 'Row repair',
+      etcd: 'Only its own keys.',
+      hosts: queries,
+      data: repairsRows
+        ? '**Inserts, updates and deletes rows** that a node has missed, or that you approve. Reads whole tables, may lock them, and adds its own schemas.'
+        : 'Changes no row, because the inventory forbids it. Reads whole tables, and adds its own schema while it compares them.',
+      irreversible: repairsRows
+        ? 'Nothing: `--undo` restores each row that has not changed since.'
+        : 'Nothing.',
+    },
+    {
+      name: 'hosts',
+      title: 'Replacing hosts',
+      etcd: "Removes and adds members, and deletes logins and leader keys. Edits the Control Plane's internal keys, and its own keys.",
+      hosts: `Kills and starts the Control Plane, edits configuration files, and sets old data aside.${onSwarm(' Changes Swarm nodes, and runs short-lived containers.')}`,
+      data: "**Drops a lost host's database nodes**, with any rows that only they had. **Deletes a database** if you name it. May pause writes and rename slots.",
+      irreversible: `Removed hosts, logins${onSwarm(', Swarm nodes')}, database nodes, databases and slots. A cancelled task.`,
+    },
+    {
+      name: 'nodes',
+      title: 'Rebuilding database nodes',
+      etcd: "Edits the Control Plane's internal keys, and its own keys. Deletes the logins and leader keys of dropped nodes.",
+      hosts: `Has the Control Plane create, restart and delete database instances.${onSwarm(' Runs short-lived containers.')}`,
+      data: "Copies or restores a node, and sets its sequences, grants and slots. Edits Spock's catalogs, and may pause writes. **Drops a node** that is lost or named. **Deletes a database** if you name it.",
+      irreversible: 'Removed logins, database nodes, databases and slots. A cancelled task.',
+    },
+    {
+      name: 'rollback',
+      title: 'Rollback',
+      etcd: 'Puts the original data back, and keeps the restored data.',
+      hosts: 'Kills the Control Plane, puts its configuration back, and leaves it stopped.',
+      data: 'Changes no row. Stops any Postgres that could be promoted wrongly.',
+      irreversible: 'The cluster loses what was written to etcd since the restore.',
+    },
+    {
+      name: 'backups',
+      title: 'Backups and monitoring',
+      etcd: 'Saves snapshots, and adds its own keys.',
+      hosts: `Installs timers${swarm ? '' : ' and a start guard'}. Writes and copies backups, which hold the CA key.${onSwarm(' Runs short-lived containers.')}`,
+      data: 'Changes no row.',
+      irreversible: 'Deleting expired backups.',
+    },
+  ];
+}

@@ -1,0 +1,57 @@
+// Puts the steps of a script into words. They are read from its code, so they cannot drift.
+
+import type { Word } from 'unbash';
+import { type Change, readChangeList } from '../changes/list.ts';
+import { evaluateWord, expandText, type Scope } from '../changes/scope.ts';
+import type { Constants } from '../scripts/constants.ts';
+import { type Functions, indexFunctions, listCommands } from './paths.ts';
+import { locateSections } from './sections.ts';
+
+interface Step {
+  readonly title: string;
+  /** Empty if there is none. */
+  readonly condition: string;
+  readonly changes: readonly Change[];
+}
+
+export function listSteps(script: string, constants: Constants): readonly Step[] {
+  const functions = indexFunctions(locateSections(script));
+  const scope = { constants, parameters: [], variables: new Map(), isApply: false };
+  return listStepsOf('apply', functions, scope, readChangeList(script) ?? []);
+}
+
+function listStepsOf(
+  name: string,
+  functions: Functions,
+  scope: Scope,
+  listed: readonly Change[],
+): readonly Step[] {
+  return listCommands(name, functions).flatMap(
+    ({ program, operands: [title, ...command], conditions }) => {
+      if (program !== 'step') {
+        const hasSteps = program !== name && /\bstep ['"]/u.test(functions.get(program) ?? '');
+        return hasSteps ? listStepsOf(program, functions, scope, listed) : [];
+      }
+      return {
+        title: toText(title, scope).replace(/^(?:\d\.\d[a-f]?,? )+/u, ''),
+        condition: conditions.map(({ text }) => expandText(text, scope) ?? text).join(', and '),
+        changes: listed.filter(({ step }) => command.some(({ text }) => text === step.name)),
+      };
+    },
+  );
+}
+
+function toText(word: Word | undefined, scope: Scope): string {
+  return (word && evaluateWord(word, scope))?.join(' ') ?? '';
+}
+
+/** Warns that a step with these changes cannot be undone. Empty if it can. */
+export function describeIrreversibleStep(changes: readonly Change[]): string {
+  const conditions = changes
+    .filter(({ isIrreversible }) => isIrreversible)
+    .map((change) => change.conditions.map(({ text }) => text).join(', and '));
+  if (conditions.length === 0) return '';
+  return conditions.includes('')
+    ? 'Cannot be undone'
+    : `Cannot be undone if ${[...new Set(conditions)].join('; or if ')}`;
+}

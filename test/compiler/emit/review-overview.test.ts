@@ -1,0 +1,136 @@
+// The table at the top of the review is written by hand. These tests compare it with what the scripts declare.
+
+import { readFileSync } from 'node:fs';
+import { describe, expect, test } from 'vitest';
+import { type Change, readChangeList } from '../../../compiler/emit/changes/list.ts';
+import { listChecks } from '../../../compiler/emit/review/checks.ts';
+import { indexFunctions } from '../../../compiler/emit/review/paths.ts';
+import { describeParts, getPartOf } from '../../../compiler/emit/review/review-parts.ts';
+import { locateSections } from '../../../compiler/emit/review/sections.ts';
+import { createScriptEmitter } from '../../../compiler/emit/scripts/script.ts';
+import { loadTemplates } from '../../../compiler/emit/templates.ts';
+import { parseInventory } from '../../../compiler/inventory/parse.ts';
+import { buildPlans } from '../../../compiler/pipeline/compile.ts';
+import { unwrap } from '../../tools/unwrap.ts';
+
+type Rule = readonly [change: RegExp, column: 'etcd' | 'hosts' | 'data', words: RegExp];
+
+/** The first rule that matches a change, with its note, says which words have to cover it. */
+const rules: readonly Rule[] = [
+  [/^etcdctl (put|del) (--prefix )?plan-recovery/u, 'etcd', /own keys/u],
+  [/\/patroni\//u, 'etcd', /leader key/u],
+  [/^etcdctl put <key root>/u, 'etcd', /internal keys/u],
+  [/^etcdctl user /u, 'etcd', /logins/u],
+  [/^etcdctl member |\/v1\/(hosts|cluster\/join)/u, 'etcd', /members/u],
+  [/^(etcd|etcdutl|etcdctl (snapshot|defrag|alarm)) /u, 'etcd', /snapshot/u],
+  [/^mv .*\betcd\b/u, 'etcd', /data|members/u],
+  [/^docker (run --rm|service \w+ .*plan-recovery-query)/u, 'hosts', /short-lived containers/u],
+  [
+    /^(docker (swarm|node|stack)|ss) (?!update --label-rm)|\/(swarm\/join|\S+\/create)/u,
+    'hosts',
+    /Swarm/u,
+  ],
+  [/^(docker|systemctl) kill /u, 'hosts', /Kills/u],
+  [/^docker service rm /u, 'data', /Deletes a database/u],
+  [/^DELETE \S+\/databases\//u, 'data', /Deletes a database/u],
+  [/remove_host=|deletes the half-added/u, 'data', /Drops a/u],
+  [/\/v1\/databases/u, 'data', /\bnodes?\b/u],
+  [/pg_dump/u, 'data', /Drops a/u],
+  [/^psql .*application rows|disables its triggers/u, 'data', /Inserts, updates and deletes rows/u],
+  [
+    /^psql .*(the rebuilt node|before it creates Spock|post_init)/u,
+    'data',
+    /Copies or restores a node/u,
+  ],
+  [
+    /^psql .*plan_(comparison|recovery|sandbox)\b/u,
+    'data',
+    /own schema|Copies or restores a node/u,
+  ],
+  [/^psql .*pg_terminate_backend.*its own session/u, 'data', /Reads whole tables/u],
+  [/^psql .*pg_terminate_backend/u, 'data', /sessions/u],
+  [/^psql .*(replication_slot|pg_replication_origin_advance)/u, 'data', /slots/u],
+  [/^psql .*setval/u, 'data', /sequence/u],
+  [/^psql .*(default_transaction_read_only|pg_reload_conf)/u, 'data', /pause writes/u],
+  [/^psql UPDATE spock\./u, 'data', /Spock's catalogs/u],
+  [/^psql COPY .* pg_service\.conf/u, 'hosts', /configuration|database instances/u],
+  // These leave every row as it is.
+  [
+    /^psql (CHECKPOINT|CREATE (TEMP|FUNCTION pg_temp)|.*(sync_event|emit_message|switch_wal|xact_id))/u,
+    'data',
+    /./u,
+  ],
+  [
+    /^(docker|systemctl|write|mv|rm|rsync|rclone|\{chown\S+) /u,
+    'hosts',
+    /Control Plane|Postgres|timers/u,
+  ],
+];
+
+const irreversibleRules: readonly (readonly [change: RegExp, words: RegExp])[] = [
+  [/^docker (swarm|node) /u, /Swarm/u],
+  [/^etcdctl txn/u, /promotion/u],
+  [/setval/u, /sequence/u],
+  [/pg_replication_origin_advance/u, /subscription/u],
+  [/pg_drop_replication_slot/u, /slots/u],
+  [/^etcdctl user delete/u, /logins/u],
+  [/^etcdctl member remove|\/v1\/hosts\//u, /hosts/u],
+  [/\/cancel/u, /cancelled task/u],
+  [/^DELETE \S+\/databases\/|^docker service rm /u, /databases/u],
+  [/remove_host=|half-added|drop the lost instances/u, /database nodes/u],
+  [/^rm \S.*\/snapshots\//u, /backups/u],
+];
+
+/** What these steps change is the work of the part Promotion. */
+const promotionSteps = ['release_promotion_holds', 'finish_promotions'];
+
+/** The checks of re-add that have no sentence yet. */
+const unexplained = [
+  'plan_lost_instance_removals',
+  'require_host_joined',
+  'require_safe_copies',
+  'select_databases',
+];
+
+const templates = loadTemplates();
+const spell = ({ command, note }: Change) => `${command} (${note})`;
+
+describe.each([
+  ['five-servers-and-clients', true],
+  ['systemd', true],
+  ['total-loss', false],
+])('%s, repairRows %s', (example, repairRows) => {
+  const file = new URL(`../../../generated/${example}/inventory.json`, import.meta.url);
+  const inventory = JSON.parse(readFileSync(file, 'utf8'));
+  const text = JSON.stringify({ ...inventory, recovery: { ...inventory.recovery, repairRows } });
+  const [plan] = buildPlans(unwrap(parseInventory(text, example)).inventory);
+  if (plan === undefined) throw new Error(`${example} has no plan`);
+  const scripts = plan.scripts.map(createScriptEmitter(plan, templates));
+
+  test.each(describeParts(plan))('the words for $title cover its changes', (part) => {
+    const changes = scripts
+      .filter(({ path }) => getPartOf(path) === part.name)
+      .flatMap(({ text }) => readChangeList(text) ?? [])
+      .filter(({ step }) => part.name !== 'quorum' || !promotionSteps.includes(step.name));
+    const uncovered = changes.map(spell).filter((change) => {
+      const rule = rules.find(([pattern]) => pattern.test(change));
+      return rule === undefined || !rule[2].test(part[rule[1]]);
+    });
+    const unmentioned = changes
+      .filter(({ isIrreversible }) => isIrreversible)
+      .map(spell)
+      .filter(
+        (change) =>
+          !irreversibleRules.find(([pattern]) => pattern.test(change))?.[1].test(part.irreversible),
+      );
+    expect([...new Set(uncovered)]).toEqual([]);
+    expect([...new Set(unmentioned)]).toEqual([]);
+  });
+
+  test('the comment of every preflight check begins with "Requires that ..."', () => {
+    const checks = scripts.flatMap(({ text }) => listChecks(indexFunctions(locateSections(text))));
+    const names = checks.filter(({ requirement }) => requirement === '').map(({ name }) => name);
+    expect(checks.length).toBeGreaterThan(100);
+    expect([...new Set(names)].filter((name) => !unexplained.includes(name))).toEqual([]);
+  });
+});
