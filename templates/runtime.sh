@@ -7,6 +7,7 @@ step() {
   local -a plan
   { IFS= read -r title && mapfile -t plan; } <<<"$1"
   shift
+  announce_part # the last step may have started another script
   log "== ${title}"
   # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
@@ -19,6 +20,16 @@ step() {
     for line in "${plan[@]}"; do info "  ${line}"; done
     "$@"
   fi
+}
+
+# Under recover.sh, names the part of the review that this script belongs to, unless it was the last to be named.
+announce_part() {
+  local last
+  if ! is_guided; then return 0; fi
+  last=$(sed -n 's/^Part: //p' /dev/fd/8 2>/dev/null | tail -n 1) || last=''
+  if [[ "${last}" == "${PART}" ]]; then return 0; fi
+  print_line "Part: ${PART}"
+  add_to_summary "Part: ${PART}"
 }
 
 # Logs and runs a command that changes something. Its output is shown only if it fails.
@@ -114,6 +125,7 @@ main() {
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
+  announce_part
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
   require_no_busybox
   require_commands flock

@@ -74,6 +74,7 @@ if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with s
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
 
+readonly PART='Restoring quorum'
 readonly HOST='host-1'
 declare ADDRESS='192.168.104.1'
 readonly MACHINE_ID=''
@@ -231,6 +232,7 @@ has_any_file() {
   return 1
 }
 
+# Requires that the data is writable, and has no symlink or mount point in it.
 # Data is set aside by renaming, which is atomic only within one writable file system.
 require_renamable_data() {
   local path obstacles
@@ -619,6 +621,7 @@ require_executable_tools() {
   fi
 }
 
+# Requires that the programs that the script calls are installed.
 require_commands() {
   local name
   for name in "$@"; do
@@ -626,7 +629,7 @@ require_commands() {
   done
 }
 
-# Requires version 3.6 of the named etcd tools: the Control Plane cannot read data that etcd 3.7 has opened.
+# Requires that etcd's tools are installed in version 3.6. The Control Plane cannot read data that etcd 3.7 has opened.
 require_etcd_tools() {
   local name argument version
   local fix='install etcd 3.6 from https://github.com/etcd-io/etcd/releases in /usr/local/bin'
@@ -665,6 +668,7 @@ require_base_tools() {
   fi
 }
 
+# Requires that GNU tar 1.29 or later is installed.
 require_gnu_tar() {
   local version
   require_commands tar
@@ -746,6 +750,7 @@ fill_in_variables() {
 # == former-addresses.sh
 # Finds what still uses the address that a host had before it moved.
 
+# Requires that no etcd listens at the former address of a server that has moved.
 # Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
 # It allows for one lost packet, unless the caller lowers connect_seconds.
 require_silent_former_addresses() {
@@ -1219,7 +1224,8 @@ list_configured_files() {
 
 # == credentials.sh
 
-# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
+# with them.
 require_credentials() {
   local directory="$1" fix="$2"
   if ! load_credentials "${directory}"; then
@@ -1277,7 +1283,7 @@ get_ca_fingerprint() {
 
 # == machine.sh
 
-# Requires that this machine is HOST, and has the tools that every script needs.
+# Requires that this is the script's host, and that it has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
@@ -1609,7 +1615,8 @@ get_stop_command() {
 
 get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
 
-# Requires the inventory's data directory and ports: on other ports, a healthy cluster looks like a lost one.
+# Requires that the Control Plane's service has the inventory's data directory and ports. On other ports, a healthy
+# cluster looks like a lost one.
 require_service_as_planned() {
   local container sources environment config
   container=$(get_latest_container)
@@ -1868,6 +1875,7 @@ select_latest_run() {
 
 select_next_run() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
 
+# Requires that no rollback was interrupted here, and that a cluster which an unfinished recovery has started is down.
 # Sets RUN_DIR for phase 1: the recovery in progress, or a new one if the latest got as far as phase 4.
 select_run_to_prepare() {
   local state
@@ -1917,12 +1925,14 @@ is_start_interrupted() {
 
 has_finished_start() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
 
+# Requires that no rollback was interrupted on this host.
 require_no_partial_rollback() {
   if is_in_state rolling-back; then
     die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
   fi
 }
 
+# Requires that no other recovery is unfinished on this host.
 # What another recovery has set aside here may be the only complete data.
 require_no_unfinished_recovery() {
   local directory host command='bash recover.sh'
@@ -2067,7 +2077,8 @@ assess_survey() {
   IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
 }
 
-# Returns only if there is no leader and too few voters can run to elect one. require_fencing completes the proof.
+# Requires that no server has a leader, and that too few voting members can run to elect one. require_fencing completes
+# the proof.
 # The source is `local` if this host's own data is to be restored.
 require_quorum_lost() {
   local source="$1"
@@ -2159,6 +2170,7 @@ require_known_server() {
   fi
 }
 
+# Requires that --fenced names only other servers.
 # A backup may name voters that the inventory does not.
 require_valid_fenced_option() {
   local backup_voters="$1"
@@ -2171,7 +2183,7 @@ require_valid_fenced_option() {
   done
 }
 
-# Silence proves nothing, so the operator confirms that each unreachable server is off.
+# Requires that the operator confirms that each unreachable server is off. Silence proves nothing.
 require_fencing() {
   local source="$1"
   local unreachable host machine typed
@@ -2525,6 +2537,7 @@ get_backup_format() {
   esac
 }
 
+# Requires that a key given with --identity is not empty.
 # Copies the key that --identity names into memory, because a pipe can be read only once.
 load_identity() {
   local identity="${OPTIONS[--identity]:-}"
@@ -2784,6 +2797,8 @@ require_version_of_backup() {
 
 # == revival.sh
 
+# Requires that this machine manages a Swarm that has a leader or can be revived, and that no other recovery has marked,
+# or else has a stack file to create one.
 # Decides how this machine gets a Swarm with a leader, and sets SWARM_ACTION to keep, revive, create or replace.
 assess_swarm() {
   local node_state
@@ -3664,7 +3679,9 @@ refresh_stale_snapshot() {
 
 # == source.sh
 
-# The phase 1 checks that also hold on a healthy cluster, on the credentials in a data directory or an opened backup.
+# Requires that this host has etcd's tools, valid credentials and certificates, data that can be renamed, free loopback
+# ports, and the service that the inventory describes. These phase 1 checks also hold on a healthy cluster. The
+# credentials are in a data directory or an opened backup.
 require_recoverable_host() {
   local directory="${1:-${DATA_DIR}}"
   local version
@@ -3684,6 +3701,8 @@ require_recoverable_host() {
   fi
 }
 
+# Requires that there is data or a backup to restore, with the inventory's checksum if it gives one, and that a second
+# attempt restores the same.
 # Decides what to restore, given the inventory's choice. Sets BACKUP_FILE, CREDENTIALS_DIR and SOURCE:
 #   local      this host's etcd/, or BACKUP_FILE if there is one and it is newer
 #   backup     BACKUP_FILE
@@ -3792,6 +3811,8 @@ load_backup() {
   fi
 }
 
+# Requires that the data to restore is intact and fits on the disk, and that no server that answers has a higher
+# revision.
 require_usable_source() {
   if [[ -n "${BACKUP_FILE}" ]]; then require_room_to_restore; fi
   if [[ "${SOURCE}" == 'backup' ]]; then
@@ -3826,6 +3847,7 @@ require_backup_voters_fenced() {
   done
 }
 
+# Requires that this host's etcd data is complete and belongs to this cluster, and that there is room to restore it.
 require_local_data() {
   local fingerprint
   if ! compgen -G 'etcd/member/wal/*.wal' >/dev/null; then die_with_backups 'etcd/ has no write-ahead log'; fi
@@ -3940,6 +3962,7 @@ step() {
   local -a plan
   { IFS= read -r title && mapfile -t plan; } <<<"$1"
   shift
+  announce_part # the last step may have started another script
   log "== ${title}"
   # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
@@ -3952,6 +3975,16 @@ step() {
     for line in "${plan[@]}"; do info "  ${line}"; done
     "$@"
   fi
+}
+
+# Under recover.sh, names the part of the review that this script belongs to, unless it was the last to be named.
+announce_part() {
+  local last
+  if ! is_guided; then return 0; fi
+  last=$(sed -n 's/^Part: //p' /dev/fd/8 2>/dev/null | tail -n 1) || last=''
+  if [[ "${last}" == "${PART}" ]]; then return 0; fi
+  print_line "Part: ${PART}"
+  add_to_summary "Part: ${PART}"
 }
 
 # Logs and runs a command that changes something. Its output is shown only if it fails.
@@ -4047,6 +4080,7 @@ main() {
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
+  announce_part
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
   require_no_busybox
   require_commands flock

@@ -50,6 +50,7 @@ if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with s
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
 
+readonly PART='Restoring quorum'
 readonly HOST='host-1'
 declare ADDRESS='192.168.104.1'
 readonly MACHINE_ID=''
@@ -209,6 +210,7 @@ has_any_file() {
   return 1
 }
 
+# Requires that the data is writable, and has no symlink or mount point in it.
 # Data is set aside by renaming, which is atomic only within one writable file system.
 require_renamable_data() {
   local path obstacles
@@ -427,6 +429,11 @@ debug() {
 # Succeeds under recover.sh, which closes the whole run with one summary. It collects that on descriptor 8.
 is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
+add_to_summary() {
+  local text="$1"
+  if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
+} 2>/dev/null
+
 # Shows what recover.sh would say in its summary, unless it is there to say it.
 advise() {
   local text="$1"
@@ -574,6 +581,7 @@ require_executable_tools() {
   fi
 }
 
+# Requires that the programs that the script calls are installed.
 require_commands() {
   local name
   for name in "$@"; do
@@ -581,7 +589,7 @@ require_commands() {
   done
 }
 
-# Requires version 3.6 of the named etcd tools: the Control Plane cannot read data that etcd 3.7 has opened.
+# Requires that etcd's tools are installed in version 3.6. The Control Plane cannot read data that etcd 3.7 has opened.
 require_etcd_tools() {
   local name argument version
   local fix='install etcd 3.6 from https://github.com/etcd-io/etcd/releases in /usr/local/bin'
@@ -691,6 +699,7 @@ fill_in_variables() {
 # == former-addresses.sh
 # Finds what still uses the address that a host had before it moved.
 
+# Requires that no etcd listens at the former address of a server that has moved.
 # Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
 # It allows for one lost packet, unless the caller lowers connect_seconds.
 require_silent_former_addresses() {
@@ -1167,14 +1176,15 @@ get_other_servers_in() {
 
 # == credentials.sh
 
-# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
+# Requires that this is the script's host, and that it has its own etcd credentials. Logs etcdctl in with them.
 require_own_host() {
   require_this_machine
   require_commands 'etcdctl'
   require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
 }
 
-# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
+# with them.
 require_credentials() {
   local directory="$1" fix="$2"
   if ! load_credentials "${directory}"; then
@@ -1200,7 +1210,7 @@ load_credentials() {
 
 # == machine.sh
 
-# Requires that this machine is HOST, and has the tools that every script needs.
+# Requires that this is the script's host, and that it has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
@@ -1407,6 +1417,7 @@ probe_remote_service() {
 
 # == checkpoint.sh
 
+# Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
 # Reads the checkpoint into CHECKPOINT, and sets RUN_DIR and RECOVERY_ID from it.
 load_checkpoint() {
   local key value
@@ -1429,7 +1440,8 @@ load_checkpoint() {
   require_matching_incident
 }
 
-# The checkpoint is valid for one hour, on the same boot, while the original data is unchanged.
+# Requires that phase 1 ran less than an hour ago and since the last boot, that the Control Plane is still stopped, and
+# that the original data is unchanged.
 require_valid_checkpoint() {
   local uptime original digest
   local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
@@ -1467,6 +1479,7 @@ exit_if_phase_done() {
   exit_if_done
 }
 
+# Requires that the previous script has finished, and that the restored data is still in place.
 require_previous_phase() {
   if ! has_marker "${PREVIOUS_SCRIPT}.done"; then
     die 78 "${PREVIOUS_SCRIPT} has not finished" "run ${PREVIOUS_SCRIPT} first"
@@ -1479,7 +1492,8 @@ require_previous_phase() {
   fi
 }
 
-# If a survivor of phase 1 has gone silent and this recovery did not stop it, someone else may be recovering it.
+# Requires that no server that was running in phase 1 has gone silent, unless this recovery stopped it. Someone else may
+# be recovering it.
 require_no_rival_recovery() {
   local host
   for host in ${CHECKPOINT[survivors]}; do
@@ -1673,7 +1687,8 @@ assess_survey() {
   IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
 }
 
-# Repeats the proof before each of phases 2 to 4, because a fenced host may have come back.
+# Requires that the other servers still have no leader and no majority, and that none has newer data. Each of phases 2
+# to 4 repeats this proof, because a fenced host may have come back.
 require_no_other_cluster() {
   local revision
   require_silent_former_addresses
@@ -1685,6 +1700,7 @@ require_no_other_cluster() {
   fi
 }
 
+# Requires that the other servers still have no leader and no majority, judging by a shorter wait.
 # For a phase that shows the restored data to no other host. Databases are down meanwhile, so this does not wait for a
 # lost packet to be sent again. Phase 4 does, before it starts anything.
 require_no_other_cluster_quickly() { connect_seconds=0.3 require_no_other_cluster; }
@@ -2031,6 +2047,7 @@ step() {
   local -a plan
   { IFS= read -r title && mapfile -t plan; } <<<"$1"
   shift
+  announce_part # the last step may have started another script
   log "== ${title}"
   # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
@@ -2043,6 +2060,16 @@ step() {
     for line in "${plan[@]}"; do info "  ${line}"; done
     "$@"
   fi
+}
+
+# Under recover.sh, names the part of the review that this script belongs to, unless it was the last to be named.
+announce_part() {
+  local last
+  if ! is_guided; then return 0; fi
+  last=$(sed -n 's/^Part: //p' /dev/fd/8 2>/dev/null | tail -n 1) || last=''
+  if [[ "${last}" == "${PART}" ]]; then return 0; fi
+  print_line "Part: ${PART}"
+  add_to_summary "Part: ${PART}"
 }
 
 # Logs and runs a command that changes something. Its output is shown only if it fails.
@@ -2138,6 +2165,7 @@ main() {
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
+  announce_part
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
   require_no_busybox
   require_commands flock

@@ -45,6 +45,7 @@ if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with s
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
 
+readonly PART='Restoring quorum'
 readonly HOST='host-1'
 declare ADDRESS='192.168.104.1'
 readonly MACHINE_ID=''
@@ -200,6 +201,7 @@ has_any_file() {
   return 1
 }
 
+# Requires that the data is writable, and has no symlink or mount point in it.
 # Data is set aside by renaming, which is atomic only within one writable file system.
 require_renamable_data() {
   local path obstacles
@@ -579,6 +581,7 @@ require_executable_tools() {
   fi
 }
 
+# Requires that the programs that the script calls are installed.
 require_commands() {
   local name
   for name in "$@"; do
@@ -682,6 +685,7 @@ fill_in_variables() {
 # == former-addresses.sh
 # Finds what still uses the address that a host had before it moved.
 
+# Requires that no etcd listens at the former address of a server that has moved.
 # Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
 # It allows for one lost packet, unless the caller lowers connect_seconds.
 require_silent_former_addresses() {
@@ -1133,14 +1137,15 @@ get_other_servers_in() {
 
 # == credentials.sh
 
-# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
+# Requires that this is the script's host, and that it has its own etcd credentials. Logs etcdctl in with them.
 require_own_host() {
   require_this_machine
   require_commands 'etcdctl'
   require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
 }
 
-# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
+# with them.
 require_credentials() {
   local directory="$1" fix="$2"
   if ! load_credentials "${directory}"; then
@@ -1166,7 +1171,7 @@ load_credentials() {
 
 # == machine.sh
 
-# Requires that this machine is HOST, and has the tools that every script needs.
+# Requires that this is the script's host, and that it has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
@@ -1259,6 +1264,7 @@ probe_swarm_leader() {
   if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
 }
 
+# Requires that the Swarm has a leader.
 require_swarm_leader() {
   if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
     die 75 'the Swarm has no leader, or Docker does not answer' \
@@ -1485,6 +1491,7 @@ jq_settings_before_gate() {
 
 # == checkpoint.sh
 
+# Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
 # Reads the checkpoint into CHECKPOINT, and sets RUN_DIR and RECOVERY_ID from it.
 load_checkpoint() {
   local key value
@@ -1507,7 +1514,8 @@ load_checkpoint() {
   require_matching_incident
 }
 
-# The checkpoint is valid for one hour, on the same boot, while the original data is unchanged.
+# Requires that phase 1 ran less than an hour ago and since the last boot, that the Control Plane is still stopped, and
+# that the original data is unchanged.
 require_valid_checkpoint() {
   local uptime original digest
   local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
@@ -1539,6 +1547,7 @@ lock_etcd_database() {
   fi
 }
 
+# Requires that the previous script has finished, and that the restored data is still in place.
 require_previous_phase() {
   if ! has_marker "${PREVIOUS_SCRIPT}.done"; then
     die 78 "${PREVIOUS_SCRIPT} has not finished" "run ${PREVIOUS_SCRIPT} first"
@@ -1551,7 +1560,8 @@ require_previous_phase() {
   fi
 }
 
-# If a survivor of phase 1 has gone silent and this recovery did not stop it, someone else may be recovering it.
+# Requires that no server that was running in phase 1 has gone silent, unless this recovery stopped it. Someone else may
+# be recovering it.
 require_no_rival_recovery() {
   local host
   for host in ${CHECKPOINT[survivors]}; do
@@ -1758,7 +1768,8 @@ assess_survey() {
   IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
 }
 
-# Repeats the proof before each of phases 2 to 4, because a fenced host may have come back.
+# Requires that the other servers still have no leader and no majority, and that none has newer data. Each of phases 2
+# to 4 repeats this proof, because a fenced host may have come back.
 require_no_other_cluster() {
   local revision
   require_silent_former_addresses
@@ -1873,6 +1884,7 @@ jq_assess_survey() {
 
 # == revival.sh
 
+# Requires that the Swarm has kept its quorum since phase 1.
 # A lost manager that returns to the revived Swarm is a manager again, so losing it again can cost the quorum.
 require_swarm_quorum() {
   local counts reachable others
@@ -1903,6 +1915,7 @@ is_manager_majority() {
   ((2 * (reachable + 1) > others + 1))
 }
 
+# Requires that Docker's overlay networking is not down.
 # A revival sometimes leaves Docker without its network agent, for good (moby/moby#36860). The Control Plane uses the
 # host's network and works, but the databases on this host are cut off from all others.
 require_overlay_networking() {
@@ -2264,6 +2277,7 @@ step() {
   local -a plan
   { IFS= read -r title && mapfile -t plan; } <<<"$1"
   shift
+  announce_part # the last step may have started another script
   log "== ${title}"
   # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
@@ -2276,6 +2290,16 @@ step() {
     for line in "${plan[@]}"; do info "  ${line}"; done
     "$@"
   fi
+}
+
+# Under recover.sh, names the part of the review that this script belongs to, unless it was the last to be named.
+announce_part() {
+  local last
+  if ! is_guided; then return 0; fi
+  last=$(sed -n 's/^Part: //p' /dev/fd/8 2>/dev/null | tail -n 1) || last=''
+  if [[ "${last}" == "${PART}" ]]; then return 0; fi
+  print_line "Part: ${PART}"
+  add_to_summary "Part: ${PART}"
 }
 
 # Logs and runs a command that changes something. Its output is shown only if it fails.
@@ -2371,6 +2395,7 @@ main() {
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
+  announce_part
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
   require_no_busybox
   require_commands flock

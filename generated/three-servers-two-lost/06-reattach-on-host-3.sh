@@ -59,6 +59,7 @@ if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with s
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
 
+readonly PART='Restoring quorum'
 readonly HOST='host-3'
 declare ADDRESS='192.168.104.3'
 readonly MACHINE_ID=''
@@ -174,12 +175,14 @@ exit_if_back() {
   if is_gate_open && has_joined "${HOST}" "${API_URL}"; then exit_already_done; fi
 }
 
+# Requires that a host that is already a voting member still has the disk with which it joined.
 require_data_of_this_recovery() {
   if is_gate_open || { is_current_run && is_data_set_aside; } || has_joined "${HOST}" "${API_URL}"; then return; fi
   die 78 "${HOST} is a voting member of the restored cluster, but not with this disk" \
     "if it has just joined, run this script again in a minute. If that disk is lost, ${REJOIN_ADVICE}"
 }
 
+# Requires that the cluster still has this host's entry, from Control Plane 0.7 or later.
 require_reattachable_entry() {
   local mode
   if ! is_registered "${HOST}"; then
@@ -189,7 +192,7 @@ require_reattachable_entry() {
   if [[ -z "${mode}" ]]; then die 78 'a Control Plane older than 0.7 cannot reattach a host' "${REJOIN_ADVICE}"; fi
 }
 
-# etcd admits one learner at a time.
+# Requires that no other server is joining. etcd admits one learner at a time.
 require_no_other_learner() {
   local learner
   if [[ "${MEMBERSHIP}" == 'learner' ]]; then return; fi
@@ -279,6 +282,7 @@ has_any_file() {
   return 1
 }
 
+# Requires that the data is writable, and has no symlink or mount point in it.
 # Data is set aside by renaming, which is atomic only within one writable file system.
 require_renamable_data() {
   local path obstacles
@@ -670,6 +674,7 @@ require_executable_tools() {
   fi
 }
 
+# Requires that the programs that the script calls are installed.
 require_commands() {
   local name
   for name in "$@"; do
@@ -1040,6 +1045,7 @@ probe_hosts() {
   echo healthy
 }
 
+# Requires that this host's clock is within 15 s of the recovery host's.
 # The Control Plane lists a host whose clock is 30 s off as unreachable.
 require_synchronized_clock() {
   local header remote_time local_time skew
@@ -1054,6 +1060,7 @@ require_synchronized_clock() {
   fi
 }
 
+# Requires that this machine has any certificates that the API asks for.
 require_api_certificates() {
   local argument
   for argument in "${API_TLS[@]}"; do
@@ -1276,7 +1283,8 @@ survey_non_members() {
 
 # == credentials.sh
 
-# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
+# with them.
 require_credentials() {
   local directory="$1" fix="$2"
   if ! load_credentials "${directory}"; then
@@ -1302,7 +1310,7 @@ load_credentials() {
 
 # == machine.sh
 
-# Requires that this machine is HOST, and has the tools that every script needs.
+# Requires that this is the script's host, and that it has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
@@ -1577,7 +1585,8 @@ get_service_state() {
   if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
 }
 
-# Requires the inventory's data directory and ports: on other ports, a healthy cluster looks like a lost one.
+# Requires that the Control Plane's service has the inventory's data directory and ports. On other ports, a healthy
+# cluster looks like a lost one.
 require_service_as_planned() {
   local container sources environment config
   container=$(get_latest_container)
@@ -1804,6 +1813,7 @@ exit_already_done() {
   exit 0
 }
 
+# Requires that no rollback was interrupted on this host.
 require_no_partial_rollback() {
   if is_in_state rolling-back; then
     die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
@@ -1842,8 +1852,8 @@ close_gate() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
 
 get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
-# Requires the cluster that this plan restored, and sets RECOVERY_ID and RUN_DIR from what phase 4 published.
-# Reading it also proves that the cluster accepts this host's certificate and password.
+# Requires that etcd answers, accepts this host's certificate and password, and was restored by this plan. Sets
+# RECOVERY_ID and RUN_DIR from what phase 4 published.
 require_restored_cluster() {
   local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
@@ -1969,6 +1979,7 @@ is_responding() {
 
 # == membership.sh
 
+# Requires that this machine is in the recovery host's Swarm, or has a token to join it.
 # Finds out whether this machine is in the recovery host's Swarm, and sets SWARM_MEMBERSHIP to member, foreign or
 # none. If it has to join, this also reads the join token for the given role.
 assess_swarm_membership() {
@@ -2391,7 +2402,8 @@ get_instances() {
 # == relocation.sh
 # What a host needs when it, or the recovery host, has a new address.
 
-# Another host may have moved to this address, or have been added at it.
+# Requires that a host that has moved does not have the address of another. Another host may have moved to this address,
+# or have been added at it.
 require_free_address() {
   local owner
   if ! has_moved "${HOST}"; then return 0; fi
@@ -2628,6 +2640,7 @@ step() {
   local -a plan
   { IFS= read -r title && mapfile -t plan; } <<<"$1"
   shift
+  announce_part # the last step may have started another script
   log "== ${title}"
   # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
@@ -2640,6 +2653,16 @@ step() {
     for line in "${plan[@]}"; do info "  ${line}"; done
     "$@"
   fi
+}
+
+# Under recover.sh, names the part of the review that this script belongs to, unless it was the last to be named.
+announce_part() {
+  local last
+  if ! is_guided; then return 0; fi
+  last=$(sed -n 's/^Part: //p' /dev/fd/8 2>/dev/null | tail -n 1) || last=''
+  if [[ "${last}" == "${PART}" ]]; then return 0; fi
+  print_line "Part: ${PART}"
+  add_to_summary "Part: ${PART}"
 }
 
 # Logs and runs a command that changes something. Its output is shown only if it fails.
@@ -2735,6 +2758,7 @@ main() {
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
+  announce_part
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
   require_no_busybox
   require_commands flock

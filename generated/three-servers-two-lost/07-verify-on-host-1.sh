@@ -60,6 +60,7 @@ if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with s
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
 
+readonly PART='Restoring quorum'
 readonly HOST='host-1'
 declare ADDRESS='192.168.104.1'
 readonly MACHINE_ID=''
@@ -175,6 +176,7 @@ apply() {
   fi
 }
 
+# Requires that no server outside the restored cluster is running the old one.
 require_no_old_cluster() {
   local serving silent
   survey_non_members
@@ -188,6 +190,7 @@ require_no_old_cluster() {
   fi
 }
 
+# Requires that every server that has not been removed is a voting member again.
 require_hosts_back() {
   local host removed=''
   for host in "${HOSTS[@]}"; do
@@ -204,6 +207,7 @@ require_hosts_back() {
   fi
 }
 
+# Requires that every voting member and every registered host is healthy.
 verify_cluster() {
   local -a registered
   mapfile -t registered <<<"${REGISTERED_HOSTS}"
@@ -606,6 +610,7 @@ require_executable_tools() {
   fi
 }
 
+# Requires that the programs that the script calls are installed.
 require_commands() {
   local name
   for name in "$@"; do
@@ -736,6 +741,7 @@ write_corrected_inventory() {
 # == former-addresses.sh
 # Finds what still uses the address that a host had before it moved.
 
+# Requires that no etcd listens at the former address of a server that has moved.
 # Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
 # It allows for one lost packet, unless the caller lowers connect_seconds.
 require_silent_former_addresses() {
@@ -1244,6 +1250,7 @@ load_voters() {
   mapfile -t VOTERS <<<"${listing}"
 }
 
+# Requires that every voting member is healthy.
 require_healthy_voters() {
   if ! poll_until "${DEADLINE_API}" 'every voting member' healthy probe_etcd_health "${VOTERS[@]}"; then
     die 75 "${LAST_STATE}" \
@@ -1260,14 +1267,15 @@ require_healthy_voters() {
 
 # == credentials.sh
 
-# Requires that this machine is HOST and has its own credentials, and logs etcdctl in with them.
+# Requires that this is the script's host, and that it has its own etcd credentials. Logs etcdctl in with them.
 require_own_host() {
   require_this_machine
   require_commands 'etcdctl'
   require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
 }
 
-# Logs etcdctl in with the credentials in a data directory or an opened backup, if they are HOST's.
+# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
+# with them.
 require_credentials() {
   local directory="$1" fix="$2"
   if ! load_credentials "${directory}"; then
@@ -1293,7 +1301,7 @@ load_credentials() {
 
 # == machine.sh
 
-# Requires that this machine is HOST, and has the tools that every script needs.
+# Requires that this is the script's host, and that it has the tools that every script needs.
 require_this_machine() {
   require_commands jq curl openssl getent ip
   require_base_tools
@@ -1369,6 +1377,7 @@ probe_swarm_leader() {
   if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
 }
 
+# Requires that the Swarm has a leader.
 require_swarm_leader() {
   if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
     die 75 'the Swarm has no leader, or Docker does not answer' \
@@ -1545,8 +1554,8 @@ exit_already_done() {
 
 get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
-# Requires the cluster that this plan restored, and sets RECOVERY_ID and RUN_DIR from what phase 4 published.
-# Reading it also proves that the cluster accepts this host's certificate and password.
+# Requires that etcd answers, accepts this host's certificate and password, and was restored by this plan. Sets
+# RECOVERY_ID and RUN_DIR from what phase 4 published.
 require_restored_cluster() {
   local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
@@ -1671,6 +1680,7 @@ probe_new_task() {
 
 # == revival.sh
 
+# Requires that Docker's overlay networking is not down.
 # A revival sometimes leaves Docker without its network agent, for good (moby/moby#36860). The Control Plane uses the
 # host's network and works, but the databases on this host are cut off from all others.
 require_overlay_networking() {
@@ -2619,6 +2629,7 @@ add_repair_note() {
 # == repair-script.sh
 # Rows are read and written by a script of their own, which the removal, the addition and verification start.
 
+# Requires that the options for row repair name only databases that exist.
 # A misspelled database would leave its rows as they are, without a word.
 require_valid_repair_options() {
   local flag choices choice
@@ -3294,6 +3305,7 @@ save_repair_notes() {
   for key in ${keys}; do run etcdctl_timed del "plan-recovery/repairs/${key}"; done
 }
 
+# Requires that every database has been verified as healthy.
 require_healthy_databases() {
   local broken unverified unfinished
   broken=$(jq -sr 'map(select(.problems != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
@@ -3717,6 +3729,7 @@ step() {
   local -a plan
   { IFS= read -r title && mapfile -t plan; } <<<"$1"
   shift
+  announce_part # the last step may have started another script
   log "== ${title}"
   # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
@@ -3729,6 +3742,16 @@ step() {
     for line in "${plan[@]}"; do info "  ${line}"; done
     "$@"
   fi
+}
+
+# Under recover.sh, names the part of the review that this script belongs to, unless it was the last to be named.
+announce_part() {
+  local last
+  if ! is_guided; then return 0; fi
+  last=$(sed -n 's/^Part: //p' /dev/fd/8 2>/dev/null | tail -n 1) || last=''
+  if [[ "${last}" == "${PART}" ]]; then return 0; fi
+  print_line "Part: ${PART}"
+  add_to_summary "Part: ${PART}"
 }
 
 # Logs and runs a command that changes something. Its output is shown only if it fails.
@@ -3824,6 +3847,7 @@ main() {
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
+  announce_part
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
   require_no_busybox
   require_commands flock

@@ -2,7 +2,8 @@
 # recover.sh: run this host's part of the recovery
 #
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on any host, starting with host-1.
-# It dry-runs this host's next script, asks for confirmation, applies it, and says where to continue.
+# It dry-runs this host's next script, asks for confirmation, applies it, and says where to continue. Each part of the
+# review, such as promotion or row repair, is named before it begins.
 #
 # Situations:
 #   quorum is lost, and a server has its data   bash recover.sh
@@ -1114,6 +1115,7 @@ require_executable_tools() {
   fi
 }
 
+# Requires that the programs that the script calls are installed.
 require_commands() {
   local name
   for name in "$@"; do

@@ -102,7 +102,7 @@ test('every link leads to a place on the page', async () => {
 
 test.each([
   ['three-servers-two-lost', 3],
-  ['total-loss', 4],
+  ['total-loss', 3],
   ['systemd', 3],
 ])('the usual changes of %s print on %i pages', async (example, pages) => {
   const page = await open(await bundleOf(example));

@@ -140,7 +140,8 @@ finish_recovery() {
   with_replica "${three}" host-2 host-1
   lose_quorum
   recovered host-1 'Log in to host-2' "${fenced[@]}"
-  assert_output --partial 'Promoting app-n1-host1'
+  assert_output --regexp 'Part: Restoring quorum.*04-start.*Part: Promotion.*Promoting app-n1-host1'
+  assert_equal "$(grep -c 'Part: ' <<<"${output}")" 2
   in_world commit_row
   assert_primary host-1 '0 1 2'
   recovered host-2 'Log in to host-3'

@@ -10,14 +10,14 @@ load case
   refute_line --partial 'docker stack deploy'
 }
 
-@test "a dry run names each database and service, and hides what needs an option that was not given" {
+@test "a dry run shows each database's plan, names each service, and hides what needs an option that was not given" {
   world_before "${remove}"
   allowed "${remove}"
-  assert_line --partial '! POST http://192.168.104.1:3000/v1/databases/app?remove_host='
-  refute_line --partial '/cancel'
+  assert_line --partial '2. ! Drop node n2'
+  assert_line --partial 'POST http://192.168.104.1:3000/v1/databases/app, which leaves it with: n1 on host-1, n3 on host-3'
+  refute_line --partial 'cancels'
   allowed "${remove}" --release app
-  assert_line --partial '/v1/databases/app/tasks/<task>/cancel'
-  assert_line --regexp 'etcdctl put .*/databases/app  .bypasses the API'
+  assert_line --partial '! First cancels its running tasks, and marks it as failed in etcd'
 
   world_before "${verify}"
   allowed "${verify}"

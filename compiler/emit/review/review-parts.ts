@@ -3,8 +3,7 @@
 
 import type { Plan, Role } from '../../plan/ir.ts';
 import { actions } from '../../plan/names.ts';
-
-type PartName = 'quorum' | 'promotion' | 'repair' | 'hosts' | 'nodes' | 'rollback' | 'backups';
+import { type PartName, partOfRole, partTitles } from '../../plan/parts.ts';
 
 export interface ReviewPart {
   readonly name: PartName;
@@ -14,29 +13,6 @@ export interface ReviewPart {
   readonly data: string;
   readonly irreversible: string;
 }
-
-const partOfRole: Readonly<Record<Role, PartName>> = {
-  prepare: 'quorum',
-  restore: 'quorum',
-  rewrite: 'quorum',
-  start: 'quorum',
-  reattach: 'quorum',
-  'client-swarm': 'quorum',
-  'client-restart': 'quorum',
-  clients: 'quorum',
-  verify: 'quorum',
-  promote: 'promotion',
-  repair: 'repair',
-  remove: 'hosts',
-  join: 'hosts',
-  'client-clear': 'hosts',
-  'client-join': 'hosts',
-  're-add': 'nodes',
-  undo: 'rollback',
-  snapshot: 'backups',
-  rehearse: 'backups',
-  'install-timer': 'backups',
-};
 
 /** The longest action comes first, because `start` is a prefix of `start-clients`. */
 const roles = (Object.keys(actions) as Role[]).sort(
@@ -69,7 +45,7 @@ export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[
   return [
     {
       name: 'quorum',
-      title: 'Restoring quorum',
+      title: partTitles.quorum,
       etcd: "Replaces its data with a snapshot, and keeps the old data. Resets the members. Holds Patroni's leader keys, suspends the logins of lost instances, and adds its own keys.",
       hosts: `Kills and restarts the Control Plane, and edits configuration files.${onSwarm(' May revive or rebuild the Swarm, which restarts every container on the recovery host. Runs short-lived containers.')}`,
       data: 'Changes no row. Databases may be down or read-only meanwhile. Writes markers to the WAL, to test replication and archiving.',
@@ -77,7 +53,7 @@ export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[
     },
     {
       name: 'promotion',
-      title: 'Promotion',
+      title: partTitles.promotion,
       etcd: "Hands Patroni's leader key to the most advanced instance. Suspends and restores logins, and adds its own keys.",
       hosts: `May restart Postgres, and set aside the data of an instance that has diverged. ${swarm ? 'Runs short-lived containers.' : 'Edits its configuration if a host has moved.'}`,
       data: 'Changes no row, but may pause writes and skip sequence values. Recreates replication slots, and ends their sessions.',
@@ -86,7 +62,7 @@ export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[
     },
     {
       name: 'repair',
-      title: 'Row repair',
+      title: partTitles.repair,
       etcd: 'Only its own keys.',
       hosts: queries,
       data: repairsRows
@@ -98,7 +74,7 @@ export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[
     },
     {
       name: 'hosts',
-      title: 'Replacing hosts',
+      title: partTitles.hosts,
       etcd: "Removes and adds members, and deletes logins and leader keys. Edits the Control Plane's internal keys, and its own keys.",
       hosts: `Kills and starts the Control Plane, edits configuration files, and sets old data aside.${onSwarm(' Changes Swarm nodes, and runs short-lived containers.')}`,
       data: "**Drops a lost host's database nodes**, with any rows that only they had. **Deletes a database** if you name it. May pause writes and rename slots.",
@@ -106,7 +82,7 @@ export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[
     },
     {
       name: 'nodes',
-      title: 'Rebuilding database nodes',
+      title: partTitles.nodes,
       etcd: "Edits the Control Plane's internal keys, and its own keys. Deletes the logins and leader keys of dropped nodes.",
       hosts: `Has the Control Plane create, restart and delete database instances.${onSwarm(' Runs short-lived containers.')}`,
       data: "Copies or restores a node, and sets its sequences, grants and slots. Edits Spock's catalogs, and may pause writes. **Drops a node** that is lost or named. **Deletes a database** if you name it.",
@@ -114,7 +90,7 @@ export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[
     },
     {
       name: 'rollback',
-      title: 'Rollback',
+      title: partTitles.rollback,
       etcd: 'Puts the original data back, and keeps the restored data.',
       hosts: 'Kills the Control Plane, puts its configuration back, and leaves it stopped.',
       data: 'Changes no row. Stops any Postgres that could be promoted wrongly.',
@@ -122,7 +98,7 @@ export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[
     },
     {
       name: 'backups',
-      title: 'Backups and monitoring',
+      title: partTitles.backups,
       etcd: 'Saves snapshots, and adds its own keys.',
       hosts: `Installs timers${swarm ? '' : ' and a start guard'}. Writes and copies backups, which hold the CA key.${onSwarm(' Runs short-lived containers.')}`,
       data: 'Changes no row.',

@@ -202,7 +202,7 @@ record_database_state() {
   run mv -T -- "${file}.new" "${file}"
 }
 
-# Limits DATABASES to the ones that --database names.
+# Requires that the databases which --database names exist. Limits DATABASES to them.
 select_databases() {
   local named="${OPTIONS[--database]:-}"
   local database

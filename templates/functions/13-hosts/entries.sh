@@ -8,6 +8,7 @@ probe_host_entry() {
     | if . == [] then "absent" elif .[0] | IN("unreachable", "unknown") then "down" else "up" end' || echo unknown
 }
 
+# Requires that the host has joined the cluster again, and is up.
 require_host_joined() {
   local host="$1"
   local state

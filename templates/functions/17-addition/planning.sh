@@ -1,5 +1,7 @@
 # Observes each database, plans its actions, and checks them before anything changes.
 
+# Requires that the instances whose data is missing here can be removed, and that an option names any database that would
+# be deleted.
 # The Control Plane still lists the instances that were on this host's previous disk, and only rebuilds them after they
 # have been removed. Sets REMOVALS to their databases, and DELETIONS to those that have nothing else.
 plan_lost_instance_removals() {
@@ -148,8 +150,9 @@ require_source_node() {
   fi
 }
 
-# A new node accepts writes before its peers subscribe to it, and those rows never replicate. So it is closed to clients
-# meanwhile, or else the applications have to pause. Takes the restored databases that get further nodes.
+# Requires that new nodes can be closed to clients, or that writes are paused.
+# A new node accepts writes before its peers subscribe to it, and those rows never replicate. The argument lists the
+# restored databases that get further nodes.
 require_safe_copies() {
   local restored="$1"
   local database copied=''

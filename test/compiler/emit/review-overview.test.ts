@@ -81,17 +81,6 @@ const irreversibleRules: readonly (readonly [change: RegExp, words: RegExp])[] =
   [/^rm \S.*\/snapshots\//u, /backups/u],
 ];
 
-/** What these steps change is the work of the part Promotion. */
-const promotionSteps = ['release_promotion_holds', 'finish_promotions'];
-
-/** The checks of re-add that have no sentence yet. */
-const unexplained = [
-  'plan_lost_instance_removals',
-  'require_host_joined',
-  'require_safe_copies',
-  'select_databases',
-];
-
 const templates = loadTemplates();
 const spell = ({ command, note }: Change) => `${command} (${note})`;
 
@@ -110,8 +99,7 @@ describe.each([
   test.each(describeParts(plan))('the words for $title cover its changes', (part) => {
     const changes = scripts
       .filter(({ path }) => getPartOf(path) === part.name)
-      .flatMap(({ text }) => readChangeList(text) ?? [])
-      .filter(({ step }) => part.name !== 'quorum' || !promotionSteps.includes(step.name));
+      .flatMap(({ text }) => readChangeList(text) ?? []);
     const uncovered = changes.map(spell).filter((change) => {
       const rule = rules.find(([pattern]) => pattern.test(change));
       return rule === undefined || !rule[2].test(part[rule[1]]);
@@ -131,6 +119,6 @@ describe.each([
     const checks = scripts.flatMap(({ text }) => listChecks(indexFunctions(locateSections(text))));
     const names = checks.filter(({ requirement }) => requirement === '').map(({ name }) => name);
     expect(checks.length).toBeGreaterThan(100);
-    expect([...new Set(names)].filter((name) => !unexplained.includes(name))).toEqual([]);
+    expect([...new Set(names)]).toEqual([]);
   });
 });

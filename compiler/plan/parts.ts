@@ -1,0 +1,38 @@
+// The jobs of a bundle. The review has each signed alone, and recover.sh names each before it runs it.
+
+import type { Role } from './ir.ts';
+
+export const partTitles = {
+  quorum: 'Restoring quorum',
+  promotion: 'Promotion',
+  repair: 'Row repair',
+  hosts: 'Replacing hosts',
+  nodes: 'Rebuilding database nodes',
+  rollback: 'Rollback',
+  backups: 'Backups and monitoring',
+} as const;
+
+export type PartName = keyof typeof partTitles;
+
+export const partOfRole: Readonly<Record<Role, PartName>> = {
+  prepare: 'quorum',
+  restore: 'quorum',
+  rewrite: 'quorum',
+  start: 'quorum',
+  reattach: 'quorum',
+  'client-swarm': 'quorum',
+  'client-restart': 'quorum',
+  clients: 'quorum',
+  verify: 'quorum',
+  promote: 'promotion',
+  repair: 'repair',
+  remove: 'hosts',
+  join: 'hosts',
+  'client-clear': 'hosts',
+  'client-join': 'hosts',
+  're-add': 'nodes',
+  undo: 'rollback',
+  snapshot: 'backups',
+  rehearse: 'backups',
+  'install-timer': 'backups',
+};
