@@ -1,9 +1,19 @@
-// The parts of the Spock lab that decide a verdict without a cluster.
+// The parts of the Spock lab that need no cluster: its verdicts, its draws, and what its operator types.
 
 import { describe, expect, test } from 'vitest';
+import { type Habits, listRules } from './lab/spock/advice.ts';
 import { drawAtRandom, nameDraw, parseDraw } from './lab/spock/draw.ts';
+import type { Incident } from './lab/spock/incident.ts';
 import { findDifferences, findStrayProbes, type Instance } from './lab/spock/oracle.ts';
 import { compareVerdicts } from './lab/spock/verdict.ts';
+import {
+  confirmFinished,
+  formatStep,
+  operate,
+  type Run,
+  recoverOn,
+  type Step,
+} from './operator/operator.ts';
 
 const instance = (node: string, host: string, table: Partial<Instance['tables'][0]>): Instance => ({
   node,
@@ -63,4 +73,77 @@ test('a seed decides the draws, and each can be repeated by its name', () => {
     expect(parseDraw(nameDraw(draw, 'host-3'), '')).toEqual({ ...draw, survivors: ['host-3'] });
   }
   expect(() => parseDraw('return:busy', '')).toThrow('no incident return:busy');
+});
+
+describe('the operator', () => {
+  const table = 'DATABASE  STATUS\ndb1  ok\n';
+  const finished = { status: 0, output: `${table}The recovery is finished.\n` };
+  const handOver = (advice = '') => ({
+    status: 0,
+    output: `${advice}Next: 05.sh. Log in to host-2 (10.0.0.2) and run: bash recover.sh --also host-3\n`,
+  });
+
+  /** Returns what the operator types in response to these runs. */
+  async function play(runs: readonly Run[], habits: Habits = {}): Promise<readonly string[]> {
+    const typed: string[] = [];
+    const commands: Step[] = [];
+    const type = async (host: string, command: string) => typed.push(`${host}# ${command}`);
+    const incident = { databases: [], commands, type } as unknown as Incident;
+    const run = async (step: Step) => {
+      await type(step.host, formatStep(step));
+      return runs[commands.push(step) - 1] ?? finished;
+    };
+    const rules = listRules(incident, habits);
+    await operate({ run, rules, maxCommands: 5 }, recoverOn('host-1', '--fenced host-2'));
+    return typed.slice(1);
+  }
+
+  test.each([
+    [handOver().output, ['host-2# recover.sh --also host-3']],
+    ['ERROR: host-3 has not rejoined\n', ['host-3# recover.sh']],
+    [
+      'Fix: add --rebuild db1=n3, or --accept-divergence db1\n',
+      ['host-1# recover.sh --fenced host-2 --rebuild db1=n3'],
+    ],
+    [
+      'db1 is not connected to etcd: run "docker restart a"\n',
+      ['host-1# docker restart a', 'host-1# recover.sh --fenced host-2'],
+    ],
+  ])('follows %j', async (output, expected) => {
+    expect(await play([{ status: 75, output }])).toEqual(expected);
+  });
+
+  test('promotes early only if impatient', async () => {
+    const offer = handOver('To promote without it: bash recover.sh --promote db1\n');
+    expect(await play([offer])).toEqual(['host-2# recover.sh --also host-3']);
+    expect(await play([offer, offer], { isImpatient: true })).toEqual([
+      'host-1# recover.sh --promote db1',
+      'host-2# recover.sh --also host-3',
+    ]);
+  });
+
+  test('shows every verdict to the oracle', async () => {
+    const verdicts: string[] = [];
+    const onVerdict = async (output: string) => void verdicts.push(output);
+    await play([{ status: 75, output: table }, handOver(table)], { onVerdict });
+    expect(verdicts).toEqual([table, finished.output]);
+  });
+
+  test('retries twice, and gives up on a refusal or a circle', async () => {
+    const busy = { status: 75, output: 'ERROR: busy\n' };
+    expect(await play([busy, busy])).toHaveLength(2);
+    await expect(play([busy, busy, busy])).rejects.toThrow('no advice that helps');
+    await expect(play([{ ...busy, status: 78 }])).rejects.toThrow('no advice that helps');
+    await expect(play(Array(5).fill(handOver()))).rejects.toThrow('not led to an end');
+  });
+
+  test('accepts an end only if --json agrees', async () => {
+    const confirm = (state: string) =>
+      confirmFinished(
+        () => ({ status: 0, output: `${finished.output}${JSON.stringify({ state }, null, 2)}\n` }),
+        recoverOn('host-1'),
+      );
+    await confirm('finished');
+    await expect(confirm('elsewhere')).rejects.toThrow('denies');
+  });
 });

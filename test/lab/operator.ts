@@ -1,4 +1,5 @@
-// The scripted operator: compiles a bundle, copies it to the machines and runs its scripts.
+// Compiles a bundle, copies it to the machines, and runs its scripts one by one, as the runbook lists them.
+// recover-command.ts uses recover.sh instead.
 
 import { appendFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -375,7 +376,10 @@ export async function followPlan(operator: Operator, story: Story = {}): Promise
   }
 }
 
-export async function restartDockerIfAdvised({ cluster }: Operator, ran: ScriptRun): Promise<void> {
+export async function restartDockerIfAdvised(
+  { cluster }: Operator,
+  ran: Pick<ScriptRun, 'host' | 'output'>,
+): Promise<void> {
   const id = dockerToRestart(ran);
   if (id !== undefined) await restartDocker(cluster, hostOf(cluster, id));
 }

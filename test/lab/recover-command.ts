@@ -1,6 +1,15 @@
-// An operator who types only `bash recover.sh` and follows the advice that it prints.
+// Adapts the operator to the Swarm lab: it types only `bash recover.sh`, and the story says what became of each host.
 
 import { basename } from 'node:path';
+import { addOptions, operate, type Rule, recoverOn, type Step } from '../operator/operator.ts';
+import {
+  fetchToken,
+  findMissingHost,
+  finish,
+  logIn,
+  type Travel,
+  visitMissingHost,
+} from '../operator/rules.ts';
 import { getAddressOptions, handOverToken, hostOf, tokenFile } from './cluster.ts';
 import {
   describeFailure,
@@ -17,83 +26,65 @@ import {
   scriptOf,
 } from './operator.ts';
 
-/** Where to log in next, and the options to add there. */
-type Advice = { readonly script: Script; readonly options: readonly string[] };
-
-const maxLogins = 20;
-
 /** Starts on the recovery host and continues wherever recover.sh says, until it has finished. */
 export async function followRecover(operator: Operator, story: Story = {}): Promise<void> {
-  const first = scriptOf(operator.bundle, 'prepare');
-  let advice: Advice | null = { script: first, options: fencing(operator, first) };
-  for (let login = 1; advice !== null; login += 1) {
-    if (login > maxLogins) throw new Error(`recover.sh did not finish in ${maxLogins} logins`);
-    const { script, options }: Advice = advice;
+  const { cluster, bundle } = operator;
+
+  async function arrive(script: Script, options: readonly string[]): Promise<Step> {
     await story.before?.(script, operator);
-    const ran = await runUntilHandover(operator, script.host, [
-      ...options,
-      ...(story.options?.(script) ?? []),
-    ]);
-    advice = readAdvice(operator, story, ran);
+    return addOptions(recoverOn(script.host), ...options, ...(story.options?.(script) ?? []));
   }
-}
 
-/** Returns null once the recovery is finished. */
-function readAdvice({ bundle }: Operator, story: Story, ran: ScriptRun): Advice | null {
-  // A new machine asks for its predecessor to be removed, and for the operator to come back.
-  const waiting = story.replaced?.find((id) => ran.options.join(' ').includes(`--gone ${id}`));
-  const moves = /--moved \S+/u.exec(ran.output)?.[0] ?? '';
-  if (waiting !== undefined) {
-    return { script: scriptOf(bundle, 'join', waiting), options: splitOptions(moves) };
-  }
-  if (ran.output.includes('The recovery is finished')) return null;
-
-  const [, path, options = moves] =
-    /Next: (\S+)\. Log in to .* and run: bash recover\.sh(.*)/u.exec(ran.output) ?? [];
-  const missing = findMissingHost(ran);
-  if (path === undefined && missing === undefined) throw new Error(describeFailure(ran));
-  const script =
-    path === undefined ? scriptOf(bundle, 'reattach', missing) : scriptAt(bundle, path);
-  if (story.gone?.includes(script.host) !== true) {
-    return { script, options: splitOptions(options) };
-  }
-  if (!new RegExp(`--(gone|retire) \\S*${script.host}`, 'u').test(ran.output)) {
-    throw new Error(`no advice for a host that never returns:\n${ran.output}`);
-  }
-  return { script: scriptOf(bundle, 'remove'), options: ['--retire', script.host] };
-}
-
-const splitOptions = (text: string): readonly string[] => text.split(' ').filter(Boolean);
-
-const findMissingHost = ({ output }: ScriptRun): string | undefined =>
-  /ERROR: (\S+) has not rejoined/u.exec(output)?.[1];
-
-/** Runs recover.sh on one host, and again after a temporary failure or a request for the join token. */
-async function runUntilHandover(
-  operator: Operator,
-  hostId: string,
-  given: readonly string[],
-): Promise<ScriptRun> {
-  const options = [...given];
-  for (let round = 1; ; round += 1) {
-    const ran = await runRecover(operator, hostId, options, [0, 64, 75, 78]);
-    if (ran.status === 0 || findMissingHost(ran) !== undefined) return ran;
-    const manager = /Fix: on (\S+), run: docker swarm join-token/u.exec(ran.output)?.[1];
-    if (manager !== undefined && !options.includes(tokenFile)) {
-      await handOverToken(
-        operator.cluster,
-        manager,
-        hostId,
-        hostOf(operator.cluster, hostId).swarm,
-      );
-      options.push('--swarm-token-file', tokenFile);
-    } else if (ran.status === 75 && round < 4) {
-      await restartDockerIfAdvised(operator, ran);
-    } else {
-      throw new Error(describeFailure(ran));
+  const travel: Travel = async ({ step: { host, options }, due }, { output }) => {
+    if (story.gone?.includes(host) !== true) {
+      return due === undefined
+        ? [await arrive(scriptOf(bundle, 'reattach', host), findMoves(output))]
+        : [await arrive(scriptAt(bundle, due), options)];
     }
-  }
+    if (!new RegExp(`--(gone|retire) \\S*${host}`, 'u').test(output)) {
+      throw new Error(`no advice for a host that never returns:\n${output}`);
+    }
+    return [await arrive(scriptOf(bundle, 'remove'), ['--retire', host])];
+  };
+
+  // A new machine asks for its predecessor to be removed, and for the operator to come back.
+  const returnToNewMachine: Rule = async ({ step, status, output }) => {
+    const waiting = story.replaced?.find((id) => step.options.join(' ').includes(`--gone ${id}`));
+    if (waiting === undefined || (status !== 0 && findMissingHost(output) === undefined)) return;
+    return [await arrive(scriptOf(bundle, 'join', waiting), findMoves(output))];
+  };
+
+  const copyToken = async (manager: string, host: string): Promise<string> => {
+    await handOverToken(cluster, manager, host, hostOf(cluster, host).swarm);
+    return tokenFile;
+  };
+
+  const retry: Rule = async ({ step, status, output, retries }) => {
+    if (status !== 75 || retries >= 3) return undefined;
+    await restartDockerIfAdvised(operator, { host: step.host, output });
+    return 'retry';
+  };
+
+  const first = scriptOf(bundle, 'prepare');
+  await operate(
+    {
+      run: ({ host, options }) => runRecover(operator, host, options, [0, 64, 75, 78]),
+      rules: [
+        returnToNewMachine,
+        finish,
+        logIn(travel),
+        visitMissingHost(travel),
+        fetchToken(copyToken),
+        retry,
+      ],
+      maxCommands: 40,
+    },
+    await arrive(first, fencing(operator, first)),
+  );
 }
+
+const findMoves = (output: string): readonly string[] =>
+  /--moved \S+/u.exec(output)?.[0].split(' ') ?? [];
 
 /** Runs `recover.sh --yes` once, and records each script that it applied. */
 export async function runRecover(

@@ -33,7 +33,13 @@ function parseSeeds(range: string): readonly number[] {
 function hashSources(): string {
   const { DISABLE: disabled = '' } = process.env;
   const hash = createHash('sha256').update(disabled);
-  for (const directory of ['compiler', 'templates', 'test/scripts/world', 'test/simulation']) {
+  for (const directory of [
+    'compiler',
+    'templates',
+    'test/operator',
+    'test/scripts/world',
+    'test/simulation',
+  ]) {
     for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' }).sort()) {
       const path = join(directory, name);
       if (statSync(path).isFile() && !name.endsWith('.md')) hash.update(readFileSync(path));
@@ -48,14 +54,14 @@ function readProcessorSeconds(): number {
   return fields.reduce((sum, ticks) => sum + Number(ticks) / 100, 0);
 }
 
-function runSeed(seed: number, directory: string): boolean {
+async function runSeed(seed: number, directory: string): Promise<boolean> {
   const scenario = createScenario(seed);
   const transcript = [JSON.stringify(scenario)];
   const started = readProcessorSeconds();
   let isClean = true;
   let verdict: string;
   try {
-    verdict = simulate(scenario, (text) =>
+    verdict = await simulate(scenario, (text) =>
       transcript.push(text.replaceAll(`${bundlesDirectory}/`, '')),
     );
   } catch (error) {
@@ -90,9 +96,10 @@ const seeds = (positionals.length > 0 ? positionals : defaultSeeds).flatMap(pars
 const directory = join('.cache/simulation', hashSources());
 mkdirSync(directory, { recursive: true });
 console.log(`Transcripts: ${directory}`);
-const failed = seeds.filter(
-  (seed) =>
-    !(values.resume && existsSync(join(directory, `${seed}.clean`))) && !runSeed(seed, directory),
-);
-console.log(`simulation: ${seeds.length - failed.length} passed, ${failed.length} failed`);
-process.exitCode = failed.length > 0 ? 1 : 0;
+let failed = 0;
+for (const seed of seeds) {
+  const hasPassed = values.resume && existsSync(join(directory, `${seed}.clean`));
+  if (!hasPassed && !(await runSeed(seed, directory))) failed += 1;
+}
+console.log(`simulation: ${seeds.length - failed} passed, ${failed} failed`);
+process.exitCode = failed > 0 ? 1 : 0;

@@ -1,14 +1,20 @@
 // What the operator does about held nodes. That advice stands above a script's last line.
 
-import { type Command, type Operator, recoverOn } from './operator.ts';
-import { changeWorld, type Result, readHost } from './world.ts';
+import {
+  getOption,
+  recoverOn,
+  type Situation,
+  type Step,
+  setOption,
+} from '../operator/operator.ts';
+import type { Notes } from './advice.ts';
+import { changeWorld, readHost } from './world.ts';
 
 /** Runs the systemctl commands that a script asks for on other hosts. Returns the commands to run before this one again. */
 export function followPromotionAdvice(
-  { scenario, recoveryHost }: Operator,
-  command: Command,
-  { status, output }: Result,
-): readonly Command[] {
+  { scenario, recoveryHost }: Notes,
+  { step, status, output }: Situation,
+): readonly Step[] {
   for (const [, instance] of output.matchAll(
     /^Now run on \S+ systemctl enable --now patroni-(\S+)/gmu,
   )) {
@@ -22,15 +28,14 @@ export function followPromotionAdvice(
   const [stopped] = /^Fix: .* Then add --stopped (\S+)/mu.exec(output)?.slice(1) ?? [];
   if (stopped !== undefined) {
     changeWorld(`stop_patroni ${stopped}`);
-    const list = [command.flags['--stopped'] ?? [], stopped].flat().join();
-    return [{ ...command, flags: { ...command.flags, '--stopped': list } }];
+    const list = [getOption(step, '--stopped') ?? [], stopped].flat().join();
+    return [setOption(step, '--stopped', list)];
   }
   const [host, named] = find(/run on (\S+): bash recover\.sh --promote (\S+)/u);
   if (host !== undefined && named !== undefined)
-    return [recoverOn(host, { '--promote': named }), recoverOn(recoveryHost)];
+    return [recoverOn(host, `--promote ${named}`), recoverOn(recoveryHost)];
   const [chosen] = find(/^Choose one, for example: bash recover\.sh --promote (\S+)/mu);
-  if (chosen !== undefined && isStuck)
-    return [recoverOn(command.host, { '--promote': chosen }), command];
+  if (chosen !== undefined && isStuck) return [recoverOn(step.host, `--promote ${chosen}`), step];
   const [forced] = find(/To promote without it: bash recover\.sh --promote (app)$/mu);
   // Only a reattachment gives an instance the new addresses.
   const isCutOff =
@@ -38,9 +43,9 @@ export function followPromotionAdvice(
   if (
     forced !== undefined &&
     (scenario.replica?.isOperatorImpatient || isCutOff) &&
-    command.flags['--promote'] === undefined
+    getOption(step, '--promote') === undefined
   ) {
-    return [recoverOn(command.host, { '--promote': forced })];
+    return [recoverOn(step.host, `--promote ${forced}`)];
   }
   const [awaited] = find(
     /(?:stays read-only until \S+|waiting for its data to be checked: run bash recover\.sh) on ([\w-]+)/u,
@@ -48,9 +53,9 @@ export function followPromotionAdvice(
   if (awaited === undefined || !isStuck || !/no primary|not healthy/u.test(output)) return [];
   const fate = scenario.hosts.find(({ id }) => id === awaited)?.fate;
   if (fate === 'gone' || (fate === 'replaced' && readHost(awaited, 'joined') === '')) {
-    const gone = [command.flags['--gone'] ?? [], awaited].flat().join();
-    return [recoverOn(recoveryHost, { ...command.flags, '--gone': gone })];
+    const gone = [getOption(step, '--gone') ?? [], awaited].flat().join();
+    return [setOption({ ...recoverOn(recoveryHost), options: step.options }, '--gone', gone)];
   }
   changeWorld(`visit ${awaited}`);
-  return scenario.rejoin === 'guide' ? [command] : [recoverOn(awaited), command];
+  return scenario.rejoin === 'guide' ? [step] : [recoverOn(awaited), step];
 }

@@ -1,5 +1,17 @@
 // Plays one seed: the operator runs commands and faults strike, until the recovery ends or an invariant breaks.
 
+import {
+  confirmFinished,
+  type Ending,
+  getOption,
+  operate,
+  type Rule,
+  recoverOn,
+  type Step,
+  setOption,
+} from '../operator/operator.ts';
+import { getClosingLine } from '../operator/rules.ts';
+import { listRules, type Notes } from './advice.ts';
 import { locateScript, offsiteBackup, stageIncident } from './incident.ts';
 import {
   checkFinished,
@@ -12,40 +24,40 @@ import {
   Finding,
   findReportedLosses,
 } from './invariants.ts';
-import { type Command, type Ending, followAdvice, type Operator, recoverOn } from './operator.ts';
 import { followPromotionAdvice } from './promotion-advice.ts';
 import { checkRows, checkVerdict, openLedger, updateLedger } from './rows.ts';
 import type { Scenario } from './scenario.ts';
-import { changeWorld, drainLines, listWorld, runOnHost } from './world.ts';
+import { changeWorld, drainLines, listWorld, type Result, runOnHost } from './world.ts';
 
 /** Without a fault in between, the same command with the same outcome this often is a circle. */
 const repeatLimit = 4;
 
 /** Throws a Finding if an invariant breaks. `print` receives the transcript. */
-export function simulate(scenario: Scenario, print: (text: string) => void): Ending {
+export async function simulate(scenario: Scenario, print: (text: string) => void): Promise<Ending> {
   stageIncident(scenario);
   const { firstHost } = scenario;
-  const operator: Operator = {
-    scenario,
-    backup: offsiteBackup,
-    recoveryHost: firstHost,
-    agenda: [recoverOn(firstHost, getFirstOptions(scenario))],
-    movedOption: {},
-  };
+  const notes: Notes = { scenario, backup: offsiteBackup, recoveryHost: firstHost };
   const reportedLosses = new Set<string>();
   const ledger = openLedger(scenario);
   let outcomes: string[] = [];
-  let ending: Ending | null = null;
+  let faults: readonly string[] = [];
+  let last = recoverOn(firstHost, getFirstOptions(scenario));
 
-  while (ending === null) {
-    const command = operator.agenda[0] ?? recoverOn(operator.recoveryHost);
-    operator.recoveryHost = command.flags['--recovery-host'] ?? operator.recoveryHost;
-    const commandLine = formatCommand(operator, command);
-    changeWorld(`visit ${command.host}; tick 15; write_to_clusters`);
+  function type(step: Step): Result {
+    const commandLine = formatCommand(notes, step);
+    const result = runOnHost(step.host, commandLine);
+    print(`\n${step.host}# ${commandLine}\n${result.output}(exit status ${result.status})`);
+    return result;
+  }
+
+  function run(step: Step): Result {
+    last = step;
+    notes.recoveryHost = getOption(step, '--recovery-host') ?? notes.recoveryHost;
+    const commandLine = formatCommand(notes, step);
+    changeWorld(`visit ${step.host}; tick 15; write_to_clusters`);
     const wasStalled = listWorld('pending').some((event) => event.startsWith('resume@'));
-    const result = runOnHost(command.host, commandLine);
-    const faults = drainLines('injected');
-    print(`\n${command.host}# ${commandLine}\n${result.output}(exit status ${result.status})`);
+    const result = type(step);
+    faults = drainLines('injected');
     for (const fault of faults) print(`FAULT ${fault}`);
 
     checkViolations(faults.length > 0);
@@ -56,7 +68,7 @@ export function simulate(scenario: Scenario, print: (text: string) => void): End
     updateLedger(ledger, commandLine, result);
     for (const write of findReportedLosses(commandLine, result)) reportedLosses.add(write);
 
-    const outcome = `${command.host} ${commandLine}: ${/^ERROR: .*/mu.exec(result.output)?.[0] ?? result.output.trimEnd().split('\n').at(-1)}`;
+    const outcome = `${step.host} ${commandLine}: ${/^ERROR: .*/mu.exec(result.output)?.[0] ?? getClosingLine(result.output)}`;
     outcomes = faults.length > 0 || wasStalled ? [] : [...outcomes, outcome];
     if (
       outcomes.filter((other) => other === outcome).length >= repeatLimit ||
@@ -64,46 +76,51 @@ export function simulate(scenario: Scenario, print: (text: string) => void): End
     ) {
       throw new Finding(`the advice leads in a circle: ${outcome}`);
     }
-
-    const detour = followPromotionAdvice(operator, command, result);
-    if (result.status === 137) resumeAfterKill(operator, command, faults.at(-1)?.split(' ')[0]);
-    else if (detour.length > 0) operator.agenda = [...detour, ...operator.agenda.slice(1)];
-    else ending = followAdvice(operator, command, result);
+    return result;
   }
+
+  const takeDetour: Rule = (situation) => {
+    const detour = followPromotionAdvice(notes, situation);
+    if (situation.status === 137)
+      return resumeAfterKill(situation.step, faults.at(-1)?.split(' ')[0]);
+    return detour.length > 0 ? detour : undefined;
+  };
+  // `run` finds a circle, and knows that a fault interrupts one.
+  const rules = [takeDetour, ...listRules(notes)];
+  const ending = await operate({ run, rules, maxCommands: Infinity }, last);
 
   changeWorld('settle_events');
   checkViolations(false);
-  if (ending === 'finished') checkFinished(scenario, operator.recoveryHost);
+  if (ending === 'finished') checkFinished(scenario, notes.recoveryHost);
   else checkQuorumReturned(scenario);
   if (ending === 'finished') checkRows(ledger);
   checkWrites(scenario, reportedLosses);
+  if (ending === 'finished') await confirmFinished(type, last);
   return ending;
 }
 
 /** With quorum, the manual says to name the host that is lost. */
-function getFirstOptions({ condition, hosts }: Scenario): Command['flags'] {
+function getFirstOptions({ condition, hosts }: Scenario): string {
   const lost = hosts.find(({ fate }) => fate !== 'alive');
-  if (condition !== 'quorum kept' || lost === undefined) return {};
-  return { [lost.fate === 'returning' ? '--reattach' : '--gone']: lost.id };
+  if (condition !== 'quorum kept' || lost === undefined) return '';
+  return `${lost.fate === 'returning' ? '--reattach' : '--gone'} ${lost.id}`;
 }
 
-function formatCommand(
-  { scenario, recoveryHost, movedOption }: Operator,
-  { host, script, flags }: Command,
-): string {
+function formatCommand({ scenario, recoveryHost, moved }: Notes, step: Step): string {
+  const { host, script } = step;
+  const lacksMoves =
+    host !== recoveryHost && moved !== undefined && !step.options.includes('--moved');
+  const { options } = lacksMoves ? setOption(step, '--moved', moved) : step;
   const path = locateScript(scenario, recoveryHost, script);
-  return [
-    'bash',
-    path,
-    script === 'recover.sh' ? '--yes' : '--apply',
-    ...Object.entries({ ...(host !== recoveryHost && movedOption), ...flags }).flat(),
-  ].join(' ');
+  return ['bash', path, script === 'recover.sh' ? '--yes' : '--apply', ...options].join(' ');
 }
 
-/** Every script's header says to run it again if it was interrupted, so the command stays on the agenda. */
-function resumeAfterKill(operator: Operator, { host }: Command, fault: string | undefined): void {
+/** Every script's header says to run it again if it was interrupted. */
+function resumeAfterKill(step: Step, fault: string | undefined): readonly Step[] {
+  const { host } = step;
   if (fault === 'power-cut') changeWorld(`rebooted ${host}`);
   if (fault === 'pause') changeWorld('tick 7200');
-  if (fault === 'undo')
-    operator.agenda = [{ host, script: `undo/undo-on-${host}.sh`, flags: {} }, ...operator.agenda];
+  return fault === 'undo'
+    ? [{ host, script: `undo/undo-on-${host}.sh`, options: [] }, step]
+    : [step];
 }

@@ -1,13 +1,26 @@
-// An operator who types only what recover.sh has printed.
+// Adapts the operator to the Spock lab: it types only what recover.sh has printed, including SQL.
 
+import {
+  addOptions,
+  formatStep,
+  operate,
+  type Rule,
+  recoverOn,
+  type Step,
+} from '../../operator/operator.ts';
+import {
+  fetchToken,
+  isFinished,
+  logIn,
+  type Travel,
+  visitMissingHost,
+} from '../../operator/rules.ts';
 import { getAddressOptions, handOverToken, hostOf, tokenFile } from '../cluster.ts';
 import { findTable } from '../database-table.ts';
 import { heal } from '../machines.ts';
 import { returnHosts } from '../stage.ts';
 import { clientEnvironment, type Database, runInInstance } from './databases.ts';
 import type { Command, Incident } from './incident.ts';
-
-type Step = { readonly host: string; readonly command: string };
 
 export type Habits = {
   /** Promotes a held node on the first host if that is offered, instead of waiting for its primary's host. */
@@ -17,9 +30,6 @@ export type Habits = {
   /** Stops the operator before a step. */
   readonly stopsBefore?: (step: Step) => boolean;
 };
-
-const maxSteps = 20;
-const maxRepeats = 2;
 
 /** The options that the operator adds when an error or the final table suggests them. */
 const acceptedOption =
@@ -32,84 +42,97 @@ export async function followAdvice(
   options: string,
   habits: Habits = {},
 ): Promise<string> {
-  let step: Step = { host, command: `bash recover.sh ${options}`.trim() };
-  let [transcript, repeats] = ['', 0];
-  for (let count = 0; count < maxSteps; count++) {
-    if (habits.stopsBefore?.(step) === true) return transcript;
+  let transcript = '';
+  const run = async (step: Step): Promise<Command> => {
     const ran = await takeStep(incident, step);
     transcript += ran.output;
-    const isFinished = ran.output.includes('The recovery is finished');
-    const table = findTable(ran.output);
-    const statements = findStatements(ran.output, incident.databases);
-    if (table.length > 0 && (isFinished || ran.status === 75 || statements.length > 0)) {
-      await habits.onVerdict?.(ran.output);
-    }
-    for (const statement of statements) await runStatement(incident, statement);
-    if (isFinished && statements.length === 0) return transcript;
-
-    const next = await readAdvice(incident, step, ran, habits);
-    repeats = next === null && statements.length === 0 ? repeats + 1 : 0;
-    const isRetryAdvised = ran.output.includes('run this script again to retry');
-    const isWorthRepeating = ran.status === 75 || isRetryAdvised || statements.length > 0;
-    const isWaiting = ran.output.includes('run this script again to keep waiting');
-    if (next === null && !isWaiting && (!isWorthRepeating || repeats > maxRepeats)) {
-      throw new Error(`no advice that helps in:\n${ran.output.split('\n').slice(-25).join('\n')}`);
-    }
-    step = next ?? step;
-  }
-  throw new Error(`the advice has not led to an end in ${maxSteps} commands`);
+    return ran;
+  };
+  const rules = listRules(incident, habits);
+  const { stopsBefore } = habits;
+  await operate({ run, rules, maxCommands: 20, stopsBefore }, recoverOn(host, options));
+  return transcript;
 }
 
-async function takeStep(incident: Incident, { host, command }: Step): Promise<Command> {
+export function listRules(incident: Incident, habits: Habits): readonly Rule[] {
+  const copyToken = async (manager: string, host: string): Promise<string> => {
+    await handOverToken(incident.cluster, manager, host, 'manager');
+    return tokenFile;
+  };
+  const travel: Travel = async ({ step }, { step: { host: here }, output }) =>
+    output.includes(`To join the Swarm, ${step.host} needs`)
+      ? [addOptions(step, '--swarm-token-file', await copyToken(here, step.host))]
+      : [step];
+  return [
+    actOnVerdict(incident, habits),
+    ...(habits.isImpatient === true ? [promoteEarly(incident)] : []),
+    logIn(travel),
+    typeRemedies(incident),
+    visitMissingHost(({ step }) => [step]),
+    fetchToken(copyToken),
+    acceptOption,
+    retry(incident),
+  ];
+}
+
+async function takeStep(incident: Incident, step: Step): Promise<Command> {
   const { stage, cluster } = incident;
-  const target = hostOf(cluster, host);
-  if (target.machine.power.pid === null) await returnHosts(stage, cluster, [host]);
+  const target = hostOf(cluster, step.host);
+  if (target.machine.power.pid === null) await returnHosts(stage, cluster, [step.host]);
   await heal(target.machine);
-  if (command.includes('--writes-paused')) await incident.pauseWrites();
-  return incident.attempt(host, [command, ...getAddressOptions(target), '--yes'].join(' '));
+  if (step.options.includes('--writes-paused')) await incident.pauseWrites();
+  const typed = addOptions(step, ...getAddressOptions(target), '--yes');
+  return incident.attempt(step.host, `bash ${formatStep(typed)}`);
 }
 
-/** Returns null if the output suggests nothing but the same command. */
-async function readAdvice(
-  { cluster, commands, type }: Incident,
-  step: Step,
-  { output }: Command,
-  { isImpatient = false }: Habits,
-): Promise<Step | null> {
-  const promotion = /--promote [a-z][\w-]*/u.exec(output)?.[0];
-  const isAlone = commands.every(({ host }) => host === step.host);
-  if (isImpatient && isAlone && promotion !== undefined && !step.command.includes(promotion)) {
-    return { ...step, command: `bash recover.sh ${promotion}` };
-  }
-  const [, host, command] = /Log in to (\S+) .* and run: (.*)\n$/u.exec(output) ?? [];
-  if (host !== undefined && command !== undefined) {
-    if (!output.includes(`To join the Swarm, ${host} needs`)) return { host, command };
-    await handOverToken(cluster, step.host, host, 'manager');
-    return { host, command: `${command} --swarm-token-file ${tokenFile}` };
-  }
+/** Shows a verdict to the oracle, then runs the printed statements. A recovery that needed some is not over. */
+function actOnVerdict(incident: Incident, { onVerdict }: Habits): Rule {
+  return async (situation) => {
+    const { status, output } = situation;
+    const statements = findStatements(output, incident.databases);
+    const isVerdict = isFinished(situation) || status === 75 || statements.length > 0;
+    if (isVerdict && findTable(output).length > 0) await onVerdict?.(output);
+    for (const statement of statements) await runStatement(incident, statement);
+    return isFinished(situation) && statements.length === 0 ? 'finished' : undefined;
+  };
+}
 
-  // The operator has restarted Docker by now.
-  if (output.includes('If that does not help: docker swarm leave --force')) {
-    await type(step.host, 'docker swarm leave --force');
-    return step;
-  }
+function promoteEarly({ commands }: Incident): Rule {
+  return ({ step, output }) => {
+    const promotion = /--promote [a-z][\w-]*/u.exec(output)?.[0];
+    const isAlone = commands.every(({ host }) => host === step.host);
+    if (!isAlone || promotion === undefined || formatStep(step).includes(promotion)) return;
+    return [recoverOn(step.host, promotion)];
+  };
+}
 
-  const restarts = [...output.matchAll(/is not connected to etcd: run "(.*?)"/gu)];
-  for (const [, restart = ''] of restarts) await type(step.host, restart);
-  if (restarts.length > 0) return step;
+function typeRemedies({ type }: Incident): Rule {
+  return async ({ step, output }) => {
+    // The operator has restarted Docker by now.
+    if (output.includes('If that does not help: docker swarm leave --force')) {
+      await type(step.host, 'docker swarm leave --force');
+      return [step];
+    }
+    const restarts = [...output.matchAll(/is not connected to etcd: run "(.*?)"/gu)];
+    for (const [, restart = ''] of restarts) await type(step.host, restart);
+    return restarts.length > 0 ? [step] : undefined;
+  };
+}
 
-  const absent = /ERROR: (\S+) has not rejoined/u.exec(output)?.[1];
-  if (absent !== undefined) return { host: absent, command: 'bash recover.sh' };
-
-  const manager = /Fix: on (\S+), run: docker swarm join-token/u.exec(output)?.[1];
-  if (manager !== undefined && !step.command.includes(tokenFile)) {
-    await handOverToken(cluster, manager, step.host, 'manager');
-    return { ...step, command: `${step.command} --swarm-token-file ${tokenFile}` };
-  }
+const acceptOption: Rule = ({ step, output }) => {
   const remedies = [...(output.match(/Fix: .*/gu) ?? []), ...findTable(output)].join('\n');
   // Rebuilding is offered before accepting the loss.
-  const option = remedies.match(acceptedOption)?.find((one) => !step.command.includes(one));
-  return option === undefined ? null : { ...step, command: `${step.command} ${option}` };
+  const option = remedies.match(acceptedOption)?.find((one) => !formatStep(step).includes(one));
+  return option === undefined ? undefined : [addOptions(step, ...option.split(' '))];
+};
+
+function retry({ databases }: Incident): Rule {
+  return ({ step, status, output, retries }) => {
+    if (findStatements(output, databases).length > 0) return [step];
+    if (output.includes('run this script again to keep waiting')) return 'retry';
+    const isTemporary = status === 75 || output.includes('run this script again to retry');
+    return isTemporary && retries < 2 ? 'retry' : undefined;
+  };
 }
 
 type Statement = { readonly database: Database; readonly node: string; readonly sql: string };

@@ -43,7 +43,7 @@ async function oneHostIsDestroyed(incident: Incident): Promise<void> {
   await incident.pauseWrites();
   await destroy(incident, ['host-3']);
   await followAdvice(incident, 'host-3', '', {
-    stopsBefore: ({ host, command }) => host === 'host-1' && !command.includes('--gone'),
+    stopsBefore: ({ host, options }) => host === 'host-1' && !options.includes('--gone'),
   });
   const command = 'bash recover.sh --yes --writes-paused';
   // pgBackRest cannot create its stanza in a read-only folder.

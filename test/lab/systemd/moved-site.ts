@@ -1,14 +1,15 @@
 // Scenarios in which disks survive, but no address does.
 
 import assert from 'node:assert/strict';
-import { getAddressOptions, type Host, hostOf, moveHost } from '../cluster.ts';
+import { recoverOn } from '../../operator/operator.ts';
+import { type Host, moveHost } from '../cluster.ts';
 import { findTable } from '../database-table.ts';
 import { powerCut, until } from '../machines.ts';
 import { createDatabase, runSql } from './database.ts';
 import { bootMachine } from './machines.ts';
-import { assertRecovered, type Incident, runScript } from './operator.ts';
+import { assertRecovered, followRecover, type Incident } from './operator.ts';
 
-const recover = 'recover.sh --fenced host-1,host-2,host-3';
+const fenced = '--fenced host-1,host-2,host-3';
 const countSlots = "select count(*) from pg_replication_slots where slot_type = 'logical'";
 
 const insert = (host: Host, port?: number) =>
@@ -25,7 +26,7 @@ export async function moveSiteWithDatabase(incident: Incident): Promise<void> {
   await Promise.all(servers.map((host) => powerCut(host.machine)));
   await bootAtNewAddresses(servers);
 
-  await followAdvice(incident, recover);
+  await recoverSite(incident, fenced);
   await insertOnBothPrimaries(servers);
   await waitForOrders(servers, 3);
   await assertRecovered(incident);
@@ -49,7 +50,7 @@ export async function moveSiteAndLoseHost(incident: Incident): Promise<void> {
   await Promise.all([promoted, lost].map((host) => powerCut(host.machine)));
   await bootAtNewAddresses(survivors);
 
-  await followAdvice(incident, `${recover} --retire ${lost.id}`);
+  await recoverSite(incident, `${fenced} --retire ${lost.id}`);
   await insertOnBothPrimaries(survivors);
   await waitForOrders(survivors, 4);
 }
@@ -79,24 +80,16 @@ async function bootAtNewAddresses(hosts: readonly Host[]): Promise<void> {
   await Promise.all(hosts.map((host) => bootMachine(host.machine)));
 }
 
-/** After the first command, the operator types only what recover.sh prints. */
-async function followAdvice(incident: Incident, firstCommand: string): Promise<void> {
+async function recoverSite(incident: Incident, options: string): Promise<void> {
   const start = Date.now();
-  let [id, command] = ['host-1', firstCommand];
-  for (let logins = 1; logins <= 6; logins += 1) {
-    const host = hostOf(incident.cluster, id);
-    const options = ['--yes', ...getAddressOptions(host)].join(' ');
-    const output = await runScript(incident, host, `${command} ${options}`);
+  // No machine replaces a host here.
+  const runs = await followRecover(incident, recoverOn('host-1', options), ({ step }) => [
+    { ...step, options: step.options.map((word) => (word === '--gone' ? '--retire' : word)) },
+  ]);
+  for (const { output } of runs) {
     assert.doesNotMatch(output, /to catch up with n\d \([4-9]\d of 90 s/u);
-    if (output.includes('The recovery is finished')) {
-      const seconds = Math.round((Date.now() - start) / 1000);
-      incident.note(
-        [`finished after ${seconds} s and ${logins} logins`, ...findTable(output)].join('\n'),
-      );
-      return;
-    }
-    [, id = '', command = ''] = /Log in to (\S+) .* and run: bash (.*)\n$/u.exec(output) ?? [];
-    command = command.replace('--gone', '--retire'); // no machine replaces a host here
   }
-  assert.fail('the advice leads in a circle');
+  const seconds = Math.round((Date.now() - start) / 1000);
+  const table = findTable(runs.at(-1)?.output ?? '');
+  incident.note([`finished after ${seconds} s and ${runs.length} logins`, ...table].join('\n'));
 }

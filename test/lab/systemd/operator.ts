@@ -1,12 +1,16 @@
-// What an operator does on a systemd cluster, and the checks that follow every recovery.
+// Runs scripts on a systemd cluster, adapts the operator to it, and checks the result of every recovery.
 
 import assert from 'node:assert/strict';
 import { appendFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { $ } from 'zx';
+import { addOptions, formatStep, operate, type Step } from '../../operator/operator.ts';
+import { finish, logIn, type Travel } from '../../operator/rules.ts';
 import {
+  getAddressOptions,
   type Host,
+  hostOf,
   membersOf,
   memberWords,
   readKnown,
@@ -70,6 +74,28 @@ export async function runScript(
   await appendFile(transcript, entry);
   assert.equal(status, expectedStatus, entry);
   return stdout;
+}
+
+export async function takeStep(incident: Incident, step: Step) {
+  const host = hostOf(incident.cluster, step.host);
+  const commandLine = formatStep(addOptions(step, '--yes', ...getAddressOptions(host)));
+  return { host: host.id, status: 0, output: await runScript(incident, host, commandLine) };
+}
+
+/** After the first step, types only what recover.sh prints. Every command must succeed. Returns one run for each login. */
+export async function followRecover(
+  incident: Incident,
+  first: Step,
+  travel: Travel = ({ step }) => [step],
+) {
+  const runs: Awaited<ReturnType<typeof takeStep>>[] = [];
+  const runStep = async (step: Step) => {
+    const ran = await takeStep(incident, step);
+    runs.push(ran);
+    return ran;
+  };
+  await operate({ run: runStep, rules: [finish, logIn(travel)], maxCommands: 6 }, first);
+  return runs;
 }
 
 /** Runs a script until it prints a text, freezes it there, and cuts the power. */

@@ -1,0 +1,105 @@
+// The scripted operator of every lab and of the simulation: runs recover.sh, and does what it says.
+//
+// It reads what a person reads and pastes the printed command. `recover.sh --json` cannot steer it: that is a dry run,
+// which would prolong the outage that the labs time, and after phase 4 it names the verify script rather than the next
+// host. So the operator asks for it only at the end, in confirmFinished.
+
+/** One command on one host. */
+export interface Step {
+  readonly host: string;
+  /** recover.sh, or another script of the bundle. */
+  readonly script: string;
+  readonly options: readonly string[];
+}
+
+export interface Run {
+  readonly status: number;
+  readonly output: string;
+}
+
+export interface Situation extends Run {
+  readonly step: Step;
+  /** What the operator meant to run after this step. */
+  readonly later: readonly Step[];
+  /** How often in a row this step has been retried. */
+  readonly retries: number;
+}
+
+export type Ending = 'finished' | 'quorum returned' | 'stopped';
+
+/** The steps that take the place of the one that has just run, that step again, or the end. */
+export type Reaction = readonly Step[] | 'retry' | Ending;
+
+/** Returns undefined if the output has no advice of its kind. */
+export type Rule = (situation: Situation) => Reaction | undefined | Promise<Reaction | undefined>;
+
+/** What the operator needs from a lab. */
+export interface Adapter {
+  readonly run: (step: Step) => Run | Promise<Run>;
+  /** The advice that is expected in this lab. The first rule that reacts counts, and any other advice fails the test. */
+  readonly rules: readonly Rule[];
+  readonly maxCommands: number;
+  readonly stopsBefore?: ((step: Step) => boolean) | undefined;
+}
+
+export async function operate(adapter: Adapter, first: Step): Promise<Ending> {
+  let agenda: readonly Step[] = [first];
+  let retries = 0;
+  for (let count = 0; count < adapter.maxCommands; count += 1) {
+    const [step, ...later] = agenda;
+    if (step === undefined || adapter.stopsBefore?.(step) === true) return 'stopped';
+    const { status, output } = await adapter.run(step);
+    const reaction = await react(adapter.rules, { step, status, output, later, retries });
+    if (reaction === 'retry') {
+      retries += 1;
+    } else if (typeof reaction === 'string') {
+      return reaction;
+    } else {
+      retries = 0;
+      agenda = [...reaction, ...later];
+    }
+  }
+  throw new Error(`the advice has not led to an end in ${adapter.maxCommands} commands`);
+}
+
+async function react(rules: readonly Rule[], situation: Situation): Promise<Reaction> {
+  for (const rule of rules) {
+    const reaction = await rule(situation);
+    if (reaction !== undefined) return reaction;
+  }
+  const { step, status, output } = situation;
+  const title = `${formatStep(step)} on ${step.host} ended with status ${status}, and no advice that helps`;
+  throw new Error([title, ...output.trimEnd().split('\n').slice(-60)].join('\n'));
+}
+
+/** Repeats the last step of a recovery with --json, which must agree that nothing is left. */
+export async function confirmFinished(run: Adapter['run'], last: Step): Promise<void> {
+  const { status, output } = await run(addOptions(last, '--json'));
+  const json = /^\{$.*^\}$/msu.exec(output)?.[0] ?? '{}';
+  const { state } = JSON.parse(json) as { readonly state?: string };
+  if (status !== 0 || state !== 'finished') {
+    throw new Error(`recover.sh --json denies that the recovery is finished:\n${output}`);
+  }
+}
+
+/** Takes the options as they were printed. */
+export function recoverOn(host: string, options = ''): Step {
+  return { host, script: 'recover.sh', options: options.split(' ').filter(Boolean) };
+}
+
+export const formatStep = ({ script, options }: Step): string => [script, ...options].join(' ');
+
+export function addOptions(step: Step, ...options: readonly string[]): Step {
+  return { ...step, options: [...step.options, ...options] };
+}
+
+export function getOption({ options }: Step, flag: string): string | undefined {
+  return options.includes(flag) ? options[options.indexOf(flag) + 1] : undefined;
+}
+
+/** Adds an option, or replaces its value. */
+export function setOption(step: Step, flag: string, value: string): Step {
+  if (!step.options.includes(flag)) return addOptions(step, flag, value);
+  const position = step.options.indexOf(flag) + 1;
+  return { ...step, options: step.options.map((old, at) => (at === position ? value : old)) };
+}

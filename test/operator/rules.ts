@@ -1,0 +1,60 @@
+// The advice that more than one lab follows.
+
+import {
+  addOptions,
+  type Rule,
+  type Run,
+  recoverOn,
+  type Situation,
+  type Step,
+} from './operator.ts';
+
+interface Destination {
+  readonly step: Step;
+  /** The script that is due there, if recover.sh has named it. */
+  readonly due?: string;
+}
+
+/** Does whatever a lab needs before a login, such as powering the host on. Returns the steps to take. */
+export type Travel = (
+  destination: Destination,
+  situation: Situation,
+) => readonly Step[] | Promise<readonly Step[]>;
+
+/** The `text` of `recover.sh --json`. */
+export const getClosingLine = (output: string): string => output.trimEnd().split('\n').at(-1) ?? '';
+
+export const isFinished = ({ status, output }: Run): boolean =>
+  status === 0 && getClosingLine(output).includes('The recovery is finished');
+
+export const finish: Rule = (situation) => (isFinished(situation) ? 'finished' : undefined);
+
+/** Pastes the command of the closing line on the host that it names. */
+export function logIn(travel: Travel): Rule {
+  return (situation) => {
+    const handOver = /Next: (\S+)\. Log in to (\S+) .* and run: bash recover\.sh(.*)$/u;
+    const [, due, host, options] = handOver.exec(getClosingLine(situation.output)) ?? [];
+    if (due === undefined || host === undefined) return undefined;
+    return travel({ step: recoverOn(host, options), due }, situation);
+  };
+}
+
+/** The host that the verification misses. */
+export const findMissingHost = (output: string): string | undefined =>
+  /ERROR: (\S+) has not rejoined/u.exec(output)?.[1];
+
+export function visitMissingHost(travel: Travel): Rule {
+  return (situation) => {
+    const host = findMissingHost(situation.output);
+    return host === undefined ? undefined : travel({ step: recoverOn(host) }, situation);
+  };
+}
+
+/** `copy` brings the Swarm's join token from a manager to the host, and returns its path there. */
+export function fetchToken(copy: (manager: string, host: string) => Promise<string>): Rule {
+  return async ({ step, output }) => {
+    const manager = /Fix: on (\S+), run: docker swarm join-token/u.exec(output)?.[1];
+    if (manager === undefined || step.options.includes('--swarm-token-file')) return undefined;
+    return [addOptions(step, '--swarm-token-file', await copy(manager, step.host))];
+  };
+}

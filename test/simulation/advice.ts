@@ -1,0 +1,289 @@
+// The operator's rules in the simulation, whose faults provoke errors that no lab meets. The operator does what the
+// scripts print, and knows only which machines are lost for good.
+
+import {
+  addOptions,
+  getOption,
+  type Reaction,
+  type Rule,
+  recoverOn,
+  type Situation,
+  type Step,
+  setOption,
+} from '../operator/operator.ts';
+import { finish, getClosingLine, logIn } from '../operator/rules.ts';
+import { Finding } from './invariants.ts';
+import type { Scenario } from './scenario.ts';
+import { changeWorld, readHost, runOnHost } from './world.ts';
+
+/** What the operator knows. */
+export interface Notes {
+  readonly scenario: Scenario;
+  /** The backup that was copied off the first host before the incident. */
+  readonly backup: string;
+  recoveryHost: string;
+  /** The value of --moved that recover.sh has said to add on any other host. */
+  moved?: string;
+}
+
+type Context = Situation & { readonly notes: Notes };
+
+type Remedy = (situation: Context, ...captured: string[]) => Reaction;
+
+function addFlag({ step }: Context, flag: string, value: string): readonly Step[] {
+  return [setOption(step, flag, value)];
+}
+
+function addOwnAddress({ step }: Context): readonly Step[] {
+  const named = step.script === 'recover.sh' ? setOption(step, '--host', step.host) : step;
+  return [setOption(named, '--address', readHost(step.host, 'addresses'))];
+}
+
+function waitAndRetry(): Reaction {
+  changeWorld('tick 60');
+  return 'retry';
+}
+
+function runFirst({ step }: Context, script: string): readonly Step[] {
+  return script === step.script ? [step] : [{ host: step.host, script, options: [] }, step];
+}
+
+function typeCommand({ step }: Context, typed: string): void {
+  runOnHost(
+    step.host,
+    `export DOCKER_HOST=unix:///run/docker.sock DOCKER_CONFIG=/nonexistent; ${typed}`,
+  );
+}
+
+function powerOff(hosts: string): void {
+  for (const host of hosts.split(/[, ]/u)) changeWorld(`switched_off ${host}`);
+}
+
+function fateOf({ notes }: Context, host: string) {
+  return notes.scenario.hosts.find(({ id }) => id === host)?.fate;
+}
+
+function hasLostDisk(situation: Context, host: string): boolean {
+  const isNew = fateOf(situation, host) === 'replaced' && readHost(host, 'joined') === '';
+  return isNew || fateOf(situation, host) === 'gone';
+}
+
+function removeHosts(situation: Context, hosts: readonly string[], flag = '--gone'): Step {
+  const intact = hosts.find((host) => !hasLostDisk(situation, host));
+  if (intact !== undefined && situation.notes.scenario.rejoin !== 'guide') {
+    throw new Finding(`the advice is to remove ${intact}, whose disk is intact`);
+  }
+  return recoverOn(situation.notes.recoveryHost, `${flag} ${hosts.join(',')}`);
+}
+
+/** Goes to a host or, if it no longer exists, takes the alternative that the script must have offered. */
+function goTo(situation: Context, host: string, printed = recoverOn(host)): Step {
+  if (fateOf(situation, host) !== 'gone') return printed;
+  const [, flag, hosts] =
+    [...situation.output.matchAll(/(--gone|--retire) ([\w,-]+)/gu)].findLast(([, , named = '']) =>
+      named.split(',').includes(host),
+    ) ?? [];
+  if (hosts === undefined) {
+    throw new Finding(`the only advice is to go to ${host}, which no longer exists`);
+  }
+  return removeHosts(situation, hosts.split(','), flag);
+}
+
+/** Reactions to an error and its fix. The first match counts. */
+const fixes: readonly (readonly [RegExp, Remedy])[] = [
+  [/add (--host HOST )?--address (?:ADDRESS|with)/u, addOwnAddress],
+  [
+    /then add --fenced (\S+)/u,
+    (situation, hosts) => {
+      // This host is named for the machine that it has left behind.
+      for (const host of hosts.split(',')) if (host !== situation.step.host) powerOff(host);
+      return addFlag(situation, '--fenced', hosts);
+    },
+  ],
+  [
+    /join-token (?:-q )?(\w+)/u,
+    (situation, role) => addFlag(situation, '--swarm-token-file', `/root/${role}-token`),
+  ],
+  [
+    /add (--drop-writes-since-restore|--writes-paused)/u,
+    ({ step }, flag) => [step.options.includes(flag) ? step : addOptions(step, flag)],
+  ],
+  [
+    /add (--(?:delete|restore)-database) (\S+)/u,
+    (situation, flag, databases) => addFlag(situation, flag, databases),
+  ],
+  [
+    /add --accept-divergence (\S+)/u,
+    (situation, database) => addFlag(situation, '--accept-divergence', database),
+  ],
+  [
+    /Fix: restore a backup: bash recover\.sh --from (.+)/u,
+    (situation, file) =>
+      addFlag(situation, '--from', file === 'FILE' ? situation.notes.backup : file),
+  ],
+  [
+    /Fix: (?:roll back here with (\S+), then )?recover on (\S+) with its bundle/u,
+    ({ step }, undo, host) => [
+      ...(undo ? [{ ...step, script: undo, options: [] }] : []),
+      recoverOn(host, `--recovery-host ${host}`),
+    ],
+  ],
+  [
+    /Fix: finish it with its own bundle \(bash recover\.sh --recovery-host (\S+)\)/u,
+    (situation, host) => addFlag(situation, '--recovery-host', host),
+  ],
+  [
+    /no stack file to deploy\nFix: copy it to (.*), then run/u,
+    (situation, path) => {
+      changeWorld(`write_stack_file "$WORLD/disk/${situation.step.host}${path}"`);
+      return 'retry';
+    },
+  ],
+  [/Fix: run this command on (\S+)/u, ({ step }, host) => [{ ...step, host }]],
+  [
+    /ERROR: (\S+) .*\nFix: .*To remove it anyway, stop its Control Plane/u,
+    (_, host) => {
+      powerOff(host);
+      return 'retry';
+    },
+  ],
+  [
+    /ERROR: (.+) can elect a leader.*\nFix: .*To continue this recovery, power off the other servers/u,
+    (situation, voters) => {
+      for (const host of voters.split(' ')) if (host !== situation.step.host) powerOff(host);
+      return 'retry';
+    },
+  ],
+  [
+    /quorum is not lost: .* \(here: (.*?)\)\. /u,
+    (situation, typed) => {
+      typeCommand(situation, typed);
+      return 'quorum returned';
+    },
+  ],
+  [/quorum is not lost/u, () => 'quorum returned'],
+  [/Fix: keep that cluster and roll back here with (\S+),/u, runFirst],
+  [
+    /Fix: keep (?:it|that cluster);/u,
+    ({ notes, later }) => (later.length > 0 ? [] : [recoverOn(notes.recoveryHost)]),
+  ],
+  [
+    /Fix: (?:finish it: |make sure that nobody is, then )?run (\S+-on-\S+\.sh) (?:again|first)/u,
+    runFirst,
+  ],
+  [
+    /Fix: (?:start it if it is stopped \(|.* it cannot start: )?((?:docker service|docker kill|systemctl stop|rm -f) .*?)\)?, then run this/u,
+    (situation, typed) => {
+      typeCommand(situation, typed);
+      return waitAndRetry();
+    },
+  ],
+  [
+    /Fix: wait for (\S+) to start, or run recover\.sh there.*add --also/u,
+    (situation, list) => {
+      const hosts = list.split(',');
+      const intact = hosts.filter((host) => !hasLostDisk(situation, host));
+      if (intact.length > 0) return [...intact.map((host) => recoverOn(host)), situation.step];
+      return addFlag(
+        situation,
+        '--also',
+        [getOption(situation.step, '--also') ?? [], hosts].flat().join(','),
+      );
+    },
+  ],
+  [
+    /Fix: wait for (\S+) to start, or run recover\.sh there.*run recover\.sh --gone/u,
+    (situation, list) => {
+      const hosts = list.split(',');
+      const intact = hosts.find((host) => !hasLostDisk(situation, host));
+      return [intact ? recoverOn(intact) : removeHosts(situation, hosts)];
+    },
+  ],
+  [
+    /Fix: if a primary still runs on (\S+), power its host off/u,
+    (situation, hosts) => {
+      for (const host of situation.notes.scenario.replica?.hosts ?? []) {
+        if (hosts.split(',').includes(host))
+          changeWorld(`stop_patroni app-n1-${host.replaceAll('-', '')}`);
+      }
+      return waitAndRetry();
+    },
+  ],
+  [
+    /Fix: run on \S+: bash recover\.sh --gone (\S+); then on/u,
+    (situation, host) => [removeHosts(situation, [host]), recoverOn(host)],
+  ],
+  [
+    /Fix: (?:finish phases 1 to 4 first: )?on (\S+), run bash recover\.sh/u,
+    (situation, host) => [goTo(situation, host)],
+  ],
+  [
+    /Fix: .*run bash recover\.sh there.*--gone (\S+)/u,
+    (situation, host) => [goTo(situation, host)],
+  ],
+  [
+    /healthy hosts: (\S+) .*\nFix: .*run bash recover\.sh there/u,
+    (situation, host) => [goTo(situation, host)],
+  ],
+  [
+    /running on (\S+).*\nFix: run bash recover\.sh there/u,
+    (situation, host) => [goTo(situation, host)],
+  ],
+  [
+    /Fix: restart \S+ on (\S+), then/u,
+    (situation, host) => {
+      if (hasLostDisk(situation, host)) return [removeHosts(situation, [host])];
+      changeWorld(`rebooted ${host}; switched_on ${host}`);
+      return waitAndRetry();
+    },
+  ],
+  [
+    /If no manager is left: (docker swarm leave --force)/u,
+    (situation, typed) => {
+      const isManager = ({ id }: { id: string }) =>
+        readHost(id, 'power') === 'on' && readHost(id, 'swarm') === 'manager';
+      if (!situation.notes.scenario.hosts.some(isManager)) typeCommand(situation, typed);
+      return waitAndRetry();
+    },
+  ],
+  [/Fix: .*run (?:this script|recover\.sh) again/iu, waitAndRetry],
+];
+
+export function listRules(notes: Notes): readonly Rule[] {
+  const noteMoves: Rule = ({ output }) => {
+    const [, moved] = /^On any other host, add: --moved (\S+)/mu.exec(output) ?? [];
+    if (moved !== undefined) notes.moved = moved;
+    return undefined;
+  };
+  const handOver = logIn(({ step }, situation) => {
+    const context = { ...situation, notes };
+    const gone = getOption(step, '--gone');
+    if (gone === undefined) return [goTo(context, step.host, step)];
+    return [{ ...removeHosts(context, gone.split(',')), host: step.host }, situation.step];
+  });
+  return [
+    noteMoves,
+    (situation) => (situation.status === 0 ? undefined : followFix({ ...situation, notes })),
+    resumeAgenda,
+    finish,
+    handOver,
+  ];
+}
+
+/** Unfinished business comes before a hand-over to the next host. */
+const resumeAgenda: Rule = ({ later, output }) => {
+  const isUrgent = /run: bash recover\.sh --(gone|join) /u.test(getClosingLine(output));
+  return later.length > 0 && !isUrgent ? [] : undefined;
+};
+
+function followFix(situation: Context): Reaction {
+  const { status, output } = situation;
+  const errors = output.match(/^ERROR: .*\nFix: .*/gmu);
+  const advice = errors?.at(output.includes('First follow the advice of') ? 0 : -1);
+  if (advice === undefined) throw new Finding(`exit status ${status} without advice`);
+  for (const [pattern, remedy] of fixes) {
+    const match = pattern.exec(advice);
+    if (match !== null) return remedy(situation, ...match.slice(1));
+  }
+  throw new Finding(`the operator cannot follow this advice: ${advice}`);
+}
