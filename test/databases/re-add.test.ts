@@ -534,7 +534,7 @@ test('on systemd, queries of one instance do not share certificate files', async
   const program = `#!/bin/sh\necho "$PGSSLKEY" >>${directory}/keys`;
   writeFileSync(join(directory, 'bin/psql'), program, { mode: 0o755 });
   const ask = 'get_instance_state db1 db1-n1-689qacsi app';
-  expectExit(await call('verify', `${ask} & ${ask} & wait`), 0);
+  expectExit(await call('promote', `${ask} & ${ask} & wait`), 0);
   expect(new Set(read('keys').trim().split('\n')).size).toBe(2);
 });
 
@@ -623,6 +623,23 @@ test('a closed node that has to keep its port is named, with the clients that st
 
   cluster.database.spec.nodes[0]?.host_ids.push('host-2');
   expectExit(await run('re-add-host-2'), 3, /node n2 of database db1 keeps its port.*own host/u);
+});
+
+test('a spec that somebody changes while a node is verified is not overwritten by the opening', async () => {
+  const { cluster, reAdd } = await replaceHost2();
+  cluster.onRequest = () => {
+    if (cluster.commands.some((command) => command.includes('sync_event')))
+      cluster.database.spec.cpus = '4';
+  };
+  expectExit(await reAdd(), 75, 'has changed since this script read it');
+  expect(cluster.changes).toEqual([update]);
+});
+
+test('--rebuild drops no node whose host this script would not add again', async () => {
+  const { cluster, run } = await startHost();
+  cluster.progress = { n1: { n2: 1 }, n3: { n2: 1 } };
+  expectExit(await run('re-add-host-1', '--apply', '--rebuild', 'db1=n2'), 78, 'add --all');
+  expect(cluster.changes).toEqual([]);
 });
 
 test('a node stays closed until its source replicates every column again', async () => {

@@ -14,7 +14,7 @@ load case
   world_before "${remove}"
   allowed "${remove}"
   assert_line --partial '2. ! Drop node n2'
-  assert_line --partial 'POST http://192.168.104.1:3000/v1/databases/app, which leaves it with: n1 on host-1, n3 on host-3'
+  assert_line --regexp 'POST http://192.168.104.1:3000/v1/databases/app.remove_host=host-2, .*: n1 on host-1, n3 on host-3$'
   refute_line --partial 'cancels'
   allowed "${remove}" --release app
   assert_line --partial '! First cancels its running tasks, and marks it as failed in etcd'

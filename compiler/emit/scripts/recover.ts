@@ -9,7 +9,8 @@ import type { EmittedFile } from './script.ts';
 import { createViewBuilder } from './view.ts';
 
 /** Options that recover.sh sets by itself, or describes in its own header. */
-const ownOptions = /^# +--(all|no-verification|skip-rows|ask|quorum-intact|retire|reattach) /u;
+const ownOptions =
+  /^# +--(all|finish-only|no-verification|skip-rows|ask|quorum-intact|retire|reattach) /u;
 
 type OptionGroup = 'quorum' | 'hosts' | 'databases';
 

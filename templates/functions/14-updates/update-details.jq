@@ -1,8 +1,15 @@
-# Reads what was observed of a database, and returns the lines that describe the update with a $request.
+# Reads what was observed of a database, and returns the lines that describe the update with a $request and a
+# $query.
 include "closing-rule";
+include "slot-names";
 
-def describe_update($request):
+def describe_update($request; $query):
   [(select(.is_released) | "! First cancels its running tasks, and marks it as failed in etcd, as --release asks"),
-    "POST \(.api)/v1/databases/\(.id), which leaves it with: " + ([$request.spec
+    "POST \(.api)/v1/databases/\(.id)\($query), which leaves it with: " + ([$request.spec
       | (.nodes[] | "\(.name) on \(.host_ids | join(" and "))" + if has_closing_rule then " (closed)" else "" end),
         (.services[]? | "service \(.service_id) on \(.host_ids | join(" and "))")] | join(", "))];
+
+# See correct_slots.
+def describe_slot_correction($nodes):
+  [select($nodes != [] and (.request.spec.database_name | is_respelled_by_spock))
+    | "! Renames or drops the slots of \($nodes | join(", ")) that the Control Plane has misnamed"];

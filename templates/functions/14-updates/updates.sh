@@ -1,8 +1,8 @@
 # Updates a database through the API, and sends each update only once.
 
 update_database() {
-  local database="$1"
-  attempt_update "$@"
+  local database="$1" kind="$2" query="$3" watcher="${4:-}"
+  attempt_update "${database}" "${kind}" "${query}" "${watcher}"
   require_completed_task "the update of ${database}"
 }
 

@@ -14,6 +14,7 @@ def names: join(", ");
 | (if $hosts == [] then "Drop \($rebuilt) of database \($id)"
   else "Remove \($hosts | names) from database \($id)" + if $dropped == [] then "" else ", dropping \($dropped | names)" end
   end) as $title
+| (if $hosts == [] then "" else "?" + ($hosts | map("remove_host=\(.)") | join("&")) end) as $query
 | {$title, $request, $hosts, $rebuilt, $survivors, $dropped, lost: ($dropped - [$rebuilt]), actions: [
   (select($rebuilt != "") | {action: "dump",
     text: "Make \($rebuilt) refuse writes, let the other nodes catch up with it, and dump it to a file"}),
@@ -21,5 +22,6 @@ def names: join(", ");
   elif .accepts_divergence then {action: "accept",
     text: "Leave the rows of \($survivors | names) as they are, as --accept-divergence asks, and note any difference"}
   else {action: "repair", text: "If one of \($survivors | names) has missed commits, start the repair script"} end,
-  {action: "remove", is_irreversible: true, details: describe_update($request),
+  {action: "remove", is_irreversible: true,
+    details: (describe_update($request; $query) + describe_slot_correction($dropped)),
     text: (if $dropped == [] then "Drop what was on \($hosts | names)" else "Drop node \($dropped | names)" end)}]}

@@ -4,13 +4,15 @@
 # Applies the first action, observes the database again, and plans again, until nothing is left.
 extend_database() {
   local database="$1"
-  local action known
+  local action is_update known
   action=$(read_action '.action // empty')
   while [[ -n "${action}" ]]; do
     apply_action "${database}" "${action}"
     known=$(jq -nc 'input | .last_transition = input.actions[0].transition' \
       "${SCRATCH}"/{observation,addition-plan}.json)
-    load_database "${database}"
+    # Only after an update, so that a change by somebody else still stops the next one.
+    is_update=$(read_action 'has("request")')
+    if [[ "${is_update}" == 'true' ]]; then load_database "${database}"; fi
     observe_addition "${database}" "${known}"
     plan_actions "${database}"
     action=$(read_action '.action // empty')

@@ -33,19 +33,28 @@ def note_new_nodes($request):
   | .closed |= (earlier + [$nodes[] | select(has_closing_rule).name] | unique)
   | .first_backups |= earlier + [$new[] | select(.backup_config.repositories[0]).name];
 
+# See prepare_sources and mark_patroni_configs.
+def describe_preparations($copies):
+  [($copies | select(. != []) | "Edits Spock's catalogs: extends each node's own address, and leaves out the "
+      + "generated columns of \(map(.source) | unique | names) during the copy"),
+    if has_moved_instances or .state == "modifying" then
+      "Uses force_update, which changes Patroni's etcd passwords. If it stalls, the primaries step down"
+    else "Marks Patroni's configuration as outdated in etcd, bypassing the API, or else uses force_update" end];
+
 def removal: {action: "remove", is_irreversible: true, text: .removal.title, request: .removal.request,
   details: [.removal.actions[] | .details[]? // .text], record: (.record | del(.update))};
 
 def withdrawal:
   half_added_hosts as $hosts | (.request | remove_hosts($hosts; "")) as $request
   | {action: "withdraw", is_irreversible: true, text: "Delete what the failed attempt has added on \($hosts | names)",
-    kind: "withdrawal", $request, details: describe_update($request), record: (.record | del(.update))};
+    kind: "withdrawal", $request, details: describe_update($request; ""), record: (.record | del(.update))};
 
 # A host that gets only a part of what it had is postponed until the opening. One that somebody else has put
 # back must survive a withdrawal.
 def addition:
   . as {$id, $voters, $moves} | hosts_to_add as $hosts | build_goal($hosts) as $goal
   | build_first_update($goal) as $request | ($request | describe_parts($hosts)) as $parts
+  | [$request.spec.nodes[] | select(has("source_node")) | {name, source: .source_node}] as $copies
   | ($hosts - (.request | placed_hosts)) as $absent
   | ([$goal, $request | .spec | [(.nodes | map(.host_ids)), .services // []]]
     | if .[0] == .[1] then $hosts else [] end) as $complete
@@ -53,19 +62,18 @@ def addition:
   | {action: "add", kind: "addition", $request, $record_before,
     text: (if $parts == [] then "Update the etcd members in the Patroni configuration of database \($id)"
       else "Add \($hosts | names) to database \($id): \($parts | join("; "))" end),
-    details: describe_update($request),
-    copies: [$request.spec.nodes[] | select(has("source_node")) | {name, source: .source_node}],
+    $copies, details: (describe_preparations($copies) + describe_update($request; "")),
     kept_ports: [$request.spec | .port as $inherited | .nodes[]
       | select(has_closing_rule and (.port // $inherited // 0) > 0).name],
-    has_moved_instances: ((new_moves | map(split(" ")[0])) as $moved
-      | any(.request.spec.nodes[].host_ids[]; IN($moved[]))),
+    has_moved_instances: has_moved_instances,
     unfinished_hosts: (if $absent != $hosts and .state == "failed" then $hosts else [] end),
     reset_services: ($request | list_reset_services($complete)),
     record: ($record_before | .hosts[$hosts[]] |= del(.is_being_added) + {is_postponed: true}
       | del(.update, .hosts[$complete[]]) | .voters = $voters | .moved = $moves)};
 
 def completion: copied_nodes as $nodes | {action: "complete", $nodes,
-  text: (if .skips_verification then "Leave \($nodes | names) as it was copied, as --skip-verification asks"
+  details: (describe_slot_correction($nodes) + ["Lets its source replicate generated columns again"]),
+  text: (if .skips_verification then "Leave the data of \($nodes | names) as it was copied, as --skip-verification asks"
     else "Give \($nodes | names) its replication sets, sequences, views and settings, and make its rows equal to its source's" end)};
 
 def verification: closed_nodes as $nodes | {action: "verify", $nodes,
@@ -81,7 +89,7 @@ def opening:
   | {action: "open", kind: "opening", $request, $nodes, $hosts, record_before: (.record | .closed = $nodes),
     text: ([($nodes | select(. != []) | "Open \(names) to clients"),
       ($hosts | select(. != []) | "Give \(names) the remaining replicas and services")] | join(". ")),
-    details: describe_update($request), reset_services: ($request | list_reset_services($hosts)),
+    details: describe_update($request; ""), reset_services: ($request | list_reset_services($hosts)),
     record: (.record | del(.closed, .update, .hosts[$hosts[]]))};
 
 def forgetting: {action: "forget", text: "Forget the closed node \(.record.closed | names), which has been lost again",

@@ -12,12 +12,17 @@ def transition($stage; condition; action):
       (action + {$stage, transition}) as $action | .actions += [$action] | after($action)
     else . end;
 
-awaited_hosts as $awaited_hosts | .actions = [] | .transition = 0
-| if .is_restoring then
+# A node is dropped only if it can be added again at once. Until then, nothing else may happen to it.
+(if .removal then after(removal) else . end) as $remaining
+| ($remaining | awaited_hosts) as $awaited_hosts
+| (.removal != null and ($remaining | hosts_to_add == [])) as $cannot_add_again
+| .actions = [] | .transition = 0
+| if .last_transition == 0 and ($cannot_add_again or ($awaited_hosts != [] and half_added_hosts != [])) then .
+  elif .is_restoring then
     transition("restored"; needs_opening; opening)
   else .
     #            stage       condition                                               action
-    | transition("lost";     .removal and (after(removal) | needs_addition);         removal)
+    | transition("lost";     .removal;                                               removal)
     | transition("failed";   needs_addition and half_added_hosts != [];              withdrawal)
     | transition("absent";   needs_addition and lacks_backup_for(addition.request);  backup)
     | transition("absent";   needs_addition;                                         addition)
@@ -29,4 +34,4 @@ awaited_hosts as $awaited_hosts | .actions = [] | .transition = 0
     | transition("open";     .record.closed[0];                                      forgetting)
     | transition("open";     .record.first_backups[0];                               backup)
   end
-| {title: "Update database \(.id)", actions, $awaited_hosts}
+| {title: "Update database \(.id)", actions, $awaited_hosts, $cannot_add_again}

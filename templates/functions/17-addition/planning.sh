@@ -75,6 +75,9 @@ plan_addition() {
   awaited=$(read_plan "${database}" '.awaited_hosts | join(", ")')
   if [[ -n "${awaited}" ]]; then
     info "Database ${database} gets its nodes back once ${awaited} has joined too: with its name, they can only be added together"
+  elif jq -e .cannot_add_again "${directory}/addition-plan.json" >/dev/null; then
+    die 78 "the node of database ${database} that --rebuild names would not be added again" \
+      'make sure that its hosts are up, and add --all'
   fi
   require_possible_addition "${database}"
 }
