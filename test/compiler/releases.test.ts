@@ -212,7 +212,7 @@ describe.each(releases)('of %s', (commit) => {
   });
 });
 
-describe.each(['53a20cd', '2a02352', 'ddcce66', 'cb1fd744'])(
+describe.each(['53a20cd', '2a02352', 'ddcce66', 'cb1fd744', 'ce12268c'])(
   'reviewing a bundle of %s',
   (commit) => {
     const original = join(place, commit, 'lost');
@@ -255,7 +255,9 @@ describe.each(['53a20cd', '2a02352', 'ddcce66', 'cb1fd744'])(
 
     test('diff --json names changed functions, in the runtime and across releases', async () => {
       const edited = editCopy((text) => text.replace(/^main\(\) \{.*\n/mu, '$&  :\n'));
-      const changedSince = { ddcce66: 'begin_run', cb1fd744: expect.any(String) }[commit] ?? 'main';
+      const anyName = expect.any(String);
+      const changedSince =
+        { ddcce66: 'begin_run', cb1fd744: anyName, ce12268c: anyName }[commit] ?? 'main';
       for (const [other, name] of [
         [edited, 'main'],
         [newest, changedSince],
@@ -270,7 +272,7 @@ describe.each(['53a20cd', '2a02352', 'ddcce66', 'cb1fd744'])(
   },
 );
 
-test.each(['2a02352', 'ddcce66', 'cb1fd744'])(
+test.each(['2a02352', 'ddcce66', 'cb1fd744', 'ce12268c'])(
   'plan record reads the logs of %s, and leaves backups out of the incident',
   (commit) => {
     const archive = join(fixtures, commit, 'hosts.tar.gz');
@@ -309,15 +311,25 @@ test('advice that was added after 2a02352 does not fail --strict', async () => {
   expect(compiled).toMatchObject({ exit: 0, diagnostics: [{ code: 'INV062', severity: 'note' }] });
 });
 
-test('plan pack: the archives of cb1fd744 are reproduced, so they still verify', async () => {
-  const request = { out: join(place, 'cb1fd744-archives'), key: null, progress: () => {} };
-  const { result } = await packBundle(join(place, 'cb1fd744/lost'), request);
-  expect(result?.archives.map((each) => each.sha256)).toEqual([
-    '1a82e4f823d95424955e7ecb2cc6c69fc12c56717154f1c2550a8ea05a5a279c',
-    '72cace8978b4ca604f19583719ebf1ef3de92849de204a11aad0d1d1c268f908',
-    '9b48f66380e9decd3869a30c9424eb190f26f3972ab54acd219738a111d44467',
-    '8962561b5f76a98c2ec437ee0a6239c0b6923bc3797aef5823cd1b3457597fbc',
-  ]);
+test.each(
+  Object.entries({
+    cb1fd744: [
+      '1a82e4f823d95424955e7ecb2cc6c69fc12c56717154f1c2550a8ea05a5a279c',
+      '72cace8978b4ca604f19583719ebf1ef3de92849de204a11aad0d1d1c268f908',
+      '9b48f66380e9decd3869a30c9424eb190f26f3972ab54acd219738a111d44467',
+      '8962561b5f76a98c2ec437ee0a6239c0b6923bc3797aef5823cd1b3457597fbc',
+    ],
+    ce12268c: [
+      '1c9c467eb5be2dab74ce8343d5df454eb34f8eb524685477e245073f34299a78',
+      'b787c8fbe459d5658d1fb034a6af01c5a3bc297e488961cbfa24c1a0e96d51f0',
+      '5393e7e6bc989377297071620ce624d59a8141a3a27ffbcc3101fb403b93bc9a',
+      'da11ead8a865d57032644bffdb66c55bfa8c34c1419a75b44cce62662efbc5ca',
+    ],
+  }),
+)('plan pack: the archives of %s are reproduced, so they still verify', async (commit, digests) => {
+  const request = { out: join(place, `${commit}-archives`), key: null, progress: () => {} };
+  const { result } = await packBundle(join(place, commit, 'lost'), request);
+  expect(result?.archives.map((each) => each.sha256)).toEqual(digests);
 });
 
 // In 7763b7b there was neither evidence nor a record, and no archive.

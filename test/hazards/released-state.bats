@@ -37,7 +37,7 @@ released='ddcce66/three-servers-two-lost'
 
 setup_file() {
   local release
-  for release in ddcce66 cb1fd744; do
+  for release in ddcce66 cb1fd744 ce12268c; do
     mkdir "${GENERATED}/${release}"
     node -e 'process.stdin.pipe(zlib.createBrotliDecompress()).pipe(process.stdout)' \
       <"${BATS_TEST_DIRNAME}/../fixtures/releases/${release}/bundles.tar.br" | tar -x -C "${GENERATED}/${release}" "${three}"
@@ -94,12 +94,12 @@ setup_file() {
   refused 78 'acme-host-1-0123456789ab-1 belongs to an unfinished recovery' "${prepare}"
 }
 
-# ---- cb1fd744
+# ---- cb1fd744 and ce12268c
 
-# finish_after SCRIPT HOST...: that release has applied the script, and recover.sh continues on these hosts.
+# finish_after RELEASE/SCRIPT HOST...: that release has applied the script, and recover.sh continues on these hosts.
 finish_after() {
   local host
-  world_after "cb1fd744/$1"
+  world_after "$1"
   bundle="${three}"
   for host in "${@:2}"; do recovered "${host}" 'Log in to' "${fenced[@]}"; done
   recovered host-1 'The recovery is finished'
@@ -108,24 +108,39 @@ finish_after() {
 }
 
 @test "cb1fd744 stopped after phase 2: the current scripts finish the same recovery" {
-  finish_after "${restore}" host-1 host-2 host-3
+  finish_after "cb1fd744/${restore}" host-1 host-2 host-3
 }
 
-@test "recover/1: recover.sh --json says all that it said at cb1fd744" {
-  local bundle reports=()
-  world_after "cb1fd744/${restore}"
-  for bundle in "cb1fd744/${three}" "${three}"; do
-    run --separate-stderr on_machine host-1 "${GENERATED}/${bundle}/recover.sh" --json
-    assert_ended 3
-    reports+=("${output}")
+@test "ce12268c stopped after phase 4: the current scripts finish the same recovery" {
+  finish_after "ce12268c/${start}" host-2 host-3
+}
+
+@test "recover/1: recover.sh --json says all that it said at cb1fd744 and ce12268c" {
+  local release bundle reports
+  for release in cb1fd744 ce12268c; do
+    world_after "${release}/${restore}"
+    reports=()
+    for bundle in "${release}/${three}" "${three}"; do
+      run --separate-stderr on_machine host-1 "${GENERATED}/${bundle}/recover.sh" --json
+      assert_ended 3
+      reports+=("${output}")
+    done
+    assert jq -se '.[0].format == "recover/1" and .[1] * .[0] == .[1]' <<<"${reports[*]}"
   done
-  assert jq -se '.[0].format == "recover/1" and .[1] * .[0] == .[1]' <<<"${reports[*]}"
 }
 
 # bats test_tags=exhaustive
 @test "cb1fd744 stopped after any other script: the current scripts finish the same recovery" {
-  finish_after "${prepare}" host-1 host-2 host-3
-  finish_after "${rewrite}" host-1 host-2 host-3
-  finish_after "${start}" host-2 host-3
-  finish_after "${reattach}" host-3
+  finish_after "cb1fd744/${prepare}" host-1 host-2 host-3
+  finish_after "cb1fd744/${rewrite}" host-1 host-2 host-3
+  finish_after "cb1fd744/${start}" host-2 host-3
+  finish_after "cb1fd744/${reattach}" host-3
+}
+
+# bats test_tags=exhaustive
+@test "ce12268c stopped after any other script: the current scripts finish the same recovery" {
+  finish_after "ce12268c/${prepare}" host-1 host-2 host-3
+  finish_after "ce12268c/${restore}" host-1 host-2 host-3
+  finish_after "ce12268c/${rewrite}" host-1 host-2 host-3
+  finish_after "ce12268c/${reattach}" host-3
 }
