@@ -42,10 +42,8 @@ async function run(
     return;
   }
   if (what === '-' || existsSync(what)) return explainPlan(what, options);
-  const titled = findCodesByTitle(what);
-  const [only, ...others] = titled;
-  if (only !== undefined)
-    return others.length === 0 ? run(only, options, command) : listCodes(options, titled);
+  const [first, ...others] = findCodesByTitle(what);
+  if (first !== undefined) return explainMatches(first, others, options);
   const similar = findSimilarCodes(what).map((code) => `\n  ${code} ${codes[code].title}`);
   const hint =
     similar.length === 0
@@ -54,18 +52,35 @@ async function run(
   exitWithUsage(command, `"${what}" is neither a diagnostic code nor a file; ${hint}`);
 }
 
-async function listCodes(
+async function listCodes(options: OutputOptions): Promise<void> {
+  const result = Object.keys(codes).filter(isCode).map(summarizeCode);
+  if (await printReport({ exit: 0, diagnostics: [], result }, options)) print(formatCodes(result));
+}
+
+/**
+ * The result is always the first match, with all of them in `matches`. A later release may have more titles with
+ * the same word, and that must not change its type.
+ */
+async function explainMatches(
+  first: Code,
+  others: readonly Code[],
   options: OutputOptions,
-  listed: readonly Code[] = Object.keys(codes).filter(isCode),
 ): Promise<void> {
-  const result = listed.map((code) => {
-    const { severity, title } = codes[code];
-    return { code, severity, title };
-  });
+  const matches = [first, ...others].map(summarizeCode);
+  const result = { code: first, ...codes[first], matches };
   if (!(await printReport({ exit: 0, diagnostics: [], result }, options))) return;
-  for (const { code, severity, title } of result) {
-    print(`${code.padEnd(8)} ${severity.padEnd(8)} ${title}\n`);
-  }
+  print(others.length === 0 ? (explainCode(first) ?? '') : formatCodes(matches));
+}
+
+function summarizeCode(code: Code) {
+  const { severity, title } = codes[code];
+  return { code, severity, title };
+}
+
+function formatCodes(summaries: readonly ReturnType<typeof summarizeCode>[]): string {
+  return summaries
+    .map(({ code, severity, title }) => `${code.padEnd(8)} ${severity.padEnd(8)} ${title}\n`)
+    .join('');
 }
 
 /** A pre-incident bundle has a plan for each recovery host. This explains the first, and names the others. */

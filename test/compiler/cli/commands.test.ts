@@ -217,6 +217,16 @@ describe('plan explain', () => {
   });
 
   test.each([
+    ['quorum', 'INV034', 1],
+    ['URL', 'INV016', 2],
+  ])('--json gives an object for the word %s, however many titles have it', (word, code, count) => {
+    const { result } = JSON.parse(plan(['explain', word, '--json']).stdout);
+    expect(result).toMatchObject({ code, explain: expect.any(Array) });
+    expect(result.matches).toHaveLength(count);
+    expect(result.matches[0]).toEqual({ code, severity: result.severity, title: result.title });
+  });
+
+  test.each([
     ['INV43', 'INV043'],
     ['34', 'INV034'],
     ['INVO34', 'INV034'],
