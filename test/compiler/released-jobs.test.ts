@@ -50,14 +50,24 @@ async function run(line: string) {
   }
 }
 
-// In this order, because later lines read what earlier ones wrote. What any release accepted has to be accepted.
+/**
+ * Inputs that one release accepted by mistake, and another refused for safety:
+ * - an open question about the key would send the cluster's CA key off the host unencrypted;
+ * - the sources of two clusters would give an inventory that describes neither.
+ */
+const unsafeInputs = ['open-key.json', 'other-stack.yaml'];
+const isUnsafe = (line: string) => line.split(' ').some((word) => unsafeInputs.includes(word));
+
+// In this order, because later lines read what earlier ones wrote. What any release accepted has to be accepted,
+// unless it is unsafe. What all of them refused has to be refused, with the same status.
 // Add new lines at the end, and record them for at least one release.
 test.each([...commandLines.entries()])('%i: plan %s', async (index, line) => {
   const statuses = recorded.flatMap((each) =>
     each.index === index && each.line === line ? (each.exit ?? []) : [],
   );
   const { exit, said } = await run(line);
-  expect(exit, said).toBe(Math.min(...statuses));
+  expect(exit, said).toBe(isUnsafe(line) ? Math.max(...statuses) : Math.min(...statuses));
+  if (isUnsafe(line)) expect(exit, 'no release has refused this').not.toBe(0);
 });
 
 describe('a job that answers only the questions of its own release gets a valid inventory', () => {
@@ -71,7 +81,9 @@ describe('a job that answers only the questions of its own release gets a valid 
   // 53a20cd wrote the default ports as facts, although a list of hosts does not show them. Asking corrected that.
   const guessedPorts = ({ commit, line }: (typeof recorded)[number]) =>
     commit === '53a20cd' && !line.includes('--from-stack');
-  const jobs = recorded.filter((each) => each.questions !== undefined && !guessedPorts(each));
+  const jobs = recorded.filter(
+    (each) => each.questions !== undefined && !guessedPorts(each) && !isUnsafe(each.line),
+  );
 
   test.each(jobs)('$commit: $line', async ({ commit, line, questions = [] }) => {
     const file = `${commit}-${findDraft(line)}`;
@@ -79,7 +91,10 @@ describe('a job that answers only the questions of its own release gets a valid 
     let text = readFileSync(file, 'utf8');
     for (const question of questions) {
       const path = question.split('.').map((key) => (/^\d+$/u.test(key) ? Number(key) : key));
-      text = applyEdits(text, modify(text, path, answers[path.at(-1) ?? ''] ?? null, {}));
+      const answer = path.includes('addresses')
+        ? `10.0.0.${Number(path[1]) + 1}`
+        : (answers[path.at(-1) ?? ''] ?? null);
+      text = applyEdits(text, modify(text, path, answer, {}));
     }
     writeFileSync(file, text);
     const { exit, said } = await run(`validate ${file} --strict`);
