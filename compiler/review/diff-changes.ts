@@ -36,7 +36,12 @@ function indexByText(changes: readonly Change[]): ReadonlyMap<string, string> {
   return new Map(changes.map((change) => [describeChange(change), change.step.name]));
 }
 
-function describeChange({ isIrreversible, command, note, step, conditions }: Change): string {
-  const condition = [...step.conditions, ...conditions].map(({ text }) => text).join(', and ');
-  return `${isIrreversible ? '! ' : ''}${command}${note && ` (${note})`}${condition && `, if ${condition}`}`;
+export function describeChange(change: Change): string {
+  const conditions = [...change.step.conditions, ...change.conditions];
+  const condition = conditions.map(({ text }) => text).join(', and ');
+  return `${describeCommand(change)}${condition && `, if ${condition}`}`;
+}
+
+export function describeCommand({ isIrreversible, command, note }: Change): string {
+  return `${isIrreversible ? '! ' : ''}${command}${note && ` (${note})`}`;
 }

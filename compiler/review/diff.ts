@@ -15,6 +15,7 @@ import { compareText } from '../text/characters.ts';
 import { findCommandName, preflightNames } from './commands.ts';
 import { diffChangeLists } from './diff-changes.ts';
 import type { DiffInput } from './diff-input.ts';
+import { findNewChanges, type NewChange } from './new-changes.ts';
 import { isPlan3Script, listPlan3Steps } from './plan3.ts';
 import { changedValues, hostPresence, type ValueChange } from './values.ts';
 
@@ -43,6 +44,8 @@ export interface Difference {
   readonly same: boolean;
   /** The hosts whose scripts are not compared, because one side is an archive for another host. */
   readonly absent: readonly string[];
+  /** What the new bundle may change, and no script of the old one could. Empty if that cannot be told. */
+  readonly newChanges: readonly NewChange[];
   /** In the lists of what the scripts change. */
   readonly changes: readonly Change[];
   /** Scripts that differ, but are missing from `changes` because an earlier release gave them no list. */
@@ -140,7 +143,31 @@ export function diffBundles(old: DiffInput, now: DiffInput): Difference {
     files: fileChanges(old, now),
   };
   const same = Object.values(difference).every((list) => list.length === 0);
-  return { same, absent: [...absent], unlisted, ...difference };
+  function* readScripts(side: DiffInput) {
+    for (const path of side.scripts.keys()) yield [path, textOf(side, path) ?? ''] as const;
+  }
+  const mayHaveNewChanges =
+    unlisted.length === 0 && difference.changes.some(({ what }) => what === 'added');
+  const newChanges = mayHaveNewChanges
+    ? findNewChanges(readScripts(old), readScripts(now), createValueUpdater(difference.values))
+    : [];
+  return { same, absent: [...absent], unlisted, newChanges, ...difference };
+}
+
+/**
+ * Returns a function that lists a text as it is, and with each combination of the plan's new values. One old value,
+ * such as a port, may have changed for some hosts only.
+ */
+function createValueUpdater(values: readonly ValueChange[]) {
+  return (text: string): readonly string[] => {
+    const forms = new Set([text]);
+    for (const { before, after } of values) {
+      if (before === null || after === null) continue;
+      const pattern = new RegExp(valuePattern(before), 'gu');
+      for (const form of [...forms]) forms.add(form.replace(pattern, () => after));
+    }
+    return [...forms];
+  };
 }
 
 interface ScriptPair {

@@ -4,6 +4,7 @@ import { describeAbsentHosts } from '../cluster/hosts.ts';
 import { abbreviateList } from '../emit/review/summary.ts';
 import type { Change, Difference, ValueDifference } from './diff.ts';
 import { formatScriptList } from './format-review.ts';
+import type { NewChange } from './new-changes.ts';
 
 export function formatDiff(difference: Difference): string {
   const without = describeAbsentHosts(difference.absent);
@@ -15,6 +16,10 @@ export function formatDiff(difference: Difference): string {
       ...textsOf(change),
     ]);
   const groups: readonly (readonly [string, readonly string[]])[] = [
+    [
+      'New changes, which no script of the old bundle lists',
+      formatNewChanges(difference.newChanges),
+    ],
     [
       'What the scripts change',
       [...formatUnlisted(difference.unlisted), ...formatListChanges(difference.changes)],
@@ -52,8 +57,14 @@ function formatUnlisted(scripts: readonly string[]): readonly string[] {
   ];
 }
 
+function formatNewChanges(changes: readonly NewChange[]): readonly string[] {
+  return formatListChanges(
+    changes.map(({ text, scripts }) => ({ scripts, before: null, after: text })),
+  );
+}
+
 /** Groups the added and removed changes by the scripts that have them. */
-function formatListChanges(changes: readonly Change[]): readonly string[] {
+function formatListChanges(changes: readonly Omit<Change, 'what' | 'name'>[]): readonly string[] {
   const groups = new Map<string, string[]>();
   for (const { scripts, before, after } of changes) {
     const heading = `in ${formatScriptList(scripts)}`;

@@ -67,6 +67,7 @@ test('a changed address is shown with the files that it affects', async () => {
   expect(difference).toMatchObject({
     same: false,
     ...{
+      newChanges: [],
       scripts: [],
       steps: [],
       guards: [],
@@ -96,6 +97,14 @@ test('the differences in the lists of changes come first', async () => {
   expect(words).toMatch(
     /^What the scripts change\n {2}in 1 script: 01-prepare-on-s-1.sh\n {4}- etcdutl .* 1000000000 .*\n {4}\+ etcdutl .* --bump-revision 7 /u,
   );
+});
+
+test('what the old bundle could not change comes before all else', async () => {
+  const reportOnly = place(filesOf({ ...lost, recovery: { repairRows: false } }));
+  expect(formatDiff(await compared(old, reportOnly))).toMatch(
+    /^New changes, .*\n {2}in 1 script: if-needed\/repair-on-s-1\.sh\n {4}\+ /u,
+  );
+  expect((await compared(reportOnly)).newChanges).toEqual([]);
 });
 
 test('scripts are matched by role and host, whatever their numbers', async () => {
