@@ -48,9 +48,10 @@ function listFiles(folder: string): readonly string[] {
     .sort(compareFiles);
 }
 
+/** Scripts carry only the first paragraph of a README. The rest is for maintainers. */
 function loadHeading(number: number, folder: string): string {
-  const [title = '', ...lines] = read(`${folder}/README.md`).split('\n');
-  return formatSubjectHeading(number, title.replace(/^# /u, ''), lines.join('\n').trim());
+  const [title = '', introduction = ''] = read(`${folder}/README.md`).split('\n\n');
+  return formatSubjectHeading(number, title.replace(/^# /u, ''), introduction.trim());
 }
 
 function loadFiles(folder: string, paths: readonly string[]) {
