@@ -74,6 +74,23 @@ describe.each(['before-the-incident', 'systemd'])('the bundle %s', async (exampl
     expect(findBrokenLinks(files)).toEqual([]);
   });
 
+  test('leads from RUNBOOK.html through the whole manual, without leaving HTML', () => {
+    const documents = files.filter(({ path }) => /(?:RUNBOOK|manual\/.*)\.html$/u.test(path));
+    const targets = documents.flatMap(({ path, text }) => [
+      path,
+      ...[...text.matchAll(/ id="(.*?)"/gu)].map(([, id]) => `${path}#${id}`),
+    ]);
+    const links = documents.flatMap(({ path, text }) =>
+      [...text.matchAll(/ href="(.*?)"/gu)].map(([, link = '']) =>
+        link.startsWith('#') ? path + link : posix.join(posix.dirname(path), link),
+      ),
+    );
+    expect(links.filter((link) => !targets.includes(link))).toEqual([]);
+    const reached = links.map((link) => posix.basename(link).replace(/#.*/u, ''));
+    const names = documents.map(({ path }) => posix.basename(path));
+    expect(names.filter((name) => !reached.includes(name))).toEqual([]);
+  });
+
   test('accepts every option that the manual shows with a script', () => {
     const shown = [readme, ...pages].flatMap(({ text }) => [
       ...text.matchAll(/\b(recover|triage|set-up|watch)\.sh((?: [^ `#|\n]+)+)/gu),
@@ -88,30 +105,110 @@ describe.each(['before-the-incident', 'systemd'])('the bundle %s', async (exampl
   });
 });
 
-test('the sample incident shows only words that the scripts print', async () => {
-  const scripts = (await bundleOf('before-the-incident')).filter(({ path }) =>
-    path.endsWith('.sh'),
-  );
+describe('against the scripts', async () => {
+  const bundles = await Promise.all(['before-the-incident', 'systemd'].map(bundleOf));
+  const [files = []] = bundles;
+  const scripts = bundles.flat().filter(({ path }) => path.endsWith('.sh'));
   const code = [
     ...new Set(scripts.flatMap(({ text }) => text.replaceAll('\\\n', '').split('\n'))),
   ].join('\n');
-  const { text } = read('templates/manual/sample-incident.md');
-  const messages = [...text.matchAll(/^\d\d:\d\d:\d\d +(.*)/gmu)].map(
-    ([, message = '']) => message,
-  );
-  // Names, numbers and paths vary, and punctuation joins the parts of a message.
-  const phrases = messages.flatMap((message) =>
-    message.split(/\S*(?:[\d/_]|\.\w)\S*|[,.:;()] ?| {2,}/u),
-  );
-  // A phrase may be put together from two texts, such as a wait and its subject.
-  const isPrinted = (phrase: string) =>
-    [...`${phrase} `.matchAll(/ /gu)].some(
-      ({ index }) =>
-        code.includes(phrase.slice(0, index)) && code.includes(phrase.slice(index + 1)),
+  const recipes = pages.filter(({ text }) => /^\d\. On host-\d/mu.test(text));
+
+  /** Says what is wrong with a command, given the options in its script's help. */
+  function findFault(command: string): string | undefined {
+    const [, path, ...words] = command.replace(/ >.*/u, '').split(' ');
+    const script = files.find((file) => file.path === path)?.text;
+    if (script === undefined) return 'no such script';
+    const help = script.slice(0, script.indexOf('\n\n'));
+    for (let flag = words.shift(); flag !== undefined; flag = words.shift()) {
+      const option = new RegExp(`^# {3}${flag}( \\S+)? {3}`, 'mu').exec(help);
+      if (option === null) return `no option ${flag}`;
+      const takesFiles = flag === '--compare' && path === 'triage.sh';
+      if (option[1] === undefined && !takesFiles) continue;
+      const value = words.shift() ?? '--';
+      if (value.startsWith('--')) return `${flag} needs a value`;
+      if (/[A-Z]{2}/u.test(value)) return `${value} is a placeholder`;
+    }
+    return undefined;
+  }
+
+  test.each([
+    ['bash recovery.sh', 'no such script'],
+    ['bash recover.sh --lost host-2', 'no option --lost'],
+    ['bash recover.sh --gone --yes', '--gone needs a value'],
+    ['bash recover.sh --from FILE', 'FILE is a placeholder'],
+    ['bash recover.sh --status host-2', 'no option host-2'],
+  ])('%s would be noticed', (command, fault) => {
+    expect(findFault(command)).toBe(fault);
+  });
+
+  const remedies = pages.filter(({ path }) => /\/(?:errors|databases)\.md$/u.test(path));
+
+  test.each([...recipes, ...remedies])('every command of $path can be pasted', ({ text }) => {
+    const commands = text.match(/(?<=^ *|`)bash [^`\n]+/gmu) ?? [];
+    expect(commands).not.toEqual([]);
+    expect(commands.flatMap((command) => findFault(command) ?? [])).toEqual([]);
+  });
+
+  test.each(recipes)('every step of $path names the host of its command', ({ text }) => {
+    const steps = text.split(/^(?=\d\. |## )/mu).filter((step) => /^\d\..*```sh\n/su.test(step));
+    expect(steps.filter((step) => !/^\d\. On (?:host-\d|any host)/u.test(step))).toEqual([]);
+  });
+
+  test.each(recipes)('$path fits a page, and says what cannot be undone', ({ path, text }) => {
+    const [recipe = ''] = text.split('\n## ');
+    expect(recipe.match(/\w\S*/gu)?.length).toBeLessThan(400);
+    if (/(?:incident|recovery-host|afterwards)\.md$/u.test(path)) return;
+    expect(recipe).toContain('**Point of no return:**');
+  });
+
+  test('the first page leads to every recipe', () => {
+    const { text } = read('templates/manual/incident.md');
+    const unlinked = recipes
+      .map(({ path }) => posix.basename(path))
+      .filter((name) => !text.includes(`(${name})`));
+    expect(unlinked).toEqual(['afterwards.md', 'incident.md']);
+  });
+
+  test('the page of errors quotes only messages and options that the scripts have', () => {
+    const { text } = read('templates/manual/errors.md');
+    const messages = text.match(/(?<=^\| )`.*?`(?= +\|)/gmu) ?? [];
+    const phrases = messages.flatMap((cell) => cell.slice(1, -1).split(/`, `|\.\.\./u));
+    expect(messages.length).toBeGreaterThan(30);
+    expect(phrases.filter((phrase) => !code.includes(phrase))).toEqual([]);
+    const options = text.match(/(?<=`)--[a-z-]+/gu) ?? [];
+    expect(options.filter((flag) => !code.includes(`#   ${flag} `))).toEqual([]);
+  });
+
+  test('the sections that messages refer to exist', () => {
+    const references = [...code.matchAll(/see ([A-Z][\w ]+) in ([\w-]+\.md)/gu)];
+    expect(references).not.toEqual([]);
+    for (const [, title, name] of references) {
+      expect(read(`templates/manual/${name}`).text).toContain(`# ${title}\n`);
+    }
+  });
+
+  test('the recipes and the sample incident show only words that the scripts print', () => {
+    const outputs = pages.flatMap(({ text }) => text.match(/(?<=```text\n)[^`]*/gu) ?? []);
+    // What the operator types follows a shell's prompt or a question.
+    const messages = outputs
+      .flatMap((output) => output.split('\n'))
+      .filter((line) => !/^host-\d(?:#|$)/u.test(line))
+      .map((line) => line.replace(/(?<=Type yes:).*/u, ''));
+    // Names, numbers and paths vary, and punctuation joins the parts of a message.
+    const phrases = messages.flatMap((message) =>
+      message.split(/\S*(?:[\d/_]|\.\w)\S*|[,.:;()] ?| {2,}/u),
     );
-  const unknown = phrases.filter((phrase) => !isPrinted(phrase.trim()));
-  expect(messages.length).toBeGreaterThan(50);
-  expect(unknown).toEqual([]);
+    // A phrase may be put together from two texts, such as a wait and its subject.
+    const isPrinted = (phrase: string) =>
+      [...`${phrase} `.matchAll(/ /gu)].some(
+        ({ index }) =>
+          code.includes(phrase.slice(0, index)) && code.includes(phrase.slice(index + 1)),
+      );
+    const unknown = phrases.filter((phrase) => !isPrinted(phrase.trim()));
+    expect(messages.length).toBeGreaterThan(50);
+    expect(unknown).toEqual([]);
+  });
 });
 
 test('plan accepts every option that the manual shows with a command', () => {

@@ -1,6 +1,10 @@
-// Emits the pages of the manual that an operator needs on a host without plan or a network.
+// Emits the pages of the manual that an operator needs on a host without plan or a network, as Markdown and as HTML.
 
 import type { Plan } from '../plan/ir.ts';
+import { memoize } from './memoize.ts';
+import { renderHtml } from './render.ts';
+import { convertMarkdownToHtml } from './runbook/markdown.ts';
+import { buildPolicy, linkToHtmlPages } from './runbook/page.ts';
 import type { EmittedFile } from './scripts/script.ts';
 import type { Templates } from './templates.ts';
 
@@ -12,6 +16,7 @@ const workstationPages = [
   'review.md',
   'inventory.md',
   'measurements.md',
+  'versions.md',
 ];
 
 export function emitManual({ cluster }: Plan, templates: Templates): readonly EmittedFile[] {
@@ -19,12 +24,31 @@ export function emitManual({ cluster }: Plan, templates: Templates): readonly Em
     cluster.orchestrator === 'systemd' ? workstationPages : [...workstationPages, 'systemd.md'];
   return templates.manual
     .filter(({ name }) => !omitted.includes(name))
-    .map(({ name, text }) => ({
-      path: `manual/${name}`,
-      mode: 0o644,
-      text: unlinkPages(text, omitted),
-    }));
+    .flatMap(({ name, text }) => {
+      const markdown = unlinkPages(text, omitted);
+      const html = renderPage(markdown, templates);
+      return [
+        { path: `manual/${name}`, mode: 0o644, text: markdown },
+        { path: `manual/${name.replace(/\.md$/u, '.html')}`, mode: 0o644, text: html },
+      ];
+    });
 }
+
+function renderPage(markdown: string, templates: Templates): string {
+  const style = `${templates.runbookStyle}${templates.manualStyle}`;
+  return renderHtml(templates.manualPage, {
+    title: /^# (.*)/u.exec(markdown)?.[1] ?? '',
+    style,
+    policy: buildPolicy(style),
+    body: { html: convertPage(markdown) },
+  });
+}
+
+/** A pre-incident bundle has the same pages for each server. */
+const convertPage = memoize((markdown) => {
+  const { intro, rest } = convertMarkdownToHtml(markdown);
+  return linkToHtmlPages(intro + rest);
+});
 
 /** Reduces each link to one of these pages to its text. */
 function unlinkPages(markdown: string, pages: readonly string[]): string {

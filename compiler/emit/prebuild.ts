@@ -18,5 +18,5 @@ const bash = [
   templates.reviewScript,
   ...Object.values(templates.scripts),
 ];
-const html = [runbookPage, templates.reviewPage];
+const html = [runbookPage, templates.reviewPage, templates.manualPage];
 writeFileSync(builtFile, precompileTemplates([...bash, alerts, runbook, choice, review], html));

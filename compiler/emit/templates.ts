@@ -56,6 +56,9 @@ export function loadTemplates() {
     runbookPage: read('runbook.html.hbs'),
     runbookStyle: read('runbook.css'),
     manual: listFiles('manual/').map((name) => ({ name, text: read(`manual/${name}`) })),
+    /** The layout of the manual's pages as HTML, and what they add to the runbook's style sheet. */
+    manualPage: read('manual.html.hbs'),
+    manualStyle: read('manual.css'),
     /** The README.md of a bundle that is compiled before an incident. */
     choice: read('choice.md.hbs'),
     review: read('review.md.hbs'),

@@ -33,7 +33,7 @@ export const scriptsSubject = 'scripts';
 
 /** Anything that is not one of these documents is treated as executable. */
 const documents =
-  /(?:^|\/)(?:(?:plan|inventory)\.json|(?:README|REVIEW|RUNBOOK|manual\/[\w-]+)\.md|(?:REVIEW|RUNBOOK)\.html|SHA256SUMS)$/u;
+  /(?:^|\/)(?:(?:plan|inventory)\.json|README\.md|(?:REVIEW|RUNBOOK|manual\/[\w-]+)\.(?:md|html)|SHA256SUMS)$/u;
 
 /** Returns a script's text, an empty string for other executables, and null for documents. */
 export function readExecutable(bundle: OpenBundle, path: string): string | null {

@@ -1,10 +1,10 @@
 // Renders RUNBOOK.html: one self-contained file for screen and paper, without JavaScript.
 
-import { createHash } from 'node:crypto';
 import { renderHtml } from '../render.ts';
 import type { Templates } from '../templates.ts';
 import { buildQuorumDiagrams } from './diagrams.ts';
 import { convertMarkdownToHtml } from './markdown.ts';
+import { buildPolicy, linkToHtmlPages } from './page.ts';
 import { emitRunbook, type RunbookView } from './runbook.ts';
 
 export function emitRunbookHtml(view: RunbookView, templates: Templates): string {
@@ -13,12 +13,11 @@ export function emitRunbookHtml(view: RunbookView, templates: Templates): string
   return renderHtml(templates.runbookPage, {
     ...view,
     style,
-    // Allows only this style sheet, so that injected markup could not run or load anything.
-    policy: `default-src 'none'; style-src 'sha256-${createHash('sha256').update(style).digest('base64')}'; base-uri 'none'; form-action 'none'`,
+    policy: buildPolicy(style),
     sections,
     diagrams: buildQuorumDiagrams(view),
-    intro: { html: intro },
-    rest: { html: rest },
+    intro: { html: linkToHtmlPages(intro) },
+    rest: { html: linkToHtmlPages(rest) },
   });
 }
 

@@ -61,9 +61,7 @@ export function buildRunbookView(plan: Plan, summaries: ScriptSummaries) {
     logins: groupByLogin(plan, summaries),
     removals: cluster.hosts.flatMap(({ id }) => listRemovalScripts(id, findScripts)),
     first: scripts[0]?.path ?? '',
-    cronJobs: Object.entries(common.systemd ? {} : backupView(plan).backup.cron).map(
-      ([script, schedule]) => ({ script, schedule }),
-    ),
+    cronTables: common.swarm ? listCronTables(plan, servers, findScripts) : [],
     backupDirectory: `plan-recovery/${runName(plan)}-1/before`,
     oldServices: isTotalLoss ? [] : servers.map(({ service }) => service),
   };
@@ -164,6 +162,18 @@ function listRemovalScripts(id: string, findScripts: FindScripts) {
   }));
 }
 
+/** Each server has its own scripts, and so its own lines. */
+function listCronTables(plan: Plan, servers: readonly Host[], findScripts: FindScripts) {
+  const { cron } = backupView(plan).backup;
+  const listJobs = (host: string) =>
+    (['snapshot', 'rehearse'] as const).flatMap((role) =>
+      findScripts(host, role).map(({ path }) => ({ role, path, schedule: cron[role] })),
+    );
+  return servers
+    .map(({ id }) => ({ host: id, jobs: listJobs(id) }))
+    .filter(({ jobs }) => jobs.length > 0);
+}
+
 /** Groups consecutive scripts on the same host. */
 function groupByLogin(plan: Plan, summaries: ScriptSummaries) {
   const { scripts, cluster, recovery } = plan;
@@ -206,8 +216,10 @@ function estimateDuration(
   // On Swarm, phase 1 has already restored the snapshot.
   if (role === 'restore' && cluster.orchestrator === 'swarm') return 'A few seconds';
   if (role === 'restore') return 'A few seconds, plus 6 s per GiB';
-  if (role === 'verify' && restart !== 'none') return '30 s to 2 min';
+  if (role === 'verify' && restart !== 'none') return '30 s to 2 min, plus any comparison of rows';
+  if (role === 'verify') return '5 to 30 s, plus any comparison of rows';
   if (role === 'reattach' || role === 'join') return '20 s to 1 min';
-  if (role === 'remove') return 'Up to 2 min per database';
+  if (role === 'remove') return 'Up to 2 min per database, plus any comparison of rows';
+  if (role === 're-add') return 'Several minutes, plus the time to copy each database';
   return '5 to 30 s';
 }

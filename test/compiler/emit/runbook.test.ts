@@ -141,6 +141,20 @@ test('a host that never returns is removed, and joins if it comes later', () => 
   expect(text).toContain('| s-4 | `08-remove-s-4-on-s-1.sh` | add it as a new host |');
 });
 
+test("the cron lines name each server's own scripts", () => {
+  const world = { servers: ['-', '-', '-'] } as const;
+  const named = runbook(world).match(/(?<=\/BUNDLE\/)\S+(?= --apply)/gu);
+  expect(named).toEqual(
+    ['s-1', 's-2', 's-3'].flatMap((host) => [
+      `before/snapshot-on-${host}.sh`,
+      `before/rehearse-on-${host}.sh`,
+    ]),
+  );
+  expect(planOf(world).scripts.map(({ path }) => path)).toEqual(
+    expect.arrayContaining(named ?? []),
+  );
+});
+
 test('prerequisites come with versions and with the files that the inventory names', () => {
   const text = runbook({
     ...mixed,

@@ -1,0 +1,126 @@
+#!/usr/bin/env bats
+# The manual's recipes, with each command typed on a terminal as it is written. A test adds only what the text leaves
+# to the operator: power, new machines, files and answers.
+load case
+
+# open_recipe NAME [BUNDLE] builds the world of a bundle that was compiled before the incident.
+open_recipe() {
+  recipe="${BATS_TEST_DIRNAME}/../../templates/manual/$1.md"
+  build_world "${2:-before-the-incident}/host-1"
+  bundle="${2:-before-the-incident}"
+}
+
+# get_block STEP LANGUAGE prints that code block of a step.
+get_block() {
+  sed -n "/^$1\. /,/^[0-9#]/p" "${recipe}" | sed -n "/^ *\`\`\`$2\$/,/^ *\`\`\`\$/{/\`\`\`/!s/^ *//p}"
+}
+
+# follow STEP [ANSWER...] runs the step's command on its host, and expects the output that the step shows.
+# Every question after these answers gets a yes.
+follow() {
+  local step="$1" host command line
+  host=$(sed -n "s/^${step}\. On \(host-[0-9]\).*/\1/p" "${recipe}")
+  command=$(get_block "${step}" sh)
+  switch_on "${host}"
+  mkdir -p "${WORLD_MEMORY}"
+  WORLD_HOST="${host}" run timeout 900 script --quiet --return --command \
+    "'${WORLD_HOME}/enter' bash '${GENERATED}/${bundle}'/${command#bash }" /dev/null \
+    < <(printf '%s\n' "${@:2}" yes yes yes yes yes) 3>&-
+  settle
+  assert_equal "${status}" "${EXPECTED_STATUS:-0}"
+  while IFS= read -r line; do assert_output --partial "${line}"; done < <(get_block "${step}" text)
+}
+
+get_token() {
+  cat -- "${WORLD}/disk/$1/root/manager-token"
+}
+
+@test "recipe: quorum is lost, and the servers return" {
+  open_recipe servers-return
+  follow 2 yes host-2 host-3
+  follow 3
+  follow 4
+  follow 5
+  assert_voters host-1 host-2 host-3
+}
+
+# bats test_tags=exhaustive
+@test "recipe: replace destroyed hosts" {
+  open_recipe replacing-hosts
+  follow 2 yes host-2 host-3
+  replace_machine host-2
+  follow 4 yes "$(get_token host-2)"
+  replace_machine host-3
+  follow 5 yes "$(get_token host-3)"
+  follow 6
+  assert_voters host-1 host-2 host-3
+}
+
+# bats test_tags=exhaustive
+@test "recipe: retire a host" {
+  open_recipe retiring-a-host
+  follow 2 yes host-2 host-3
+  follow 3
+  follow 4
+  assert_voters host-1 host-2
+}
+
+# bats test_tags=exhaustive
+@test "recipe: reattach a server" {
+  WORLD_INTACT=yes open_recipe broken-server
+  stop_container host-3
+  follow 2
+  follow 3
+  follow 4
+  assert_output --partial '3 of 3 servers are voting members'
+}
+
+# lose_quorum_after_backup leaves host-1's backup in its /root.
+lose_quorum_after_backup() {
+  applied "${bundle}/host-1/before/snapshot-on-host-1.sh"
+  cp -- "$(here plan-recovery/snapshots)"/*.tar "${WORLD}/disk/host-1/root/backup.tar"
+  lose_hosts host-2 host-3
+}
+
+# bats test_tags=exhaustive
+@test "recipe: restore a backup on the survivor" {
+  WORLD_INTACT=yes open_recipe damaged-data
+  lose_quorum_after_backup
+  reboot_host host-1
+  in_world damage_data host-1
+  EXPECTED_STATUS=78 follow 2 yes host-2 host-3
+  assert_line --regexp 'Fix: .*--from .*\.tar'
+  follow 3 yes host-2 host-3
+}
+
+# bats test_tags=exhaustive
+@test "recipe: rebuild the site" {
+  local home="${WORLD}/disk/host-1/root"
+  WORLD_INTACT=yes open_recipe whole-site
+  lose_quorum_after_backup
+  age-keygen -o "${home}/backup.key" 2>/dev/null
+  age --encrypt --identity "${home}/backup.key" -o "${home}/backup.tar.age" "${home}/backup.tar"
+  replace_machine host-1
+  follow 3 yes host-2 host-3
+  assert_ran 'docker stack deploy'
+}
+
+# bats test_tags=exhaustive
+@test "recipe: new addresses" {
+  compile_variant with-stack-file before-the-incident '.swarm.stackFile = "/root/stack.yaml"'
+  open_recipe new-addresses with-stack-file
+  move_machine host-1 host-2
+  follow 2 yes host-1 host-2 host-3
+  follow 3 yes "$(get_token host-2)"
+  assert_voters host-1 host-2
+}
+
+# bats test_tags=exhaustive
+@test "recipe: roll back" {
+  open_recipe rollback
+  save_data_tree host-1
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  EXPECTED_STATUS=3 follow 1
+  follow 2
+  assert_same_data_tree host-1
+}
