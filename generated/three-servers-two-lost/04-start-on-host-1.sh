@@ -4,8 +4,8 @@
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-1 (192.168.104.1), after 03-rewrite-on-host-1.sh.
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 #
-# Cannot be undone: the restored cluster accepts writes from here on, and a rollback would lose them.
-# If a database node is held, its last step starts if-needed/promote-on-host-1.sh. A promotion cannot be undone either.
+# If a database node is held, its last step starts if-needed/promote-on-host-1.sh.
+# Cannot be undone: the restored cluster accepts writes from here on, and a rollback would lose them. Nor can a promotion.
 #
 # Options:
 #   --apply   make the changes
@@ -107,7 +107,7 @@ readonly -A OPTION_SYNTAX=(
   ['--verbose']=''
   ['--also']='HOST,HOST'
 )
-readonly IRREVERSIBLE='the restored cluster accepts writes from here on, and a rollback would lose them.'
+readonly IRREVERSIBLE='the restored cluster accepts writes from here on, and a rollback would lose them. Nor can a promotion.'
 
 # ---- main: the preflight checks, then the steps.
 
@@ -146,7 +146,7 @@ apply() {
     # Rarely: a backup is restored
     step '4.4 Look for databases that were created or deleted after the backup' report_database_drift
   fi
-  step "4.4 If a database node is held, start ${PROMOTE_SCRIPT}" run_promote_script
+  step "4.4 If a database node is held, start ${PROMOTE_SCRIPT}" start_promotions
 }
 
 start_restored_service() {
@@ -2250,22 +2250,26 @@ jq_build_swarm_requests() {
 # == promote-script.sh
 # Promotion is a script of its own. The scripts that restore quorum only start it, and only if it may have work.
 
-run_promote_script() {
-  local script="${SELF%/*}/${PROMOTE_SCRIPT}" work status=0
-  local -a arguments
-  work=$(find_promotion_record)
-  if [[ -z "${work}" ]]; then return 0; fi
-  if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
-  mapfile -t arguments < <(list_given_options --address --moved --incident --verbose --also)
-  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" --apply "${arguments[@]}" </dev/null >&3 || status=$?
-  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`
+# A held node accepts no writes while etcd is asked, so this host's files come first.
+start_promotions() {
+  local records
+  records=$(compgen -G 'plan-recovery/holds/*' || compgen -G 'plan-recovery/stopped/*' || list_promotion_keys)
+  if [[ -n "${records}" ]]; then run_promote_script; fi
 }
 
-# Prints the record of a hold, a quarantine or an unfinished promotion, or nothing. Files come first, because a held
-# node accepts no writes while etcd is asked.
-find_promotion_record() {
-  compgen -G 'plan-recovery/holds/*' || compgen -G 'plan-recovery/stopped/*' \
-    || read_etcd get --prefix --keys-only plan-recovery/ | sed -nE '/^plan-recovery\/(holds|quarantine|promotions)\//p'
+list_promotion_keys() {
+  read_etcd get --prefix --keys-only plan-recovery/ | sed -nE '/^plan-recovery\/(holds|quarantine|promotions)\//p'
+}
+
+# Runs it with this script's options and lock, and exits if it fails.
+run_promote_script() {
+  local arguments=("$@")
+  local script="${SELF%/*}/${PROMOTE_SCRIPT}" status=0
+  local -a options
+  if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
+  mapfile -t options < <(list_given_options --address --moved --incident --verbose --also)
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" --apply "${arguments[@]}" "${options[@]}" </dev/null >&3 || status=$?
+  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`
 }
 
 # ---- runtime: the same in every script

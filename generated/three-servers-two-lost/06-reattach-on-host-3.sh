@@ -167,7 +167,7 @@ apply() {
     # Rarely: a backup is restored
     step '6.1f Look for databases that were created or deleted after the backup' report_database_drift
   fi
-  step "6.1f If a database node or instance is waiting, start ${PROMOTE_SCRIPT}" run_promote_script
+  step "6.1f If a database node or instance is waiting, start ${PROMOTE_SCRIPT}" start_promotions
 }
 
 exit_if_back() {
@@ -2585,22 +2585,26 @@ jq_build_swarm_requests() {
 # == promote-script.sh
 # Promotion is a script of its own. The scripts that restore quorum only start it, and only if it may have work.
 
-run_promote_script() {
-  local script="${SELF%/*}/${PROMOTE_SCRIPT}" work status=0
-  local -a arguments
-  work=$(find_promotion_record)
-  if [[ -z "${work}" ]]; then return 0; fi
-  if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
-  mapfile -t arguments < <(list_given_options --address --moved --incident --verbose --also)
-  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" --apply "${arguments[@]}" </dev/null >&3 || status=$?
-  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`
+# A held node accepts no writes while etcd is asked, so this host's files come first.
+start_promotions() {
+  local records
+  records=$(compgen -G 'plan-recovery/holds/*' || compgen -G 'plan-recovery/stopped/*' || list_promotion_keys)
+  if [[ -n "${records}" ]]; then run_promote_script; fi
 }
 
-# Prints the record of a hold, a quarantine or an unfinished promotion, or nothing. Files come first, because a held
-# node accepts no writes while etcd is asked.
-find_promotion_record() {
-  compgen -G 'plan-recovery/holds/*' || compgen -G 'plan-recovery/stopped/*' \
-    || read_etcd get --prefix --keys-only plan-recovery/ | sed -nE '/^plan-recovery\/(holds|quarantine|promotions)\//p'
+list_promotion_keys() {
+  read_etcd get --prefix --keys-only plan-recovery/ | sed -nE '/^plan-recovery\/(holds|quarantine|promotions)\//p'
+}
+
+# Runs it with this script's options and lock, and exits if it fails.
+run_promote_script() {
+  local arguments=("$@")
+  local script="${SELF%/*}/${PROMOTE_SCRIPT}" status=0
+  local -a options
+  if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
+  mapfile -t options < <(list_given_options --address --moved --incident --verbose --also)
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" --apply "${arguments[@]}" "${options[@]}" </dev/null >&3 || status=$?
+  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`
 }
 
 # ==== 13. Hosts =======================================================================================================

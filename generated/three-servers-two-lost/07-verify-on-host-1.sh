@@ -8,6 +8,7 @@
 # it makes each primary send a Spock sync event and close a WAL segment, even in a dry run. It compares the nodes' schemas,
 # and reads no application table. If a promotion is unfinished, it starts if-needed/promote-on-host-1.sh.
 # If a node may have missed something, it starts if-needed/repair-on-host-1.sh.
+# Cannot be undone: setting where nodes resume after a promotion.
 #
 # Options:
 #   --apply   make the changes
@@ -122,7 +123,7 @@ readonly -A OPTION_SYNTAX=(
   ['--compare']='DB,DB'
   ['--skip-verification']='DB,DB'
 )
-readonly IRREVERSIBLE=''
+readonly IRREVERSIBLE='setting where nodes resume after a promotion.'
 
 # ---- main: the preflight checks, then the steps.
 
@@ -169,7 +170,7 @@ apply() {
     step '8.4 Write the inventory with the new addresses' write_corrected_inventory
   fi
   step '8.4 Check the fault tolerance' report_cluster
-  step "8.3 If a promotion is unfinished, start ${PROMOTE_SCRIPT}" run_promote_script
+  step "8.3 If a promotion is unfinished, start ${PROMOTE_SCRIPT} to finish it" resume_promotions
   step '8.3 Verify every database' verify_databases
   if [[ -e plan-recovery/new-swarm ]]; then
     step '8.3 Mark the new Swarm as complete' run rm -- plan-recovery/new-swarm
@@ -2865,27 +2866,26 @@ jq_list_reasons() {
 # A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
 # itself has shown which one has the most commits.
 #
-# State in plan-recovery/, on disk or in etcd: holds, quarantine, stopped
+# State in plan-recovery/, on disk or in etcd: promotions, quarantine
 
 # == promote-script.sh
 # Promotion is a script of its own. The scripts that restore quorum only start it, and only if it may have work.
 
-run_promote_script() {
-  local script="${SELF%/*}/${PROMOTE_SCRIPT}" work status=0
-  local -a arguments
-  work=$(find_promotion_record)
-  if [[ -z "${work}" ]]; then return 0; fi
-  if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
-  mapfile -t arguments < <(list_given_options --address --moved --incident --verbose --also)
-  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" --apply "${arguments[@]}" </dev/null >&3 || status=$?
-  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`
+resume_promotions() {
+  local records
+  records=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
+  if [[ -n "${records}" ]]; then run_promote_script --finish-only; fi
 }
 
-# Prints the record of a hold, a quarantine or an unfinished promotion, or nothing. Files come first, because a held
-# node accepts no writes while etcd is asked.
-find_promotion_record() {
-  compgen -G 'plan-recovery/holds/*' || compgen -G 'plan-recovery/stopped/*' \
-    || read_etcd get --prefix --keys-only plan-recovery/ | sed -nE '/^plan-recovery\/(holds|quarantine|promotions)\//p'
+# Runs it with this script's options and lock, and exits if it fails.
+run_promote_script() {
+  local arguments=("$@")
+  local script="${SELF%/*}/${PROMOTE_SCRIPT}" status=0
+  local -a options
+  if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
+  mapfile -t options < <(list_given_options --address --moved --incident --verbose --also)
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" --apply "${arguments[@]}" "${options[@]}" </dev/null >&3 || status=$?
+  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`
 }
 
 # == quarantine.sh
