@@ -7,6 +7,7 @@
 include "addition-facts";
 include "addition-requests";
 include "closing-rule";
+include "placement";
 include "remove-hosts";
 include "update-details";
 
@@ -33,6 +34,13 @@ def note_new_nodes($request):
   | .closed |= (earlier + [$nodes[] | select(has_closing_rule).name] | unique)
   | .first_backups |= earlier + [$new[] | select(.backup_config.repositories[0]).name];
 
+# See find_update_to_resume.
+def describe_sending($kind; $request; $preparations):
+  if .record.update.kind == $kind and (.update.outcome | IN("running", "completed"))
+    and (.request | placement) == ($request | placement)
+  then ["Waits for the update that an earlier run has sent"]
+  else $preparations + describe_update($request; "") end;
+
 # See prepare_sources and mark_patroni_configs.
 def describe_preparations($copies):
   [($copies | select(. != []) | "Edits Spock's catalogs: extends each node's own address, and leaves out the "
@@ -47,7 +55,8 @@ def removal: {action: "remove", is_irreversible: true, text: .removal.title, req
 def withdrawal:
   half_added_hosts as $hosts | (.request | remove_hosts($hosts; "")) as $request
   | {action: "withdraw", is_irreversible: true, text: "Delete what the failed attempt has added on \($hosts | names)",
-    kind: "withdrawal", $request, details: describe_update($request; ""), record: (.record | del(.update))};
+    kind: "withdrawal", $request, details: describe_sending("withdrawal"; $request; []),
+    record: (.record | del(.update))};
 
 # A host that gets only a part of what it had is postponed until the opening. One that somebody else has put
 # back must survive a withdrawal.
@@ -62,7 +71,7 @@ def addition:
   | {action: "add", kind: "addition", $request, $record_before,
     text: (if $parts == [] then "Update the etcd members in the Patroni configuration of database \($id)"
       else "Add \($hosts | names) to database \($id): \($parts | join("; "))" end),
-    $copies, details: (describe_preparations($copies) + describe_update($request; "")),
+    $copies, details: describe_sending("addition"; $request; describe_preparations($copies)),
     kept_ports: [$request.spec | .port as $inherited | .nodes[]
       | select(has_closing_rule and (.port // $inherited // 0) > 0).name],
     has_moved_instances: has_moved_instances,
@@ -89,7 +98,7 @@ def opening:
   | {action: "open", kind: "opening", $request, $nodes, $hosts, record_before: (.record | .closed = $nodes),
     text: ([($nodes | select(. != []) | "Open \(names) to clients"),
       ($hosts | select(. != []) | "Give \(names) the remaining replicas and services")] | join(". ")),
-    details: describe_update($request; ""), reset_services: ($request | list_reset_services($hosts)),
+    details: describe_sending("opening"; $request; []), reset_services: ($request | list_reset_services($hosts)),
     record: (.record | del(.closed, .update, .hosts[$hosts[]]))};
 
 def forgetting: {action: "forget", text: "Forget the closed node \(.record.closed | names), which has been lost again",
