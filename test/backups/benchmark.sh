@@ -4,7 +4,10 @@
 # shellcheck disable=SC2154,SC2312  # isolate.sh sets WORK
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-if (($$ != 1)); then exec bash test/backups/isolate.sh bash test/backups/benchmark.sh "$@"; fi
+if (($$ != 1)); then
+  type age >/dev/null 2>&1 || bash test/tools/install-packages.sh age
+  exec bash test/host/isolate.sh bash test/backups/benchmark.sh "$@"
+fi
 readonly MIB="${1:-2048}" ROUNDS="${2:-3}"
 # shellcheck source=test/backups/host.bash
 source test/backups/host.bash
@@ -55,7 +58,7 @@ fill_database
 
 for ((round = 0; round < ROUNDS; round++)); do
   rm -rf "${WORK}/bare.db" "${BACKUPS}"
-  measure save ctl snapshot save "${WORK}/bare.db"
+  ETCDCTL_COMMAND_TIMEOUT=10m measure save ctl snapshot save "${WORK}/bare.db"
   measure status etcdutl snapshot status "${WORK}/bare.db"
   measure backup bash "${WORK}/plain/before/snapshot-on-host-1.sh" --apply
   rm -r "${BACKUPS}"

@@ -4,13 +4,14 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
+type age rsync rclone >/dev/null 2>&1 || bash test/tools/install-packages.sh age rsync rclone
 bash test/scripts/quick-jq.sh
 bash test/packages.sh .cache/uutils trixie rust-coreutils libc6 libgcc-s1 libselinux1 libpcre2-8-0 libonig5
 export BATS_LIB_PATH="${PWD}/node_modules"
 mkdir -p .cache
 if (($# == 0)) || [[ ! -e "${*: -1}" ]]; then set -- "$@" test/backups; fi
 status=0
-bash test/backups/isolate.sh node_modules/bats/bin/bats --tap --timing "$@" | tee .cache/backups.tap || status="$?"
+bash test/host/isolate.sh node_modules/bats/bin/bats --tap --timing "$@" | tee .cache/backups.tap || status="$?"
 awk '/^ok / { passed++ } /^not ok / { failed++ } END { printf "backups: %d passed, %d failed\n", passed, failed }' \
   .cache/backups.tap
 exit "${status}"

@@ -3,31 +3,24 @@
 # watch.sh through node_exporter.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-if [[ -z "${WORK_DIR:-}" ]]; then
+if (($$ != 1)); then
   bash test/packages.sh .cache/prometheus bookworm prometheus prometheus-node-exporter
-  WORK_DIR=$(mktemp -d)
-  export WORK_DIR
-  test/tools/tsx test/monitoring/emit.ts "${WORK_DIR}"
+  WORK=$(mktemp -d)
+  export WORK
+  test/tools/tsx test/monitoring/emit.ts "${WORK}"
   status=0
   space=(unshare --net --pid --fork --kill-child --mount-proc)
   ((EUID == 0)) || space+=(--map-root-user)
   "${space[@]}" bash "${BASH_SOURCE[0]}" || status=$?
-  rm -rf -- "${WORK_DIR}"
+  rm -rf -- "${WORK}"
   exit "${status}"
 fi
 
 PATH="${PWD}/.cache/prometheus/usr/bin:${PATH}"
-number=0 failed=0
-expect() { # WHAT COMMAND...
-  number=$((number + 1))
-  if "${@:2}" >"${WORK_DIR}/output" 2>&1; then
-    echo "ok ${number} - $1"
-  else
-    echo "not ok ${number} - $1"
-    sed 's/^/# /' "${WORK_DIR}/output"
-    failed=$((failed + 1))
-  fi
-}
+# shellcheck source=test/host/tap.bash
+. test/host/tap.bash
+quietly() { "$@" >"${WORK}/output" 2>&1; }
+expect() { check "$1" quietly "${@:2}"; } # WHAT COMMAND...
 firing() { # NAME...: these alerts fire, as soon as Prometheus has evaluated them, and no others
   local tries found=''
   for tries in {1..50}; do
@@ -41,8 +34,8 @@ firing() { # NAME...: these alerts fire, as soon as Prometheus has evaluated the
 }
 watch() { # HOST: its metrics take the place of the earlier ones at once
   set_host "$1"
-  bash "${root}/before/watch.sh" --metrics >"${WORK_DIR}/textfiles/$1.new"
-  mv -- "${WORK_DIR}/textfiles/$1.new" "${WORK_DIR}/textfiles/$1.prom"
+  bash "${root}/before/watch.sh" --metrics >"${WORK}/textfiles/$1.new"
+  mv -- "${WORK}/textfiles/$1.new" "${WORK}/textfiles/$1.prom"
 }
 
 # simulate 'ALERT:HOST ...' [HOST:METRIC VALUES]...: 90 minutes in which everything is healthy except for these values, a new one every
@@ -85,11 +78,11 @@ simulate() {
       host="${name#*:}"
       printf "    - { labels: '{alertname=\"ControlPlane%s\"%s}', value: 1 }\n" "${name%:*}" "${host:+,host=\"${host}\"}"
     done
-  } >"${WORK_DIR}/simulated.yml"
-  promtool test rules "${WORK_DIR}/simulated.yml"
+  } >"${WORK}/simulated.yml"
+  promtool test rules "${WORK}/simulated.yml"
 }
 
-expect 'the rules are valid' promtool check rules "${WORK_DIR}/default/before/alerts.yml"
+expect 'the rules are valid' promtool check rules "${WORK}/default/before/alerts.yml"
 expect 'all is well' simulate ''
 expect 'a host is down: it is silent, and the others can lose no more' \
   simulate 'NotWatched:host-3 QuorumThin:host-1 QuorumThin:host-2' 'host-3:*' '1x30' 'host-[12]:etcd_losses_tolerated' '0x90'
@@ -130,28 +123,26 @@ variant=systemd expect 'no start guard' simulate 'StartGuardMissing:host-1' 'hos
 # shellcheck source=test/monitoring/watched.bash
 . test/monitoring/watched.bash
 ip link set lo up
-mkdir "${WORK_DIR}/textfiles"
-create_watched_host "${WORK_DIR}/default" "${WORK_DIR}/host"
-sed 's/for: .*/for: 0s/' "${WORK_DIR}/default/before/alerts.yml" >"${WORK_DIR}/at-once.yml"
-cat >"${WORK_DIR}/prometheus.yml" <<'YAML'
+mkdir "${WORK}/textfiles"
+create_watched_host "${WORK}/default" "${WORK}/host"
+sed 's/for: .*/for: 0s/' "${WORK}/default/before/alerts.yml" >"${WORK}/at-once.yml"
+cat >"${WORK}/prometheus.yml" <<'YAML'
 global: { scrape_interval: 1s, evaluation_interval: 1s }
 rule_files: [at-once.yml]
 scrape_configs: [{ job_name: node, static_configs: [{ targets: ['127.0.0.1:9100'] }] }]
 YAML
 prometheus-node-exporter --collector.disable-defaults --collector.textfile \
-  --collector.textfile.directory="${WORK_DIR}/textfiles" --web.listen-address=127.0.0.1:9100 >"${WORK_DIR}/exporter.log" 2>&1 &
-prometheus --config.file="${WORK_DIR}/prometheus.yml" --storage.tsdb.path="${WORK_DIR}/series" \
-  --web.listen-address=127.0.0.1:9090 >"${WORK_DIR}/prometheus.log" 2>&1 &
+  --collector.textfile.directory="${WORK}/textfiles" --web.listen-address=127.0.0.1:9100 >"${WORK}/exporter.log" 2>&1 &
+prometheus --config.file="${WORK}/prometheus.yml" --storage.tsdb.path="${WORK}/series" \
+  --web.listen-address=127.0.0.1:9090 >"${WORK}/prometheus.log" 2>&1 &
 expect 'watch.sh has not run yet' \
   firing ControlPlaneHasNoLeader:null ControlPlaneNotWatched:host-1 ControlPlaneNotWatched:host-2 ControlPlaneNotWatched:host-3
 for host in host-1 host-2 host-3; do watch "${host}"; done
-expect 'promtool accepts the metrics' promtool check metrics <"${WORK_DIR}/textfiles/host-1.prom"
+expect 'promtool accepts the metrics' promtool check metrics <"${WORK}/textfiles/host-1.prom"
 expect 'all is well on three hosts' firing
 set_states leader leader off
-rm -- "${WORK_DIR}/textfiles/host-3.prom"
+rm -- "${WORK}/textfiles/host-3.prom"
 for host in host-1 host-2; do watch "${host}"; done
 expect 'host-3 is down' firing ControlPlaneNotWatched:host-3 ControlPlaneQuorumThin:host-1 ControlPlaneQuorumThin:host-2
 
-echo "1..${number}"
-echo "alerts: $((number - failed)) passed, ${failed} failed"
-((failed == 0))
+print_summary alerts

@@ -1,6 +1,6 @@
 // Usage: emit.ts DIRECTORY
 // Writes triage.sh, watch.sh and the alert rules of each variant of a three-server cluster to
-// DIRECTORY/VARIANT. The scripts look for programs in DIRECTORY/bin first.
+// DIRECTORY/VARIANT. The scripts look for programs in DIRECTORY/tools first.
 
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -21,7 +21,7 @@ const hosts = [1, 2, 3].map((number) => ({
 }));
 
 function planWith(settings: object): Plan {
-  const recovery = { tools: { directory: join(directory, 'bin') } };
+  const recovery = { tools: { directory: join(directory, 'tools') } };
   const text = JSON.stringify({ cluster: 'acme', hosts, recovery, ...settings });
   const parsed = parseInventory(text, 'inventory.json');
   const [plan] = parsed.ok ? buildPlans(parsed.inventory) : [];

@@ -4,43 +4,29 @@
 # shellcheck disable=SC2312,SC2154  # a masked failure shows up in the assertion; cluster.bash sets the variables
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.." || exit
-if [[ "${1:-}" != '--inside' ]]; then
-  TOOLS=$(test/tools/tsx test/tools/build.ts)
-  WORK_DIR=$(mktemp -d)
-  export TOOLS WORK_DIR
-  trap 'rm -rf -- "${WORK_DIR}"' EXIT
-  test/tools/tsx test/monitoring/emit.ts "${WORK_DIR}" || exit
-  if [[ "${1:-}" == '--quick-jq' ]]; then
-    mkdir "${WORK_DIR}/bin"
-    bash test/scripts/quick-jq.sh
-    bash test/scripts/quick-jq.sh "${WORK_DIR}/lib" "${WORK_DIR}/jq"
-    if [[ -e "${WORK_DIR}/jq" ]]; then ln -s "${WORK_DIR}/jq" "${WORK_DIR}/bin/"; fi
-  fi
-  unshare --mount --net --pid --fork --kill-child --mount-proc bash "${BASH_SOURCE[0]}" --inside
-  exit
+if (($$ != 1)); then
+  if [[ "${1:-}" == '--quick-jq' ]]; then bash test/scripts/quick-jq.sh; fi
+  exec bash test/host/isolate.sh bash test/monitoring/triage.sh "$@"
+fi
+test/tools/tsx test/monitoring/emit.ts "${WORK}" || exit
+if [[ "${1:-}" == '--quick-jq' ]]; then
+  mkdir "${WORK}/tools"
+  bash test/scripts/quick-jq.sh "${WORK}/lib" "${WORK}/jq"
+  if [[ -e "${WORK}/jq" ]]; then ln -s "${WORK}/jq" "${WORK}/tools/"; fi
 fi
 
-count=0 failed=0 stdout="${WORK_DIR}/stdout" stderr="${WORK_DIR}/stderr" run_as=()
-check() {
-  local title="$1"
-  count=$((count + 1))
-  if "${@:2}"; then
-    echo "ok ${count} - ${title}"
-  else
-    echo "not ok ${count} - ${title}"
-    tail -qn 30 "${stdout}" "${stderr}" | sed 's/^/# /'
-    failed=$((failed + 1))
-  fi
-}
+# shellcheck source=test/host/tap.bash
+. test/host/tap.bash
+stdout="${WORK}/stdout" stderr="${WORK}/stderr" run_as=()
+TAP_EVIDENCE=("${stdout}" "${stderr}")
 
 expect_status() {
   local expected="$1" title="$2" status=0
-  "${run_as[@]}" bash "${WORK_DIR}/${variant:-default}/triage.sh" --host host-1 --limit 30 "${@:3}" \
+  "${run_as[@]}" bash "${WORK}/${variant:-default}/triage.sh" --host host-1 --limit 30 "${@:3}" \
     >"${stdout}" 2>"${stderr}" </dev/null || status="$?"
   check "${title} (status ${status})" test "${status}" = "${expected}"
 }
 
-expect_text() { check "prints: $1" grep -qF -- "$1" "${stdout}" "${stderr}"; }
 expect_no_text() { check "does not print: $1" test -z "$(grep -F -- "$1" "${stdout}" "${stderr}")"; }
 
 expect_json() {
@@ -56,22 +42,20 @@ expect_valid_evidence() {
 # shellcheck source=test/monitoring/cluster.bash
 . test/monitoring/cluster.bash
 create_cluster
-backups="${data}/plan-recovery/snapshots" archive="${WORK_DIR}/off-host copy.tar"
-mkdir -p "${backups}" "${data}/plan-recovery/acme-host-1-1/before/etcd"
-etcdctl snapshot save "${backups}/good.db" >/dev/null 2>&1
+backups="${DATA}/plan-recovery/snapshots" archive="${WORK}/off-host copy.tar"
+mkdir -p "${backups}" "${DATA}/plan-recovery/acme-host-1-1/before/etcd"
+ctl snapshot save "${backups}/good.db" >/dev/null 2>&1
 (head -c 5000 "${backups}/good.db" && echo x && tail -c +5003 "${backups}/good.db") >"${backups}/bad.db"
 write_archive "${backups}/good.db" "${archive}"
 cp -- "${archive}" "${backups}/acme-host-1-20260101T000000Z-2.tar"
 head -c 20480 "${archive}" >"${backups}/acme-host-1-20260101T000000Z-1.tar"
 
 echo '# A healthy cluster'
-node -e "require('http').createServer((_, response) => response.end()).listen(3000, '192.168.104.1')" &
-api="$!"
-retry curl --noproxy '*' http://192.168.104.1:3000
-rm "${WORK_DIR}/bin/etcdctl" && ln -s /bin/false "${WORK_DIR}/bin/etcdctl"
+start_api
+rm "${WORK}/tools/etcdctl" && ln -s /bin/false "${WORK}/tools/etcdctl"
 expect_status 0 'three members with a leader' --json
-ln -sf "${TOOLS}/etcdctl" "${WORK_DIR}/bin/"
-kill "${api}"
+ln -sf "${ETCD_TOOLS}/etcdctl" "${WORK}/tools/"
+stop_api
 expect_text 'Quorum is intact. There is nothing to recover.'
 expect_text "ERROR    ${backups}/bad.db is damaged"
 expect_text 'ERROR    etcdctl 3.6 is not installed'
@@ -79,20 +63,20 @@ expect_no_text secret
 expect_valid_evidence
 expect_json '[.snapshots[] | [.kind, .checksum]] | sort' '[["archive","good"],["broken",null],["saved","bad"],["saved","good"]]'
 expect_json '[.swarm.state, .services, .recoveries[].state]' '["manager",{"control-plane_host-1":"1/1"},"restored"]'
-jq -r 'paths | map(strings // "[]") | join(".") | sub("host-[0-9]"; "H")' "${stdout}" >"${WORK_DIR}/fields"
-missing=$(grep -vxFf "${WORK_DIR}/fields" test/monitoring/released-fields.txt)
+jq -r 'paths | map(strings // "[]") | join(".") | sub("host-[0-9]"; "H")' "${stdout}" >"${WORK}/fields"
+missing=$(grep -vxFf "${WORK}/fields" test/monitoring/released-fields.txt)
 check "has every released field ${missing}" test -z "${missing}"
-ln -sf /bin/false "${WORK_DIR}/bin/etcdutl"
+ln -sf /bin/false "${WORK}/tools/etcdutl"
 expect_status 0 'without etcdutl, a snapshot is unverified rather than damaged'
 expect_text "UNKNOWN  could not verify that backup ${backups}/good.db is intact: etcdutl 3.6 is required"
-ln -sf "${TOOLS}/etcdutl" "${WORK_DIR}/bin/"
-rm -r -- "${backups}"/{bad.db,*.tar} "${data}/plan-recovery/acme-host-1-1"
+ln -sf "${ETCD_TOOLS}/etcdutl" "${WORK}/tools/"
+rm -r -- "${backups}"/{bad.db,*.tar} "${DATA}/plan-recovery/acme-host-1-1"
 
 echo '# Trouble that is no loss of quorum'
-etcdctl put plan-recovery/holds/db1:n1 held >/dev/null
-install -D /dev/null "${data}/plan-recovery/holds/db2:n2"
-install -D /dev/stdin "${data}/plan-recovery/closed/db3" <<<n3
-rm -- "${WORK_DIR}/leader"
+ctl put plan-recovery/holds/db1:n1 held >/dev/null
+install -D /dev/null "${DATA}/plan-recovery/holds/db2:n2"
+install -D /dev/stdin "${DATA}/plan-recovery/closed/db3" <<<n3
+touch "${WORK}/swarm/leaderless"
 variant=wrong-ports expect_status 0 'holds, wrong ports and a Swarm without a leader' --json
 expect_json .holds '["db1:n1","db2:n2"]'
 expect_text 'ERROR    database node db3:n3 is closed to clients'
@@ -102,8 +86,8 @@ expect_text 'the etcd client port of host-3 is 2379, but 2378 in the inventory'
 expect_text 'docker swarm init --force-new-cluster --advertise-addr 192.168.104.1'
 expect_no_text 'phase 1 revives'
 expect_valid_evidence
-rm -r -- "${data}"/plan-recovery/{holds,closed}
-touch "${WORK_DIR}/leader"
+rm -r -- "${DATA}"/plan-recovery/{holds,closed}
+rm -- "${WORK}/swarm/leaderless"
 set_swarm active false 192.168.104.2:2377
 expect_status 0 'a worker whose managers are gone'
 expect_text 'docker swarm leave --force on every host'
@@ -112,54 +96,54 @@ set_swarm active true
 # A FUSE mount that nobody serves blocks like an NFS mount whose server is off.
 exec {share}<>/dev/fuse
 mount -i -t fuse -o "fd=${share},rootmode=40000,user_id=0,group_id=0" share "${backups}"
-echo 3 >"${WORK_DIR}/delay"
-bash "${WORK_DIR}/default/triage.sh" --host host-1 >"${stdout}" 2>"${stderr}"
+echo 3 >"${WORK}/swarm/delay"
+bash "${WORK}/default/triage.sh" --host host-1 >"${stdout}" 2>"${stderr}"
 expect_text "UNKNOWN  the file system of ${backups} does not respond"
 expect_text 'OK       Docker and the Swarm are working'
-rm -- "${WORK_DIR}/delay"
+rm -- "${WORK}/swarm/delay"
 expect_status 3 'watch.sh does not hang on the share either' --watch-line
 expect_text 'snapshots does not respond'
 exec {share}>&-
 umount --lazy "${backups}"
 
 printf '%s\n' "time $(date +%s)" "file ${archive}" 'complete yes' \
-  | tee "${data}/plan-recovery/backup" >"${data}/plan-recovery/off-host-copy"
+  | tee "${DATA}/plan-recovery/backup" >"${DATA}/plan-recovery/off-host-copy"
 expect_status 1 'watch.sh misses only a rehearsal' --watch-line
 expect_text 'WARNING: no rehearsal found; 3 of 3 voters healthy; an etcd certificate expires in 399 days;'
 expect_text 'quota_used=0%'
 TIMEFORMAT='%U %S'
-{ time for _ in {1..5}; do bash "${WORK_DIR}/default/before/watch.sh" >/dev/null; done; } 2>&1 \
+{ time for _ in {1..5}; do bash "${WORK}/default/before/watch.sh" >/dev/null; done; } 2>&1 \
   | awk '{ printf "# watch.sh takes %.0f ms of processor time\n", ($1 + $2) * 200 }'
 
 installed_jq=$(realpath "$(type -P jq)")
-ln -sf /bin/false "${WORK_DIR}/bin/jq"
+ln -sf /bin/false "${WORK}/tools/jq"
 variant=bundled-jq expect_status 0 "the bundled jq replaces the host's"
-ln -sf "${installed_jq}" "${WORK_DIR}/bin/jq"
-echo | tee -a "${WORK_DIR}"/bundled-jq/tools/*/jq >/dev/null
+ln -sf "${installed_jq}" "${WORK}/tools/jq"
+echo | tee -a "${WORK}"/bundled-jq/tools/*/jq >/dev/null
 variant=bundled-jq expect_status 69 'but not if it was modified'
 
 archived_revision="${revision}"
-revision=$(etcdctl get -w json /token | jq .header.revision)
+revision=$(get_revision)
 
 echo '# Losing quorum'
-kill_member 3
+kill_members 3
 wait_for_leader 1 2
 expect_status 0 'two of three members'
 expect_text 'Quorum is intact. If a recovery is in progress'
 expect_status 1 'watch.sh warns' --watch-line
 expect_text 'WARNING: 2 of 3 voters healthy, one more failure'
 
-kill_member 2
+kill_members 2
 wait_for_no_leader
-rm -- "${WORK_DIR}/leader"
-find "${data}" | sort >"${WORK_DIR}/files"
+touch "${WORK}/swarm/leaderless"
+find "${DATA}" | sort >"${WORK}/files"
 expect_status 3 'one of three members' --json
-cp -- "${stdout}" "${WORK_DIR}/evidence-host-1.json"
+cp -- "${stdout}" "${WORK}/evidence-host-1.json"
 expect_text 'Quorum lost: 1 of 3 voting members can run, 2 required.'
 expect_text 'phase 1 revives the Swarm'
 expect_json '[.verdict.state, .data.state, .data.revision, .hosts[].etcd]' \
   "[\"lost\",\"running\",${revision},\"no-leader\",\"closed\",\"closed\"]"
-check 'no file was created' diff "${WORK_DIR}/files" <(find "${data}" | sort)
+check 'no file was created' diff "${WORK}/files" <(find "${DATA}" | sort)
 expect_status 2 'watch.sh is critical' --watch-line
 expect_text 'CRITICAL: etcd has no leader: run triage.sh;'
 variant=two-servers expect_status 75 'a voter that the inventory lacks may be alive'
@@ -182,72 +166,73 @@ set_swarm pending false && expect_no_revival 'still connecting'
 set_swarm error false && expect_no_revival 'in state error'
 set_swarm '' false && expect_no_revival 'Docker does not respond'
 set_swarm active true
-install -D /dev/stdin "${WORK_DIR}/swarm/certificates/swarm-node.key" <<<ENCRYPTED
+install -D /dev/stdin "${WORK}/swarm/certificates/swarm-node.key" <<<ENCRYPTED
 expect_no_revival 'is autolocked'
-issue_certificate "${WORK_DIR}/swarm/certificates/swarm-node" node 0 && sleep 1
+issue_certificate "${WORK}/swarm/certificates/swarm-node" node 0 && sleep 1
 expect_no_revival 'certificate has expired'
-rm -r -- "${WORK_DIR}/swarm"
+rm -r -- "${WORK}/swarm/certificates"
 
 echo '# A restarted member, and a stopped one'
-kill_member 1
+kill_members 1
 start_member 1
 retry responds_with 1:2380/members host-1
 expect_status 3 'a member that restarted without a leader' --json --limit 8
 expect_json '[.hosts["host-1"].etcd, .data.revision]' "[\"no-leader\",${revision}]"
 expect_status 2 'watch.sh sees it too' --watch-line
 
-kill_member 1
+kill_members 1
+echo "$$" >"${WORK}/swarm/pid"
 expect_status 75 'the container is running, but nothing listens'
 expect_text 'does not respond on the ports in the inventory'
-rm -- "${WORK_DIR}/running"
-touch "${WORK_DIR}/hangs"
+rm -- "${WORK}/swarm/pid"
+touch "${WORK}/swarm/hangs"
 expect_status 3 'a stopped member, while Docker hangs' --limit 6
 expect_text 'NOTE     the local member is stopped'
 expect_text 'UNKNOWN  timed out verifying that Docker'
 check 'no probe is left running' test -z "$(pgrep -f '^sleep 60')"
-rm -- "${WORK_DIR}/hangs"
+rm -- "${WORK}/swarm/hangs"
 expect_status 3 '--deep reads the revision from a copy' --deep --json
 expect_json '[.data.state, .data.revision, (.data.clusterId | type)]' "[\"copy\",${revision},\"string\"]"
 check 'nothing is left in memory' test -z "$(ls -A /dev/shm)"
-expect_status 64 '--deep never writes to the data directory' --deep "${data}/plan-recovery"
-set_api_port 3001
+expect_status 64 '--deep never writes to the data directory' --deep "${DATA}/plan-recovery"
+set_container /data PGEDGE_HTTP__PORT=3001
 expect_status 75 'a service on another port'
 expect_text 'port 3001, not 3000'
-set_api_port 3000 PGEDGE_ETCD_SERVER__PEER_PORT=2480
+set_container /data PGEDGE_HTTP__PORT=3000 PGEDGE_ETCD_SERVER__PEER_PORT=2480
 expect_status 75 'etcd on another port'
 expect_text 'serves its etcd peers on port 2480, not 2380'
-set_api_port 3000
+set_container /data PGEDGE_HTTP__PORT=3000
 
 echo '# A new machine with a backup'
-mv -- "${data}" /data/away
+mv -- "${DATA}" /data/away
 ip address del 192.168.104.3/24 dev lan && ip address del 192.168.104.2/24 dev lan
 expect_status 3 'every server is gone' --json --from "${archive}" --limit 10
 expect_text "bash recover.sh --from '${archive}'"
-cp -- "${stdout}" "${WORK_DIR}/new-machine.json"
+cp -- "${stdout}" "${WORK}/new-machine.json"
 ip address add 192.168.104.2/24 dev lan && ip address add 192.168.104.3/24 dev lan
-age-keygen -o "${WORK_DIR}/key" 2>/dev/null
-age --encrypt --identity "${WORK_DIR}/key" -o "${archive}.age" "${archive}"
+age-keygen -o "${WORK}/key" 2>/dev/null
+age --encrypt --identity "${WORK}/key" -o "${archive}.age" "${archive}"
 expect_status 3 'an encrypted archive without its key' --json --from "${archive}.age"
 expect_json '.snapshots[] | [.kind, .checksum, .revision]' '["encrypted",null,null]'
-expect_status 3 'and with it' --json --from "${archive}.age" --identity "${WORK_DIR}/key"
+expect_status 3 'and with it' --json --from "${archive}.age" --identity "${WORK}/key"
 expect_json '.snapshots[] | [.checksum, .revision]' "[\"good\",${archived_revision}]"
-mv -- /data/away "${data}"
+mv -- /data/away "${DATA}"
 
 echo '# Comparing evidence'
 for host in host-1 host-2; do
-  install -D /dev/stdin "${WORK_DIR}/default/${host}/plan.json" <<<"{\"recovery\": {\"host\": \"${host}\"}}"
+  install -D /dev/stdin "${WORK}/default/${host}/plan.json" <<<"{\"recovery\": {\"host\": \"${host}\"}}"
 done
-expect_status 0 'a backup is the best source' --compare "${WORK_DIR}/new-machine.json"
+expect_status 0 'a backup is the best source' --compare "${WORK}/new-machine.json"
 expect_text "run: bash recover.sh --from '${archive}'"
 jq '.time |= (fromdate + 60 | todate) | .host = "host-2" | .data.revision = 99 | .hosts["host-2"] = .hosts["host-1"]
-  | .hosts["host-1"] = {mode: "server", etcd: "closed"}' "${WORK_DIR}/evidence-host-1.json" >"${WORK_DIR}/evidence-host-2.json"
-expect_status 0 'the highest revision wins' --compare "${WORK_DIR}"/evidence-*.json --without host-3
+  | .hosts["host-1"] = {mode: "server", etcd: "closed"}' "${WORK}/evidence-host-1.json" >"${WORK}/evidence-host-2.json"
+expect_status 0 'the highest revision wins' --compare "${WORK}"/evidence-*.json --without host-3
 expect_text 'Recover on host-2: it has the highest revision'
-expect_text "Bundle: ${WORK_DIR}/default/host-2"
-echo '{' >"${WORK_DIR}/evidence-bad.json"
-expect_status 78 'an unreadable file prevents a recommendation' --compare "${WORK_DIR}"/evidence-*.json --json
+expect_text "Bundle: ${WORK}/default/host-2"
+echo '{' >"${WORK}/evidence-bad.json"
+expect_status 78 'an unreadable file prevents a recommendation' --compare "${WORK}"/evidence-*.json --json
 expect_json '[.host, (.ranking | length), (.problems[0] | contains("not valid JSON"))]' '[null,2,true]'
-expect_status 78 'so does a missing one' --compare "${WORK_DIR}/missing.json"
+expect_status 78 'so does a missing one' --compare "${WORK}/missing.json"
 
 echo '# Usage'
 expect_status 64 'an unknown option' --apply
@@ -258,31 +243,30 @@ expect_status 64 'a backup that does not exist' --from missing.tar
 expect_status 0 'help' --help
 
 echo '# A learner does not vote'
-touch "${WORK_DIR}/running"
 for number in 1 2 3; do start_member "${number}"; done
 wait_for_leader 1 2 3
-retry etcdctl member remove "$(etcdctl member list | sed -n 's/^\([0-9a-f]*\),.*host-3,.*/\1/p')"
-kill_member 3 2>/dev/null
-rm -r -- "${WORK_DIR}/data-3/etcd"
-retry etcdctl member add host-3 --learner --peer-urls https://192.168.104.3:2380
+retry ctl member remove "$(ctl member list | sed -n 's/^\([0-9a-f]*\),.*host-3,.*/\1/p')"
+kill_members 3
+rm -r -- "$(get_data_dir 3)/etcd"
+retry ctl member add host-3 --learner --peer-urls https://192.168.104.3:2380
 start_member 3 --initial-cluster-state existing
 wait_for_leader 1 2 3
-kill -STOP "${pids[2]}"
+kill -STOP "${MEMBER_PIDS[2]}"
 wait_for_no_leader
 expect_status 75 'a stalled voter is not known to be leaderless' --limit 5
 expect_text 'UNKNOWN  host-2'
-kill -CONT "${pids[2]}"
+kill -CONT "${MEMBER_PIDS[2]}"
 wait_for_leader 1 2 3
 expect_status 0 'two voters and a learner' --json
 expect_json '.verdict | [.servers, .quorum]' '[2,2]'
 expect_status 1 'watch.sh counts two voters' --watch-line
 expect_text '2 of 2 voters healthy'
-kill_member 2
+kill_members 2
 wait_for_no_leader
 expect_status 3 'one voter and a learner'
 expect_text 'Quorum lost: 1 of 2 voting members'
 
-chmod 755 "${WORK_DIR}" && chmod 700 "${data}"
+chmod 755 "${WORK}" && chmod 700 "${DATA}"
 run_as=(setpriv --reuid 65534 --regid 65534 --clear-groups)
 expect_status 75 'without root' --json
 expect_text 'Run triage.sh as root.'
@@ -290,17 +274,15 @@ expect_json .data.state unread
 run_as=()
 
 echo '# Split brain'
-rm -r -- "${WORK_DIR}/data-2/etcd"
+rm -r -- "$(get_data_dir 2)/etcd"
 start_member 2 --initial-cluster host-2=https://192.168.104.2:2380
-kill_member 1 && start_member 1 --force-new-cluster
-kill_member 3 2>/dev/null
+kill_members 1 && start_member 1 --force-new-cluster
+kill_members 3
 wait_for_leader 1 2
 expect_status 78 'two clusters with a leader'
 expect_text 'Split brain'
-kill_member 2
+kill_members 2
 expect_status 75 'a single voter, as during a recovery'
 expect_text 'recovery may be in progress'
 
-echo "1..${count}"
-echo "triage: $((count - failed)) passed, ${failed} failed"
-((failed == 0))
+print_summary triage
