@@ -74,8 +74,8 @@ kill_members() {
 # Runs etcdctl as host-1, against member number MEMBER or else its own.
 ctl() {
   local tls="${CERTIFICATES:-${WORK}/certificates}"
-  ETCDCTL_USER="${ETCD_LOGIN}" ETCDCTL_DIAL_TIMEOUT=30s ETCDCTL_COMMAND_TIMEOUT="${ETCDCTL_COMMAND_TIMEOUT:-60s}" \
-    etcdctl --endpoints "https://192.168.104.${MEMBER:-1}:2379" \
+  ETCDCTL_DIAL_TIMEOUT=30s ETCDCTL_COMMAND_TIMEOUT="${ETCDCTL_COMMAND_TIMEOUT:-60s}" \
+    etcdctl ${ETCD_LOGIN:+--user "${ETCD_LOGIN}"} --endpoints "https://192.168.104.${MEMBER:-1}:2379" \
     --cacert "${tls}/ca.crt" --cert "${tls}/etcd-user.crt" --key "${tls}/etcd-user.key" "$@"
 }
 
