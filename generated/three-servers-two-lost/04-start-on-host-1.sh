@@ -2254,7 +2254,7 @@ jq_build_swarm_requests() {
 start_promotions() {
   local records
   records=$(compgen -G 'plan-recovery/holds/*' || compgen -G 'plan-recovery/stopped/*' || list_promotion_keys)
-  if [[ -n "${records}" ]]; then run_promote_script; fi
+  if [[ -n "${records}" ]]; then run_promote_script --apply; fi
 }
 
 list_promotion_keys() {
@@ -2268,7 +2268,7 @@ run_promote_script() {
   local -a options
   if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
   mapfile -t options < <(list_given_options --address --moved --incident --verbose --also)
-  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" --apply "${arguments[@]}" "${options[@]}" </dev/null >&3 || status=$?
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" "${options[@]}" </dev/null >&3 || status=$?
   if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`
 }
 

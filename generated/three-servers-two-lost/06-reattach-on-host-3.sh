@@ -6,7 +6,7 @@
 #
 # Only its etcd membership is replaced. The old etcd/ is set aside, not deleted.
 # If a database node or instance is waiting for this host, its last step starts if-needed/promote-on-host-3.sh.
-# Cannot be undone: a promotion by that script, or replacing this host's Swarm node.
+# Cannot be undone: promoting a database replica that was waiting for this host, or replacing its Swarm node.
 #
 # Options:
 #   --apply   make the changes
@@ -113,7 +113,7 @@ readonly -A OPTION_SYNTAX=(
   ['--verbose']=''
   ['--swarm-token-file']='FILE'
 )
-readonly IRREVERSIBLE='a promotion by that script, or replacing this host'\''s Swarm node.'
+readonly IRREVERSIBLE='promoting a database replica that was waiting for this host, or replacing its Swarm node.'
 
 # ---- main: the preflight checks, then the steps.
 
@@ -2589,7 +2589,7 @@ jq_build_swarm_requests() {
 start_promotions() {
   local records
   records=$(compgen -G 'plan-recovery/holds/*' || compgen -G 'plan-recovery/stopped/*' || list_promotion_keys)
-  if [[ -n "${records}" ]]; then run_promote_script; fi
+  if [[ -n "${records}" ]]; then run_promote_script --apply; fi
 }
 
 list_promotion_keys() {
@@ -2603,7 +2603,7 @@ run_promote_script() {
   local -a options
   if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
   mapfile -t options < <(list_given_options --address --moved --incident --verbose --also)
-  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" --apply "${arguments[@]}" "${options[@]}" </dev/null >&3 || status=$?
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" "${options[@]}" </dev/null >&3 || status=$?
   if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`
 }
 

@@ -2874,7 +2874,7 @@ jq_list_reasons() {
 resume_promotions() {
   local records
   records=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
-  if [[ -n "${records}" ]]; then run_promote_script --finish-only; fi
+  if [[ -n "${records}" ]]; then run_promote_script --apply --finish-only; fi
 }
 
 # Runs it with this script's options and lock, and exits if it fails.
@@ -2884,7 +2884,7 @@ run_promote_script() {
   local -a options
   if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
   mapfile -t options < <(list_given_options --address --moved --incident --verbose --also)
-  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" --apply "${arguments[@]}" "${options[@]}" </dev/null >&3 || status=$?
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" "${options[@]}" </dev/null >&3 || status=$?
   if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`
 }
 

@@ -102,7 +102,9 @@ test('irreversible changes are marked at their scripts', () => {
   const irreversible = [...scriptTexts(planOf(world))]
     .filter(
       ([path, text]) =>
-        /^\d/u.test(path) && /^# +! /mu.test(text.replace('# ! cannot be undone', '')),
+        /^\d/u.test(path) &&
+        (/^# +! /mu.test(text.replace('# ! cannot be undone', '')) ||
+          text.includes('run_promote_script')),
     )
     .map(([path]) => path);
   expect(marked).toEqual(irreversible);
