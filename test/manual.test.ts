@@ -135,7 +135,7 @@ describe('against the scripts', async () => {
   test.each([
     ['bash recovery.sh', 'no such script'],
     ['bash recover.sh --lost host-2', 'no option --lost'],
-    ['bash recover.sh --gone --yes', '--gone needs a value'],
+    ['bash recover.sh --replace --yes', '--replace needs a value'],
     ['bash recover.sh --from FILE', 'FILE is a placeholder'],
     ['bash recover.sh --status host-2', 'no option host-2'],
   ])('%s would be noticed', (command, fault) => {

@@ -1,6 +1,7 @@
 // The commands that take the archives of `plan pack` to the hosts. plan only prints them.
 
 import { basename } from 'node:path';
+import { retired } from '../cluster/hosts.ts';
 import type { Packed, PackedArchive } from '../pack/pack.ts';
 import { quoteShellWord } from '../text/shell-quote.ts';
 
@@ -48,7 +49,7 @@ export function formatDeliveryCommands(packed: Packed, user: string | null): rea
 
   const recoveryHost = archives.filter(({ host }) => host === packed.recoveryHost);
   const up = archives.filter((each) => each.hostState === 'alive' || recoveryHost.includes(each));
-  const down = archives.filter((each) => each.hostState !== 'gone' && !up.includes(each));
+  const down = archives.filter((each) => each.hostState !== retired && !up.includes(each));
   return [
     ...formatSection(
       'Or copy, verify and unpack them over SSH, one command at a time. On the hosts that are up:',

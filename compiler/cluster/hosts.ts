@@ -23,9 +23,17 @@ const port = z.int().min(1).max(65535).meta({ description: 'A TCP port.', 'x-uni
 export const hostMode = z.enum(['server', 'client']);
 export type HostMode = ValueOf<typeof hostMode>;
 
+/** The state `retired`, as plans and JSON output spell it. A new spelling would change the digest of every such plan. */
+export const retired = 'gone';
+
 /** A host's state during an incident. `lost` means down, with the outcome still unknown. */
-export const hostState = z.enum(['alive', 'returning', 'replaced', 'gone', 'lost']);
+export const hostState = z.enum(['alive', 'returning', 'replaced', retired, 'lost']);
 export type HostState = ValueOf<typeof hostState>;
+
+/** The state as people read it. */
+export function formatHostState(state: HostState): string {
+  return state === retired ? 'retired' : state;
+}
 
 const hostPorts = z.strictObject({ api: port, etcdClient: port, etcdPeer: port });
 

@@ -180,7 +180,7 @@ export const codes = {
   ),
   INV039: error(
     'stack file is missing for a total loss',
-    'If the recovery host is a new machine, the Swarm is also gone. The scripts initialise a new Swarm and deploy the Control Plane stack from its stack file. Put the file on the recovery host and its path into "swarm.stackFile".',
+    'If the recovery host is a new machine, the Swarm is lost too. The scripts initialise a new Swarm and deploy the Control Plane stack from its stack file. Put the file on the recovery host and its path into "swarm.stackFile".',
   ),
   INV040: error(
     'snapshot is in a directory that the restore renames',

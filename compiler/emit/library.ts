@@ -3,6 +3,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { packageRoot } from '../package/root.ts';
 import { addFileHeading, compareFiles, formatSubjectHeading } from './headings.ts';
+import { memoize } from './memoize.ts';
 
 const orchestrators = ['swarm', 'systemd'] as const;
 type Orchestrator = (typeof orchestrators)[number];
@@ -47,6 +48,8 @@ function listFiles(folder: string): readonly string[] {
     .map((path) => path.replaceAll('\\', '/'))
     .sort(compareFiles);
 }
+
+const listFilesOnce = memoize(listFiles);
 
 /** Scripts carry only the first paragraph of a README. The rest is for maintainers. */
 function loadHeading(number: number, folder: string): string {
@@ -106,7 +109,7 @@ function inlineModules(code: string, inlined = new Set<string>()): string {
 }
 
 function findModule(name: string): string {
-  const path = listFiles('.').find((each) => each.endsWith(`/${name}.jq`));
+  const path = listFilesOnce('.').find((each) => each.endsWith(`/${name}.jq`));
   if (path === undefined) throw new Error(`no subject has the jq module ${name}`);
   return path;
 }

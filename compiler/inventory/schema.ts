@@ -1,7 +1,7 @@
 // The inventory schema, from which its types, JSON Schema and reference page are derived.
 
 import * as z from 'zod';
-import { type Host, hostMode, hostState, type ValueOf } from '../cluster/hosts.ts';
+import { type Host, hostMode, retired, type ValueOf } from '../cluster/hosts.ts';
 import type { Code } from '../diagnostics/codes.ts';
 import { escapeControls } from '../text/characters.ts';
 import { canonicalAddress, parseLegacyAddress } from './address.ts';
@@ -230,12 +230,14 @@ export const hostObject = strict({
       (value) => hex32.test(value) && !/^0+$/u.test(value),
     ),
   ),
-  state: hostState
+  state: z
+    .enum(['alive', 'returning', 'replaced', 'retired', 'lost', retired])
+    .transform((state) => (state === 'retired' ? retired : state))
     .nullable()
     .default(null)
     .meta({
       description:
-        'alive; returning (down, comes back with its disk); replaced (a new machine takes its place); gone (never comes back); lost (down, outcome unknown). If no host has a state, a pre-incident bundle is compiled. Otherwise hosts without one are alive.',
+        'alive; returning (down, comes back with its disk); replaced (a new machine takes its place); retired (never comes back; formerly gone); lost (down, outcome unknown). If no host has a state, a pre-incident bundle is compiled. Otherwise hosts without one are alive.',
       examples: ['returning'],
     }),
   notes,
@@ -452,7 +454,7 @@ export const recoveryObject = strict({
       examples: ['reference', { user: 'root', group: 'root' }],
     }),
   deadlines: strict({
-    stop: deadline('the Control Plane to stop and release its ports and etcd files', 60),
+    stop: deadline('the Control Plane to stop and free its ports and etcd files', 60),
     swarm: deadline('a Swarm leader or a ready node', 120),
     etcd: deadline('a temporary etcd to start', 60),
     api: deadline('the Control Plane API', 180),

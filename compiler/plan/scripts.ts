@@ -1,6 +1,6 @@
 // Decides which scripts a plan has, where they run and in which order.
 
-import type { Host } from '../cluster/hosts.ts';
+import { type Host, retired } from '../cluster/hosts.ts';
 import type { Inventory } from '../inventory/schema.ts';
 import type { Role, Script } from './ir.ts';
 import { assignScriptPaths } from './names.ts';
@@ -83,12 +83,12 @@ function planClientScripts(host: Host, chosen: Host, newSwarm: boolean): readonl
 }
 
 function mayReturn({ state }: Host): boolean {
-  return state !== 'gone';
+  return state !== retired;
 }
 
 /** Whether a host may come back with its data and credentials. */
 export function hasDisk({ state }: Pick<Host, 'state'>): boolean {
-  return state !== 'gone' && state !== 'replaced';
+  return state !== retired && state !== 'replaced';
 }
 
 /** Whether a host is expected to be removed, and joined if it comes back, as in the guide. */

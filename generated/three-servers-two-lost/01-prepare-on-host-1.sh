@@ -5,7 +5,7 @@
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 #
 # The snapshot comes first, so that nothing is stopped until it is known to be usable. This script can be run again
-# at any time before phase 4. Its checkpoint expires after an hour or a reboot.
+# at any time before phase 4. Its preflight record expires after an hour or a reboot.
 # Cannot be undone: reviving a Swarm that has lost quorum, which restarts every container on this host.
 #
 # Options:
@@ -189,7 +189,7 @@ apply() {
     # Rarely: this host has lost its credentials
     step "1.3 Install ${HOST}'s certificates and configuration from the backup" install_credentials
   fi
-  step '1.3 Mark the recovery as in progress, and write the checkpoint' finish_preparation
+  step '1.3 Mark the recovery as in progress, and write the preflight record' finish_preparation
 }
 
 stop_old_member() {
@@ -204,7 +204,7 @@ finish_preparation() {
   survivors=$(get_other_servers_in running)
   if [[ "${SWARM_ACTION}" == 'keep' || -n "${survivors}" ]]; then set_marker old-logins; fi
   set_recovery_mark "${RUN_DIR##*/}"
-  write_checkpoint
+  write_preflight_record
 }
 
 # ---- functions
@@ -379,13 +379,14 @@ http_request() {
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
   local flag
+  local -A current_name_of=([--gone]='--replace' [--release]='--cancel-task') # earlier releases had these names
   while (($# > 0)); do
-    flag="$1"
+    flag="${current_name_of["${1:-none}"]:-$1}"
     if [[ "${flag}" == '--help' ]]; then
       sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
       exit 0
     elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
-      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
+      die 64 "unknown option $1" "see bash ${SELF##*/} --help"
     elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
       OPTIONS["${flag}"]='yes'
       shift
@@ -461,13 +462,31 @@ warn() {
   fi
 }
 
-# Succeeds under recover.sh, which closes the whole run with one summary. It collects that on descriptor 8.
+# Succeeds under recover.sh, which ends the whole run with one summary. It collects that on descriptor 8.
 is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
   local text="$1"
   if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
+
+# Succeeds if recover.sh asks the operator for options that are missing.
+is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
+
+# Has recover.sh ask for an option once this script has exited.
+request_option() {
+  local flag="$1" suggestion="$2"
+  add_to_summary "Request: ${flag} ${suggestion}"
+}
+
+# Exits without an error message if recover.sh can ask for the option that solves a problem.
+exit_to_ask() {
+  local problem="$1" flag="$2" suggestion="$3"
+  if ! is_interviewing || [[ -n "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi
+  info "${problem}"
+  request_option "${flag}" "${suggestion}"
+  exit 78
+}
 
 # Shows what recover.sh would say in its summary, unless it is there to say it.
 advise() {
@@ -1735,16 +1754,16 @@ jq_readdress_environment() {
 
 # ==== 5. State ========================================================================================================
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. Phase 1 ends with a checkpoint, and phases 2 to 4 refuse to run once it no longer applies.
+# own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
 # Sets: IS_DATA_CURRENT, RECOVERY_ID, RUN_DIR
 # State in $RUN_DIR: attempt, before, copying, id
 # State in plan-recovery/, on disk or in etcd: joined, seal
 
-# == checkpoint.sh
+# == preflight-record.sh
 
 # Records what phase 1 has verified, for phases 2 to 4. The file keeps the name that released bundles look for.
-write_checkpoint() {
+write_preflight_record() {
   local original digest uptime survivors
   original=$(get_original_data_dir)
   digest=$(get_data_digest "${original}")
@@ -2146,7 +2165,7 @@ require_no_leader() {
       "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
   elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
     die 78 "${host} has a leader: quorum is not lost" \
-      "start the hosts that are down, or replace a destroyed one with bash recover.sh --gone HOST. If ${host} was recovered, run the recover.sh of its bundle here"
+      "start the hosts that are down, or replace a destroyed one with bash recover.sh --replace HOST. If ${host} was recovered, run the recover.sh of its bundle here"
   elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
     die 75 "${host} accepts connections but does not answer, so it may have a leader" \
       "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
@@ -2186,33 +2205,43 @@ require_valid_fenced_option() {
 # Requires that the operator confirms that each unreachable server is off. Silence proves nothing.
 require_fencing() {
   local source="$1"
-  local unreachable host machine typed
+  local unreachable host
   local -a unconfirmed=()
   unreachable=$(get_servers_to_fence)
   for host in ${unreachable}; do
     if ! is_listed "${host}" "${OPTIONS[--fenced]:-}"; then unconfirmed+=("${host}"); fi
   done
   if ((${#unconfirmed[@]} == 0)); then return; fi
-  if is_dry_run; then
+  if is_dry_run && is_interviewing; then
+    request_option --fenced "${unconfirmed[*]}"
+    return
+  elif is_dry_run; then
     info "You will be asked to confirm that the unreachable servers are off, unless you add --fenced ${unreachable// /,}"
     return
   fi
 
-  warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
-  for host in "${unconfirmed[@]}"; do
-    machine="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
-    info "Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
-    read -r typed || true
-    if [[ "${typed}" != "${host}" ]]; then
-      die 78 "${host} is not confirmed as fenced" "power it off or isolate it, then add --fenced ${unreachable// /,}"
-    fi
-  done
+  confirm_fencing "${unconfirmed[*]}" "add --fenced ${unreachable// /,}"
 
   # The answer may have taken minutes.
   OPTIONS[--fenced]="${unreachable// /,}"
   log "Confirmed: --fenced ${OPTIONS[--fenced]}"
   require_quorum_lost "${source}"
   require_fencing "${source}"
+}
+
+# Has the operator type the name of each unconfirmed server, and exits on any other answer.
+confirm_fencing() {
+  local unconfirmed="$1" retry="$2"
+  local host machine typed
+  warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
+  for host in ${unconfirmed}; do
+    machine="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
+    info "Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
+    read -r typed || true
+    if [[ "${typed}" != "${host}" ]]; then
+      die 78 "${host} is not confirmed as fenced" "power it off or isolate it, then ${retry}"
+    fi
+  done
 }
 
 # Leaves out survivors that an earlier attempt has stopped: powering them off would take their databases down.
@@ -2566,6 +2595,7 @@ read_identity() {
 require_decoder() {
   local file="$1" decoder="$2"
   if [[ "${decoder}" == 'age' && -z "${OPTIONS[--identity]:-}" ]]; then
+    exit_to_ask "A key is needed: ${file} is encrypted" --identity -
     die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
   elif ! type -P "${decoder}" >/dev/null; then
     die 69 "${decoder} is not installed, and is needed to read ${file}" \
@@ -3878,19 +3908,21 @@ die_with_backups() {
   if database_revision=$(get_intact_database_revision); then
     info "Database file: revision ${database_revision}, intact: ${database}"
     revision="${backups%%$'\t'*}"
-    if [[ ! "${revision}" =~ ^[0-9]+$ ]] || ((database_revision >= revision)); then printf -v best '%q' "${database}"; fi
+    if [[ ! "${revision}" =~ ^[0-9]+$ ]] || ((database_revision >= revision)); then best="${database}"; fi
   fi
   while IFS=$'\t' read -r revision created path; do
     if [[ -z "${path}" ]]; then continue; fi
     age=$(get_age "${created}")
     info "Backup: revision ${revision}, age ${age}: ${path}"
-    if [[ -z "${best}" ]]; then printf -v best '%q' "${path}"; fi
+    if [[ -z "${best}" ]]; then best="${path}"; fi
   done <<<"${backups}"
   if [[ -n "${BACKUP_FILE:-}" ]]; then
     info "Backup: revision ${BACKUP_REVISION}, from the inventory: ${BACKUP_FILE}"
   fi
   info 'If another server has intact data, recover there instead: a backup loses every change made since it was taken'
-  die 78 "${problem}" "restore a backup: bash recover.sh --from ${best:-FILE}"
+  exit_to_ask "A backup is needed: ${problem}" --from "${best}"
+  printf -v best '%q' "${best:-FILE}"
+  die 78 "${problem}" "restore a backup: bash recover.sh --from ${best}"
 }
 
 # Prints the revision of this host's database file, or fails unless it is idle, consistent and of this cluster.

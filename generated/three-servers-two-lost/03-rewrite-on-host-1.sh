@@ -109,11 +109,11 @@ readonly IRREVERSIBLE=''
 # ---- main: the preflight checks, then the steps.
 
 preflight() {
-  load_checkpoint
+  load_preflight_record
   exit_if_phase_done
   require_own_host
   require_etcd_tools 'etcd' 'etcdctl'
-  require_valid_checkpoint
+  require_valid_preflight_record
   require_previous_phase
   require_no_rival_recovery
   if has_marker old-logins; then require_no_other_cluster; else require_no_other_cluster_quickly; fi
@@ -355,13 +355,14 @@ http_request() {
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
   local flag
+  local -A current_name_of=([--gone]='--replace' [--release]='--cancel-task') # earlier releases had these names
   while (($# > 0)); do
-    flag="$1"
+    flag="${current_name_of["${1:-none}"]:-$1}"
     if [[ "${flag}" == '--help' ]]; then
       sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
       exit 0
     elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
-      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
+      die 64 "unknown option $1" "see bash ${SELF##*/} --help"
     elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
       OPTIONS["${flag}"]='yes'
       shift
@@ -426,7 +427,7 @@ debug() {
   log "${text}"
 }
 
-# Succeeds under recover.sh, which closes the whole run with one summary. It collects that on descriptor 8.
+# Succeeds under recover.sh, which ends the whole run with one summary. It collects that on descriptor 8.
 is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
@@ -1409,31 +1410,31 @@ probe_remote_service() {
 
 # ==== 5. State ========================================================================================================
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. Phase 1 ends with a checkpoint, and phases 2 to 4 refuse to run once it no longer applies.
+# own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
-# Sets: CHECKPOINT, RECOVERY_ID, RUN_DIR
+# Sets: PREFLIGHT, RECOVERY_ID, RUN_DIR
 # State in $RUN_DIR: before, id, source
 # State in plan-recovery/, on disk or in etcd: seal
 
-# == checkpoint.sh
+# == preflight-record.sh
 
 # Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
-# Reads the checkpoint into CHECKPOINT, and sets RUN_DIR and RECOVERY_ID from it.
-load_checkpoint() {
+# Reads the preflight record into PREFLIGHT, and sets RUN_DIR and RECOVERY_ID from it.
+load_preflight_record() {
   local key value
-  declare -gA CHECKPOINT=()
+  declare -gA PREFLIGHT=()
   if [[ -s plan-recovery/seal ]]; then
-    while read -r key value; do CHECKPOINT["${key}"]="${value}"; done <plan-recovery/seal
-    if [[ "${CHECKPOINT[plan]:-}" != "${PLAN}" ]]; then
+    while read -r key value; do PREFLIGHT["${key}"]="${value}"; done <plan-recovery/seal
+    if [[ "${PREFLIGHT[plan]:-}" != "${PLAN}" ]]; then
       die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
     fi
-    RUN_DIR="plan-recovery/${CHECKPOINT[run]}"
+    RUN_DIR="plan-recovery/${PREFLIGHT[run]}"
   else
-    select_current_run # once the service has been started, the checkpoint is no longer needed
+    select_current_run # once the service has been started, the preflight record is no longer needed
     if ! has_started; then die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"; fi
   fi
   if is_abandoned || ! has_marker id; then
-    die 78 'the checkpoint belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
+    die 78 'the preflight record belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
   fi
   RECOVERY_ID=$(<"${RUN_DIR}/id")
   debug "Continuing recovery ${RECOVERY_ID}"
@@ -1442,21 +1443,21 @@ load_checkpoint() {
 
 # Requires that phase 1 ran less than an hour ago and since the last boot, that the Control Plane is still stopped, and
 # that the original data is unchanged.
-require_valid_checkpoint() {
+require_valid_preflight_record() {
   local uptime original digest
   local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
   uptime=$(get_uptime)
-  if [[ "${CHECKPOINT[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
+  if [[ "${PREFLIGHT[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
     die 78 'this machine has rebooted since phase 1' "${fix}"
-  elif ((uptime - CHECKPOINT[up] >= 3600)); then
-    die 78 'the phase 1 checkpoint is more than an hour old' "${fix}"
+  elif ((uptime - PREFLIGHT[up] >= 3600)); then
+    die 78 'the preflight record is more than an hour old' "${fix}"
   fi
 
   require_service_stopped
   original=$(get_original_data_dir)
   lock_etcd_database "${original}/member/snap/db"
   digest=$(get_data_digest "${original}")
-  if [[ "${CHECKPOINT[data]}" != "${digest}" ]]; then
+  if [[ "${PREFLIGHT[data]}" != "${digest}" ]]; then
     die 78 "the data in ${original} has changed since phase 1" "${fix}"
   fi
   require_renamable_data
@@ -1496,7 +1497,7 @@ require_previous_phase() {
 # be recovering it.
 require_no_rival_recovery() {
   local host
-  for host in ${CHECKPOINT[survivors]}; do
+  for host in ${PREFLIGHT[survivors]}; do
     if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
       'running|stopped' probe_survivor "${host}"; then
       die 75 "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
@@ -1720,7 +1721,7 @@ require_no_leader() {
       "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
   elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
     die 78 "${host} has a leader: quorum is not lost" \
-      "start the hosts that are down, or replace a destroyed one with bash recover.sh --gone HOST. If ${host} was recovered, run the recover.sh of its bundle here"
+      "start the hosts that are down, or replace a destroyed one with bash recover.sh --replace HOST. If ${host} was recovered, run the recover.sh of its bundle here"
   elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
     die 75 "${host} accepts connections but does not answer, so it may have a leader" \
       "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
@@ -1944,12 +1945,12 @@ hold_promotions() {
   done <<<"${nodes}"
 }
 
-is_restored_data_current() { [[ "${CHECKPOINT[current]:-}" == 'yes' ]] && ! is_from_backup; }
+is_restored_data_current() { [[ "${PREFLIGHT[current]:-}" == 'yes' ]] && ! is_from_backup; }
 
 get_fenced_servers() {
   local host
   for host in "${OTHER_SERVERS[@]}"; do
-    if ! is_listed "${host}" "${CHECKPOINT[survivors]}"; then echo "${host}"; fi
+    if ! is_listed "${host}" "${PREFLIGHT[survivors]}"; then echo "${host}"; fi
   done | paste -sd ','
 }
 
@@ -1967,7 +1968,7 @@ is_held() {
   jq -e --arg name "${name}" '.leader == $name' <<<"${node}" >/dev/null
 }
 
-# Holds a node. Its release need not wait for the fenced hosts that are named, as in an ordinary failover.
+# Holds a node. Its promotion need not wait for the fenced hosts that are named, as in an ordinary failover.
 hold_node() {
   local node="$1" fenced_hosts="$2"
   local scope record name

@@ -112,13 +112,13 @@ readonly IRREVERSIBLE='the restored cluster accepts writes from here on, and a r
 # ---- main: the preflight checks, then the steps.
 
 preflight() {
-  load_checkpoint
+  load_preflight_record
   exit_if_done
   require_own_host
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
   # Once the service may have run, a reboot or a long pause changes nothing: the way out is forward.
   if ! has_started; then
-    require_valid_checkpoint
+    require_valid_preflight_record
     require_swarm_quorum
     require_previous_phase
     require_no_rival_recovery
@@ -183,6 +183,30 @@ publish_recovery() {
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
 # Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
+
+# == child-scripts.sh
+# Promotion and row repair are scripts of their own, which other scripts start as one of their steps.
+
+# Runs a script with this one's lock, and returns its exit status. It runs in the background because bash handles a
+# signal at once only during `wait`. The name tells apart the children of parallel jobs.
+run_child_script() {
+  local name="$1" script="$2" arguments=("${@:3}")
+  local pid_file="${SCRATCH%%/databases/*}/child-script.${name}" status=0
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" </dev/null >&3 &
+  echo "$!" >"${pid_file}"
+  wait "$!" || status=$?
+  rm -f -- "${pid_file}"
+  return "${status}"
+}
+
+# An exit hook. Nothing may be written after this script has exited, so it waits for them to stop their work.
+stop_child_scripts() {
+  local pid_file pid
+  for pid_file in "${SCRATCH}"/child-script.*; do
+    if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
+    timeout "${DEADLINE_FRESH}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
+  done
+}
 
 # == data-directory.sh
 
@@ -334,13 +358,14 @@ http_request() {
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
   local flag
+  local -A current_name_of=([--gone]='--replace' [--release]='--cancel-task') # earlier releases had these names
   while (($# > 0)); do
-    flag="$1"
+    flag="${current_name_of["${1:-none}"]:-$1}"
     if [[ "${flag}" == '--help' ]]; then
       sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
       exit 0
     elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
-      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
+      die 64 "unknown option $1" "see bash ${SELF##*/} --help"
     elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
       OPTIONS["${flag}"]='yes'
       shift
@@ -426,7 +451,7 @@ warn() {
   fi
 }
 
-# Succeeds under recover.sh, which closes the whole run with one summary. It collects that on descriptor 8.
+# Succeeds under recover.sh, which ends the whole run with one summary. It collects that on descriptor 8.
 is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
@@ -1275,7 +1300,7 @@ require_swarm_leader() {
 # == swarm/gate.sh
 
 # Lets Swarm start a returning server as soon as its own script has opened the gate, and never with its old data:
-# the container needs the gate as a bind mount. Labels keep the settings that release_service restores.
+# the container needs the gate as a bind mount. Labels keep the settings that ungate_service restores.
 gate_service() {
   local service="$1" data_dir="$2" recovery_id="$3"
   local gate="${data_dir}/plan-recovery/joined/${recovery_id}"
@@ -1302,7 +1327,7 @@ get_saved_restart_delay() {
 }
 
 # Updates a service with the given options, and removes its gate if it has one.
-release_service() {
+ungate_service() {
   local service="$1"
   local saved_delay saved_mode limits limit
   local -a changes=("${@:2}")
@@ -1424,7 +1449,7 @@ require_service_stopped() {
 
 # An earlier recovery may have left a gate on it.
 # Change: docker service update --replicas 1 ... ${SERVICE}
-start_service() { release_service "${SERVICE}" --replicas 1; }
+start_service() { ungate_service "${SERVICE}" --replicas 1; }
 
 # Exits with the error of a service's latest task, unless one is running or the Swarm cannot be asked. Tasks are
 # listed newest first, and one that is waiting for the restart delay has no error yet.
@@ -1483,31 +1508,31 @@ jq_settings_before_gate() {
 
 # ==== 5. State ========================================================================================================
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. Phase 1 ends with a checkpoint, and phases 2 to 4 refuse to run once it no longer applies.
+# own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
-# Sets: CHECKPOINT, RECOVERY_ID, RUN_DIR
+# Sets: PREFLIGHT, RECOVERY_ID, RUN_DIR
 # State in $RUN_DIR: before, id, source
 # State in plan-recovery/, on disk or in etcd: joined, seal
 
-# == checkpoint.sh
+# == preflight-record.sh
 
 # Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
-# Reads the checkpoint into CHECKPOINT, and sets RUN_DIR and RECOVERY_ID from it.
-load_checkpoint() {
+# Reads the preflight record into PREFLIGHT, and sets RUN_DIR and RECOVERY_ID from it.
+load_preflight_record() {
   local key value
-  declare -gA CHECKPOINT=()
+  declare -gA PREFLIGHT=()
   if [[ -s plan-recovery/seal ]]; then
-    while read -r key value; do CHECKPOINT["${key}"]="${value}"; done <plan-recovery/seal
-    if [[ "${CHECKPOINT[plan]:-}" != "${PLAN}" ]]; then
+    while read -r key value; do PREFLIGHT["${key}"]="${value}"; done <plan-recovery/seal
+    if [[ "${PREFLIGHT[plan]:-}" != "${PLAN}" ]]; then
       die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
     fi
-    RUN_DIR="plan-recovery/${CHECKPOINT[run]}"
+    RUN_DIR="plan-recovery/${PREFLIGHT[run]}"
   else
-    select_current_run # once the service has been started, the checkpoint is no longer needed
+    select_current_run # once the service has been started, the preflight record is no longer needed
     if ! has_started; then die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"; fi
   fi
   if is_abandoned || ! has_marker id; then
-    die 78 'the checkpoint belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
+    die 78 'the preflight record belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
   fi
   RECOVERY_ID=$(<"${RUN_DIR}/id")
   debug "Continuing recovery ${RECOVERY_ID}"
@@ -1516,21 +1541,21 @@ load_checkpoint() {
 
 # Requires that phase 1 ran less than an hour ago and since the last boot, that the Control Plane is still stopped, and
 # that the original data is unchanged.
-require_valid_checkpoint() {
+require_valid_preflight_record() {
   local uptime original digest
   local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
   uptime=$(get_uptime)
-  if [[ "${CHECKPOINT[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
+  if [[ "${PREFLIGHT[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
     die 78 'this machine has rebooted since phase 1' "${fix}"
-  elif ((uptime - CHECKPOINT[up] >= 3600)); then
-    die 78 'the phase 1 checkpoint is more than an hour old' "${fix}"
+  elif ((uptime - PREFLIGHT[up] >= 3600)); then
+    die 78 'the preflight record is more than an hour old' "${fix}"
   fi
 
   require_service_stopped
   original=$(get_original_data_dir)
   lock_etcd_database "${original}/member/snap/db"
   digest=$(get_data_digest "${original}")
-  if [[ "${CHECKPOINT[data]}" != "${digest}" ]]; then
+  if [[ "${PREFLIGHT[data]}" != "${digest}" ]]; then
     die 78 "the data in ${original} has changed since phase 1" "${fix}"
   fi
   require_renamable_data
@@ -1564,7 +1589,7 @@ require_previous_phase() {
 # be recovering it.
 require_no_rival_recovery() {
   local host
-  for host in ${CHECKPOINT[survivors]}; do
+  for host in ${PREFLIGHT[survivors]}; do
     if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
       'running|stopped' probe_survivor "${host}"; then
       die 75 "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
@@ -1796,7 +1821,7 @@ require_no_leader() {
       "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
   elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
     die 78 "${host} has a leader: quorum is not lost" \
-      "start the hosts that are down, or replace a destroyed one with bash recover.sh --gone HOST. If ${host} was recovered, run the recover.sh of its bundle here"
+      "start the hosts that are down, or replace a destroyed one with bash recover.sh --replace HOST. If ${host} was recovered, run the recover.sh of its bundle here"
   elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
     die 75 "${host} accepts connections but does not answer, so it may have a leader" \
       "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
@@ -2245,6 +2270,7 @@ jq_build_swarm_requests() {
 # A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
 # itself has shown which one has the most commits.
 #
+# Sets: EXIT_HOOKS
 # State in plan-recovery/, on disk or in etcd: holds, stopped
 
 # == promote-script.sh
@@ -2261,14 +2287,15 @@ list_promotion_keys() {
   read_etcd get --prefix --keys-only plan-recovery/ | sed -nE '/^plan-recovery\/(holds|quarantine|promotions)\//p'
 }
 
-# Runs it with this script's options and lock, and exits if it fails.
+# Runs it with this script's options, and exits if it fails.
 run_promote_script() {
   local arguments=("$@")
   local script="${SELF%/*}/${PROMOTE_SCRIPT}" status=0
   local -a options
   if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
   mapfile -t options < <(list_given_options --address --moved --incident --verbose --also)
-  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" "${options[@]}" </dev/null >&3 || status=$?
+  EXIT_HOOKS+=(stop_child_scripts)
+  run_child_script promote "${script}" "${arguments[@]}" "${options[@]}" || status=$?
   if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`
 }
 

@@ -71,7 +71,7 @@ declare PEER_URL='https://192.168.104.2:2380'
 readonly UNDO_SCRIPT='undo/undo-on-host-2.sh'
 readonly PROMOTE_SCRIPT='if-needed/promote-on-host-2.sh'
 declare NEXT='06-reattach-on-host-3.sh, on host-3 (192.168.104.3)'
-readonly REJOIN_ADVICE='run on host-1: bash recover.sh --gone host-2; then on host-2: bash recover.sh'
+readonly REJOIN_ADVICE='run on host-1: bash recover.sh --replace host-2; then on host-2: bash recover.sh'
 readonly CLUSTER='acme'
 readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_HOST='host-1'
@@ -265,6 +265,30 @@ start_member() {
 #
 # Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
 
+# == child-scripts.sh
+# Promotion and row repair are scripts of their own, which other scripts start as one of their steps.
+
+# Runs a script with this one's lock, and returns its exit status. It runs in the background because bash handles a
+# signal at once only during `wait`. The name tells apart the children of parallel jobs.
+run_child_script() {
+  local name="$1" script="$2" arguments=("${@:3}")
+  local pid_file="${SCRATCH%%/databases/*}/child-script.${name}" status=0
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" </dev/null >&3 &
+  echo "$!" >"${pid_file}"
+  wait "$!" || status=$?
+  rm -f -- "${pid_file}"
+  return "${status}"
+}
+
+# An exit hook. Nothing may be written after this script has exited, so it waits for them to stop their work.
+stop_child_scripts() {
+  local pid_file pid
+  for pid_file in "${SCRATCH}"/child-script.*; do
+    if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
+    timeout "${DEADLINE_FRESH}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
+  done
+}
+
 # == data-directory.sh
 
 get_existing_parent() {
@@ -427,13 +451,14 @@ http_request() {
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
   local flag
+  local -A current_name_of=([--gone]='--replace' [--release]='--cancel-task') # earlier releases had these names
   while (($# > 0)); do
-    flag="$1"
+    flag="${current_name_of["${1:-none}"]:-$1}"
     if [[ "${flag}" == '--help' ]]; then
       sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
       exit 0
     elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
-      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
+      die 64 "unknown option $1" "see bash ${SELF##*/} --help"
     elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
       OPTIONS["${flag}"]='yes'
       shift
@@ -519,7 +544,7 @@ warn() {
   fi
 }
 
-# Succeeds under recover.sh, which closes the whole run with one summary. It collects that on descriptor 8.
+# Succeeds under recover.sh, which ends the whole run with one summary. It collects that on descriptor 8.
 is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
@@ -1416,7 +1441,7 @@ probe_replicas() {
 # == swarm/gate.sh
 
 # Lets Swarm start a returning server as soon as its own script has opened the gate, and never with its old data:
-# the container needs the gate as a bind mount. Labels keep the settings that release_service restores.
+# the container needs the gate as a bind mount. Labels keep the settings that ungate_service restores.
 gate_service() {
   local service="$1" data_dir="$2" recovery_id="$3"
   local gate="${data_dir}/plan-recovery/joined/${recovery_id}"
@@ -1726,7 +1751,7 @@ jq_settings_before_gate() {
 
 # ==== 5. State ========================================================================================================
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. Phase 1 ends with a checkpoint, and phases 2 to 4 refuse to run once it no longer applies.
+# own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
 # Sets: ETCDCTL_ENDPOINTS, RECOVERY_ID, RUN_DIR
 # State in $RUN_DIR: attempt, before, copying, id
@@ -2580,6 +2605,7 @@ jq_build_swarm_requests() {
 # A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
 # itself has shown which one has the most commits.
 #
+# Sets: EXIT_HOOKS
 # State in plan-recovery/, on disk or in etcd: holds, stopped
 
 # == promote-script.sh
@@ -2596,14 +2622,15 @@ list_promotion_keys() {
   read_etcd get --prefix --keys-only plan-recovery/ | sed -nE '/^plan-recovery\/(holds|quarantine|promotions)\//p'
 }
 
-# Runs it with this script's options and lock, and exits if it fails.
+# Runs it with this script's options, and exits if it fails.
 run_promote_script() {
   local arguments=("$@")
   local script="${SELF%/*}/${PROMOTE_SCRIPT}" status=0
   local -a options
   if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
   mapfile -t options < <(list_given_options --address --moved --incident --verbose --also)
-  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" "${options[@]}" </dev/null >&3 || status=$?
+  EXIT_HOOKS+=(stop_child_scripts)
+  run_child_script promote "${script}" "${arguments[@]}" "${options[@]}" || status=$?
   if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`
 }
 

@@ -38,7 +38,7 @@
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
 #   restart_hosts:
 #       docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its gate)  @restart_hosts:13
-#   close_recovery:
+#   finish_recovery:
 #       docker node update --label-rm plan.recovery <node>  @clear_recovery_mark:5
 #       POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]  @create_swarm_object:6
 #       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]  @repin_database_services:10
@@ -134,7 +134,7 @@ preflight() {
   load_voters
   load_key_root
   require_valid_repair_options
-  EXIT_HOOKS+=(stop_repair_scripts)
+  EXIT_HOOKS+=(stop_child_scripts)
   require_no_old_cluster
   require_silent_former_addresses
   require_hosts_back
@@ -162,8 +162,8 @@ apply() {
   local host
   for host in "${RESTARTS[@]}"; do step "8.1 Restart ${host}" restart_hosts "${host}"; done
   step '8.2, 8.4 Verify every host and every etcd member' verify_cluster
-  # Before the databases, so that a broken one never leaves the recovery open.
-  step '8.4 Close the recovery' close_recovery
+  # Before the databases, so that a broken one never leaves the recovery unfinished.
+  step '8.4 Mark the recovery as finished' finish_recovery
   # Rarely: the stack file has replaced nodes or former addresses
   if is_corrected_stack_pending; then step '8.4 Write a corrected copy of the stack file' write_corrected_stack; fi
   if is_corrected_inventory_pending; then
@@ -199,7 +199,7 @@ require_hosts_back() {
       removed+="${removed:+, }${host}"
     elif is_one_of "${host}" "${SERVERS[@]}" && ! is_one_of "${host}" "${VOTERS[@]}"; then
       die 78 "${host} has not rejoined" \
-        "on ${host}, run bash recover.sh. Only if its disk is lost for good, run here: bash recover.sh --gone ${host}"
+        "on ${host}, run bash recover.sh. Only if its disk is lost for good, run here: bash recover.sh --replace ${host}"
     fi
   done
   if [[ -n "${removed}" ]]; then
@@ -216,7 +216,7 @@ verify_cluster() {
   wait_for_healthy_hosts "${registered[@]}"
 }
 
-close_recovery() {
+finish_recovery() {
   clear_recovery_mark
   # Rarely: phase 1 has created a new Swarm
   if [[ -e plan-recovery/new-swarm ]]; then restore_database_services; fi
@@ -235,6 +235,30 @@ report_cluster() {
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
 # Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
+
+# == child-scripts.sh
+# Promotion and row repair are scripts of their own, which other scripts start as one of their steps.
+
+# Runs a script with this one's lock, and returns its exit status. It runs in the background because bash handles a
+# signal at once only during `wait`. The name tells apart the children of parallel jobs.
+run_child_script() {
+  local name="$1" script="$2" arguments=("${@:3}")
+  local pid_file="${SCRATCH%%/databases/*}/child-script.${name}" status=0
+  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" </dev/null >&3 &
+  echo "$!" >"${pid_file}"
+  wait "$!" || status=$?
+  rm -f -- "${pid_file}"
+  return "${status}"
+}
+
+# An exit hook. Nothing may be written after this script has exited, so it waits for them to stop their work.
+stop_child_scripts() {
+  local pid_file pid
+  for pid_file in "${SCRATCH}"/child-script.*; do
+    if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
+    timeout "${DEADLINE_FRESH}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
+  done
+}
 
 # == data-directory.sh
 
@@ -342,13 +366,14 @@ http_request() {
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
   local flag
+  local -A current_name_of=([--gone]='--replace' [--release]='--cancel-task') # earlier releases had these names
   while (($# > 0)); do
-    flag="$1"
+    flag="${current_name_of["${1:-none}"]:-$1}"
     if [[ "${flag}" == '--help' ]]; then
       sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
       exit 0
     elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
-      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
+      die 64 "unknown option $1" "see bash ${SELF##*/} --help"
     elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
       OPTIONS["${flag}"]='yes'
       shift
@@ -434,7 +459,7 @@ warn() {
   fi
 }
 
-# Succeeds under recover.sh, which closes the whole run with one summary. It collects that on descriptor 8.
+# Succeeds under recover.sh, which ends the whole run with one summary. It collects that on descriptor 8.
 is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
@@ -1255,7 +1280,7 @@ load_voters() {
 require_healthy_voters() {
   if ! poll_until "${DEADLINE_API}" 'every voting member' healthy probe_etcd_health "${VOTERS[@]}"; then
     die 75 "${LAST_STATE}" \
-      'start that host, then run this script again. Only if it is lost for good: bash recover.sh --gone HOST'
+      'start that host, then run this script again. Only if it is lost for good: bash recover.sh --replace HOST'
   fi
 }
 
@@ -1395,7 +1420,7 @@ get_saved_restart_delay() {
 }
 
 # Updates a service with the given options, and removes its gate if it has one.
-release_service() {
+ungate_service() {
   local service="$1"
   local saved_delay saved_mode limits limit
   local -a changes=("${@:2}")
@@ -1529,7 +1554,7 @@ wait_for_service() {
 
 # ==== 5. State ========================================================================================================
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. Phase 1 ends with a checkpoint, and phases 2 to 4 refuse to run once it no longer applies.
+# own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
 # Sets: ETCDCTL_ENDPOINTS, RECOVERY_ID, RUN_DIR
 
@@ -1647,7 +1672,7 @@ restart_hosts() {
   for host in "$@"; do
     set_marker "restarting.${host}" # so that an interrupted run resumes with this host, not with the next
     # Change: docker service update --force ... ${SERVICE_OF[host]} (restarts it, and removes its gate)
-    release_service "${SERVICE_OF["${host}"]}" --force
+    ungate_service "${SERVICE_OF["${host}"]}" --force
   done
   for host in "$@"; do
     wait_for_service "${SERVICE_OF["${host}"]}" "${DEADLINE_API}" "${host} to restart" \
@@ -2648,29 +2673,15 @@ is_comparison_requested() {
 
 may_read_rows() { [[ -z "${OPTIONS['--skip-rows']:-}" ]]; }
 
-# Runs the repair script for a database, with this script's options and lock, and returns its exit status. It runs in the
-# background because bash handles Ctrl-C at once only during `wait`.
+# Runs the repair script for a database with this script's options, and returns its exit status.
 run_repair_script() {
   local database="$1" arguments=("${@:2}")
-  local script="${SELF%/*}/${REPAIR_SCRIPT}" pid_file="${SCRATCH%%/databases/*}/repair-script.${database}" status=0
+  local script="${SELF%/*}/${REPAIR_SCRIPT}"
   local -a options
   if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
   mapfile -t options < <(list_given_options --address --moved --incident --verbose --approve --source-of-truth \
     --compare --compare-for --no-repair --rebuild --ask)
-  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" --database "${database}" "${arguments[@]}" "${options[@]}" </dev/null >&3 &
-  echo "$!" >"${pid_file}"
-  wait "$!" || status=$?
-  rm -f -- "${pid_file}"
-  return "${status}"
-}
-
-# An exit hook. Nothing may be written after this script has exited, so it waits for them to stop their work on the server.
-stop_repair_scripts() {
-  local pid_file pid
-  for pid_file in "${SCRATCH}"/repair-script.*; do
-    if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
-    timeout "${DEADLINE_FRESH}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
-  done
+  run_child_script "repair.${database}" "${script}" --database "${database}" "${arguments[@]}" "${options[@]}"
 }
 
 # == schemas.sh
@@ -2866,6 +2877,7 @@ jq_list_reasons() {
 # A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
 # itself has shown which one has the most commits.
 #
+# Sets: EXIT_HOOKS
 # State in plan-recovery/, on disk or in etcd: promotions, quarantine
 
 # == promote-script.sh
@@ -2877,14 +2889,15 @@ resume_promotions() {
   if [[ -n "${records}" ]]; then run_promote_script --apply --finish-only; fi
 }
 
-# Runs it with this script's options and lock, and exits if it fails.
+# Runs it with this script's options, and exits if it fails.
 run_promote_script() {
   local arguments=("$@")
   local script="${SELF%/*}/${PROMOTE_SCRIPT}" status=0
   local -a options
   if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
   mapfile -t options < <(list_given_options --address --moved --incident --verbose --also)
-  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" "${options[@]}" </dev/null >&3 || status=$?
+  EXIT_HOOKS+=(stop_child_scripts)
+  run_child_script promote "${script}" "${arguments[@]}" "${options[@]}" || status=$?
   if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`
 }
 

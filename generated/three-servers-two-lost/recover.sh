@@ -5,10 +5,12 @@
 # It dry-runs this host's next script, asks for confirmation, applies it, and says where to continue. Each part of the
 # review, such as promotion or row repair, is named before it begins.
 #
-# Situations:
-#   quorum is lost, and a server has its data   bash recover.sh
+# On a terminal it needs no options: it asks which hosts are off, what will happen to them, and for a backup and its key.
+#
+# Situations, without those questions:
+#   quorum is lost, and a server has its data   bash recover.sh --fenced HOST,HOST
 #   no server has usable data                   bash recover.sh --from FILE
-#   a host has lost its disk for good           bash recover.sh --gone HOST
+#   a host has lost its disk for good           bash recover.sh --replace HOST
 #   only one server's etcd data is bad          bash recover.sh --reattach HOST
 #   this machine has a new address              bash recover.sh --host HOST --address ADDRESS
 #   how far has the recovery come?              bash recover.sh --status
@@ -28,8 +30,8 @@
 #   --hold-promotions   compare the instances of every node before any is promoted; use it if the others ran on without this host
 #
 # Replacing hosts, also if the cluster has kept its quorum:
-#   --gone HOST,HOST   on the recovery host: remove hosts whose disks are lost for good. This cannot be undone
-#   --retire HOST,HOST   like --gone, for hosts that no machine will replace
+#   --replace HOST,HOST   on the recovery host: remove hosts whose disks are lost for good, for new machines to take their names. This cannot be undone
+#   --retire HOST,HOST   like --replace, for hosts that no machine will replace
 #   --reattach HOST,HOST   on the recovery host: drop the etcd membership of servers whose etcd data alone is bad
 #   --join HOST,HOST   on the recovery host: join client hosts that have been cleared
 #   --also HOST,HOST   other hosts that are permanently lost
@@ -49,7 +51,7 @@
 #   --rebuild DB=NODE,...   dump this node to a file, drop it, and copy it again from the most complete one
 #   --restore-database DB,DB   if none of their nodes has survived, restore these databases from their backups
 #   --delete-database DB,DB   delete these databases if none of their nodes has survived
-#   --release DB,DB   cancel a stuck operation of these databases, and update them even if a node has no primary
+#   --cancel-task DB,DB   cancel a stuck operation of these databases, and update them even if a node has no primary
 #   --connect-as USER   the database user for supporting services that have none
 #   --parallel N   update this many databases at a time, instead of 4
 #   --writes-paused   applications have stopped writing, so do not close the new nodes
@@ -58,6 +60,8 @@
 #   --source-node NODE   copy or restore this node instead
 #   --compare DB,DB   compare all tables of these databases, even if no node has missed anything
 #   --promote NAME,NAME   promote these databases without waiting for absent instances, or promote these instances
+#
+# --gone and --release are former names of --replace and --cancel-task.
 #
 # Exit status: 0 nothing is left to do here, 3 changes are pending, 64 usage error, otherwise that of the failed script.
 
@@ -82,11 +86,17 @@ readonly DEADLINE_ETCD='60'
 readonly -a API_TLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
+readonly DESTROYED_HOSTS=''
 declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
 declare -A API_URL_OF=(
   ['host-1']='http://192.168.104.1:3000'
   ['host-2']='http://192.168.104.2:3000'
   ['host-3']='http://192.168.104.3:3000'
+)
+declare -A PEER_URL_OF=(
+  ['host-1']='https://192.168.104.1:2380'
+  ['host-2']='https://192.168.104.2:2380'
+  ['host-3']='https://192.168.104.3:2380'
 )
 readonly -A DATA_DIR_OF=(
   ['host-1']='/data/pgedge/control-plane'
@@ -106,7 +116,7 @@ readonly -A OPTION_SYNTAX=(
   ['--from']='FILE'
   ['--identity']='FILE'
   ['--hold-promotions']=''
-  ['--gone']='HOST,HOST'
+  ['--replace']='HOST,HOST'
   ['--retire']='HOST,HOST'
   ['--reattach']='HOST,HOST'
   ['--join']='HOST,HOST'
@@ -123,7 +133,7 @@ readonly -A OPTION_SYNTAX=(
   ['--rebuild']='DB=NODE,...'
   ['--restore-database']='DB,DB'
   ['--delete-database']='DB,DB'
-  ['--release']='DB,DB'
+  ['--cancel-task']='DB,DB'
   ['--connect-as']='USER'
   ['--parallel']='N'
   ['--writes-paused']=''
@@ -141,28 +151,29 @@ readonly -a SCRIPTS=( # SCRIPT ROLE HOST SUBJECT WHEN FLAG...
   '04-start-on-host-1.sh start host-1 host-1 always --also'
   '05-reattach-on-host-2.sh reattach host-2 host-2 always --swarm-token-file'
   '06-reattach-on-host-3.sh reattach host-3 host-3 always --swarm-token-file'
-  'if-needed/01-remove-host-2-on-host-1.sh remove host-1 host-2 if-needed --also --retire --reattach --quorum-intact --approve --source-of-truth --no-repair --compare-for --skip-rows --accept-divergence --rebuild --restore-database --delete-database --release --connect-as --parallel'
-  'if-needed/02-remove-host-3-on-host-1.sh remove host-1 host-3 if-needed --also --retire --reattach --quorum-intact --approve --source-of-truth --no-repair --compare-for --skip-rows --accept-divergence --rebuild --restore-database --delete-database --release --connect-as --parallel'
+  'if-needed/01-remove-host-2-on-host-1.sh remove host-1 host-2 if-needed --also --retire --reattach --quorum-intact --approve --source-of-truth --no-repair --compare-for --skip-rows --accept-divergence --rebuild --restore-database --delete-database --cancel-task --connect-as --parallel'
+  'if-needed/02-remove-host-3-on-host-1.sh remove host-1 host-3 if-needed --also --retire --reattach --quorum-intact --approve --source-of-truth --no-repair --compare-for --skip-rows --accept-divergence --rebuild --restore-database --delete-database --cancel-task --connect-as --parallel'
   'if-needed/03-join-on-host-2.sh join host-2 host-2 if-needed --swarm-token-file'
   'if-needed/04-join-on-host-3.sh join host-3 host-3 if-needed --swarm-token-file'
-  'if-needed/re-add-host-1-on-host-1.sh re-add host-1 host-1 if-needed --accept-divergence --rebuild --restore-database --delete-database --all --writes-paused --skip-verification --approve --source-of-truth --no-repair --compare-for --skip-rows --database --source-node --release --connect-as --parallel --no-verification'
+  'if-needed/re-add-host-1-on-host-1.sh re-add host-1 host-1 if-needed --accept-divergence --rebuild --restore-database --delete-database --all --writes-paused --skip-verification --approve --source-of-truth --no-repair --compare-for --skip-rows --database --source-node --cancel-task --connect-as --parallel --no-verification'
   '07-verify-on-host-1.sh verify host-1 host-1 always --approve --source-of-truth --no-repair --compare-for --ask --skip-rows --compare --skip-verification'
 )
 
 # Each round observes the cluster, decides what comes next, and does it. The last one exits through `finish`.
 main() {
-  local caller_dir="${PWD}"
   start_in_bundle "$@"
   open_summary
+  if [[ ! -f "${CALLER_DIR}/recover.sh" ]]; then info "To paste the commands that follow, first run: cd ${PWD@Q}"; fi
+  require_own_bundle
+  if may_interview; then interview; fi
   keep_piped_identity
-  if [[ ! -f "${caller_dir}/recover.sh" ]]; then info "To paste the commands that follow, first run: cd ${PWD@Q}"; fi
   require_valid_host_options
   OPTIONS[--all]='yes' OPTIONS['--no-verification']='yes'
   if is_status_only; then OPTIONS['--skip-rows']='yes'; elif [[ -z "${OPTIONS[--yes]:-}" ]]; then OPTIONS[--ask]='yes'; fi
   trap 'finish_interrupted 130' INT
   trap 'finish_interrupted 143' TERM
   observe_this_host
-  release_held_nodes
+  promote_held_nodes
   while true; do
     observe_cluster
     decide
@@ -170,27 +181,30 @@ main() {
   done
 }
 
-require_valid_host_options() {
-  local named host
-  if [[ -n "${OPTIONS[--retire]:-}" ]]; then set_option --gone "${OPTIONS[--retire]}"; fi
-  named="${OPTIONS[--gone]:-},${OPTIONS[--join]:-},${OPTIONS[--reattach]:-}"
+require_own_bundle() {
   if [[ "${OPTIONS['--recovery-host']:-${RECOVERY_HOST}}" != "${RECOVERY_HOST}" ]]; then
     die 64 "this bundle recovers on ${RECOVERY_HOST}" "recover on ${OPTIONS['--recovery-host']} ${OTHER_BUNDLE_ADVICE}"
   fi
+}
+
+require_valid_host_options() {
+  local named host
+  if [[ -n "${OPTIONS[--retire]:-}" ]]; then set_option --replace "${OPTIONS[--retire]}"; fi
+  named="${OPTIONS[--replace]:-},${OPTIONS[--join]:-},${OPTIONS[--reattach]:-}"
   if [[ "${HOST}" != "${RECOVERY_HOST}" && "${named}${OPTIONS[--from]:-}" != ',,' ]]; then
-    die 64 '--from, --gone, --retire, --reattach and --join work only on the recovery host' \
+    die 64 '--from, --replace, --retire, --reattach and --join work only on the recovery host' \
       "run this command on ${RECOVERY_HOST}"
   fi
   for host in ${named//,/ }; do
     if [[ "${host}" == "${HOST}" ]] || ! is_one_of "${host}" "${HOSTS[@]}"; then
       die 64 "${host} is not one of the other hosts" "the hosts are: ${HOSTS[*]}"
     elif is_listed "${host}" "${OPTIONS[--reattach]:-}" && ! can_reattach "${host}"; then
-      die 64 "${host} cannot be reattached: it is gone, a client host, or has no script for that" "use --gone ${host}"
+      die 64 "${host} cannot be reattached: it is destroyed, a client host, or has no script for that" "use --replace ${host}"
     fi
   done
   # A database has to drop all of its lost hosts in one update.
-  if [[ -n "${OPTIONS[--gone]:-}" ]]; then
-    OPTIONS[--also]="${OPTIONS[--gone]}${OPTIONS[--also]:+,${OPTIONS[--also]}}"
+  if [[ -n "${OPTIONS[--replace]:-}" ]]; then
+    OPTIONS[--also]="${OPTIONS[--replace]}${OPTIONS[--also]:+,${OPTIONS[--also]}}"
   fi
 }
 
@@ -198,10 +212,10 @@ can_reattach() {
   local host="$1"
   local row
   row=$(find_row "${host}" reattach)
-  [[ -n "${row}" ]] && ! is_gone "${host}"
+  [[ -n "${row}" ]] && ! is_destroyed "${host}"
 }
 
-# The scripts leave the closing words to this one. The file has no name, so nothing is left behind.
+# The scripts leave the summary to this one. The file has no name, so nothing is left behind.
 open_summary() {
   local file
   file=$(mktemp /dev/shm/plan.XXXXXXXX)
@@ -210,13 +224,71 @@ open_summary() {
   export PLAN_GUIDED='yes'
 }
 
-# A pipe can be read only once, but the dry run and --apply both need the key. run_script hands it to each.
+# A pipe can be read only once, but the dry run and --apply both need the key. start_script hands it to each.
 keep_piped_identity() {
   local identity="${OPTIONS[--identity]:-}"
-  IDENTITY=''
-  if [[ -z "${identity}" || -f "${identity}" ]]; then return; fi
+  if [[ -z "${identity}" || -f "${identity}" || -n "${IDENTITY}" ]]; then return; fi
   IDENTITY=$(read_identity "${identity}")
   OPTIONS[--identity]='/dev/fd/9'
+}
+
+# ---- ask: these functions get from the operator what cannot be observed.
+
+# An option that describes the situation replaces all questions.
+may_interview() {
+  local given
+  given=$(list_given_options --fenced --from --replace --retire --reattach --join)
+  [[ "${HOST}" == "${RECOVERY_HOST}" && -z "${given}" ]] && is_attended
+}
+
+# Sets the options that the operator's answers stand for. --status uses the earlier answers, and asks nothing.
+interview() {
+  local host silent reattachable='' has_quorum='no'
+  if is_api_serving && HOST_ENTRIES=$(get_host_entries); then
+    has_quorum='yes'
+    learn_new_addresses "${HOST_ENTRIES}"
+    silent=$(list_lost_hosts)
+    for host in ${silent}; do
+      if can_reattach "${host}"; then reattachable+=" ${host}"; fi
+    done
+  else
+    silent=$(list_silent_hosts)
+  fi
+  load_answers "${silent}"
+  if [[ "${has_quorum}" == 'yes' ]]; then drop_restore_answers; fi
+  if ((${#ANSWERS[@]} > 0)); then
+    show_answers
+    if ! is_status_only; then confirm_answers; fi
+    apply_answers
+  fi
+  if is_status_only; then return; fi
+  PLAN_GUIDED='interview'
+  save_answers
+  ask_about_hosts "${silent}" "${reattachable}"
+  # Without quorum, phase 1 has more questions.
+  if [[ "${has_quorum}" == 'yes' ]]; then show_equivalent_command "${TYPED_OPTIONS[@]}"; fi
+}
+
+# Prints the cluster's other hosts that are down. The API takes 30 s to notice, but a server's ports tell at once.
+list_lost_hosts() {
+  local host down silent REGISTERED_HOSTS
+  REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
+  down=$(list_down_hosts)
+  silent=$(list_silent_hosts)
+  for host in "${HOSTS[@]}"; do
+    if [[ "${host}" == "${HOST}" ]] || ! is_registered "${host}"; then continue; fi
+    if is_listed "${host}" "${down}" || { is_one_of "${host}" "${SERVERS[@]}" && is_listed "${host}" "${silent}"; }; then
+      echo "${host}"
+    fi
+  done
+}
+
+# Phase 1 has stopped for lack of a backup or a key. Its dry run is shown again, because it will now do something else.
+retry_with_answer() {
+  local script="$1" role="$2" flags="$3"
+  answer_request "${CALLER_DIR}"
+  keep_piped_identity
+  run_script "${script}" "${role}" "${flags}"
 }
 
 # ---- observe: these functions read this host and the cluster, and change nothing.
@@ -248,7 +320,7 @@ locate_run() (
 may_have_kept_quorum() {
   if [[ -n "${OPTIONS[--fenced]:-}${OPTIONS[--from]:-}" ]]; then return 1; fi
   if is_in_state quorum-intact; then return 0; fi
-  [[ -n "${OPTIONS[--gone]:-}${OPTIONS[--reattach]:-}" ]] && { is_in_state none || is_abandoned; }
+  [[ -n "${OPTIONS[--replace]:-}${OPTIONS[--reattach]:-}" ]] && { is_in_state none || is_abandoned; }
 }
 
 is_api_serving() {
@@ -271,7 +343,7 @@ observe_cluster() {
   if [[ -e "${DATA_DIR_OF["${HOST}"]}/generated.config.json" ]]; then HAS_CREDENTIALS='yes'; fi
   if is_restoring || ! HOST_ENTRIES=$(get_host_entries); then return 0; fi
   REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
-  DOWN_HOSTS=$(jq -r '.[] | select(.status.state | IN("unreachable", "unknown")).id' <<<"${HOST_ENTRIES}")
+  DOWN_HOSTS=$(list_down_hosts)
   learn_new_addresses "${HOST_ENTRIES}"
   JOINED_HOSTS=$(list_joined_hosts)
   if has_removed_hosts; then RETIRED_HOSTS=$(list_recorded retired) || RETIRED_HOSTS=''; fi
@@ -279,7 +351,9 @@ observe_cluster() {
   if may_lack_instances; then LACKS_INSTANCES='maybe'; fi
 }
 
-# Until phase 4 there is nothing to ask: without quorum the API does not fail, but hangs.
+list_down_hosts() { jq -r '.[] | select(.status.state | IN("unreachable", "unknown")).id' <<<"${HOST_ENTRIES}"; }
+
+# Until phase 4 there is nothing to observe: without quorum the API does not fail, but hangs.
 is_restoring() {
   local role
   read -r _ role _ <<<"${SCRIPTS[POSITION]:-}"
@@ -429,15 +503,15 @@ is_needed() {
   case "${role}" in
     remove)
       if is_listed "${subject}" "${OPTIONS[--reattach]:-}"; then return 0; fi
-      [[ "${when}" == 'always' ]] || is_gone "${subject}" || { [[ "${subject}" == "${HOST}" ]] && is_new_machine; }
+      [[ "${when}" == 'always' ]] || is_destroyed "${subject}" || { [[ "${subject}" == "${HOST}" ]] && is_new_machine; }
       ;;
     reattach | client-swarm)
-      if is_gone "${subject}" || is_removed "${subject}"; then return 1; fi
+      if is_destroyed "${subject}" || is_removed "${subject}"; then return 1; fi
       if [[ "${subject}" == "${HOST}" ]] && is_new_machine; then return 1; fi
       [[ "${subject}" == "${HOST}" || "${when}" == 'always' ]]
       ;;
     *) # joining as a new host
-      if is_gone "${subject}"; then return 1; fi
+      if is_destroyed "${subject}"; then return 1; fi
       if is_listed "${subject}" "${JOINED_HOSTS}"; then return 1; fi
       if [[ "${when}" == 'always' && "${subject}" != "${HOST}" ]] && is_retired "${subject}"; then return 1; fi
       if [[ "${when}" == 'always' ]] || is_listed "${subject}" "${OPTIONS[--join]:-}"; then return 0; fi
@@ -482,7 +556,7 @@ find_awaited_hosts() {
   local host row
   for host in "${HOSTS[@]}"; do
     if [[ "${host}" == "${HOST}" ]] || ! is_removed "${host}" || is_retired "${host}"; then continue; fi
-    row=$(find_row "${host}" join client-clear) # there is none if the inventory says that the host is gone
+    row=$(find_row "${host}" join client-clear) # there is none if the inventory says that the host is retired
     if [[ -z "${row}" ]]; then continue; fi
     AWAITED+=("${host}")
     LEFT+=("${host} has not been replaced")
@@ -506,11 +580,11 @@ is_restore_phase() {
 
 is_cluster_up() { [[ -n "${REGISTERED_HOSTS}" ]]; }
 
-# Only the recovery host takes --gone. The others learn of it through --also, which does not apply to a replacement.
-is_gone() {
+# Only the recovery host takes --replace. The others learn of it through --also, which does not apply to a replacement.
+is_destroyed() {
   local host="$1"
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
-    is_listed "${host}" "${OPTIONS[--gone]:-}"
+    is_listed "${host}" "${OPTIONS[--replace]:-}"
   else
     [[ "${host}" != "${HOST}" ]] && is_listed "${host}" "${OPTIONS[--also]:-}" && is_listed "${host}" "${DOWN_HOSTS}"
   fi
@@ -561,16 +635,20 @@ run_row() {
     run_script "${script}" "${role}" "${flags}"
   fi
   if [[ "${script}" != "${POSTPONED}" ]]; then FINISHED+=("${script}"); fi
+  if [[ "${role}" == 'start' ]] && is_interviewing; then
+    drop_restore_answers
+    save_answers
+  fi
   # Phase 4 and reattach have started the promote script, but not with these decisions of the operator.
   if [[ "${LAST_APPLIED}" != "${script}" ]]; then return; fi
   if [[ "${role}" == 'start' && -n "${OPTIONS[--promote]:-}" ]] \
     || [[ "${role}" == 'reattach' && -n "${OPTIONS[--promote]:-}${OPTIONS[--also]:-}" ]]; then
-    release_held_nodes
+    promote_held_nodes
   fi
 }
 
 # Runs the promote script if a node is held, or if an instance on this host is waiting to rejoin.
-release_held_nodes() {
+promote_held_nodes() {
   local work
   work=$(get_promotion_work 2>/dev/null 3>&2) || return 0
   if [[ -z "${work}${OPTIONS[--promote]:-}" ]]; then return; fi
@@ -589,19 +667,16 @@ restore_redundancy() {
 
 run_script() {
   local script="$1" role="$2" flags="$3"
-  local flag log_before log_after status=0
-  local -a arguments=()
+  local log_before log_after status=0
   if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
-  for flag in --address --moved --incident --verbose ${flags}; do
-    if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
-    arguments+=("${flag}")
-    if [[ -n "${OPTION_SYNTAX["${flag}"]:-}" ]]; then arguments+=("${OPTIONS["${flag}"]}"); fi
-  done
 
   if ! is_confirmed "${role}"; then
-    bash "${script}" "${arguments[@]}" </dev/null >&2 9<<<"${IDENTITY}" || status=$?
+    start_script "${script}" "${flags}" </dev/null || status=$?
     if ((status == 0)) || is_tolerated "${role}" "${status}"; then return; fi
-    if ((status != 3)); then
+    if ((status == 78)) && has_request; then
+      retry_with_answer "${script}" "${role}" "${flags}"
+      return
+    elif ((status != 3)); then
       handle_failure "${status}" "${script}" "${role}"
       return
     fi
@@ -611,12 +686,25 @@ run_script() {
 
   # A script that finds nothing to do writes no log.
   log_before=$(get_log_size)
-  bash "${script}" --apply "${arguments[@]}" >&2 9<<<"${IDENTITY}" || status=$?
+  start_script "${script}" "${flags}" --apply || status=$?
+  if ((status == 78)) && has_request; then
+    retry_with_answer "${script}" "${role}" "${flags}"
+    return
+  fi
   if ((status != 0)) && ! is_tolerated "${role}" "${status}"; then handle_failure "${status}" "${script}" "${role}"; fi
   log_after=$(get_log_size)
   if [[ "${log_after}" == "${log_before}" || "${role}" == 'promote' ]]; then return; fi
   LAST_APPLIED="${script}"
   if ((status == 0)); then record_achievement "${script}"; fi
+}
+
+# Starts a script with those of the operator's options that it takes.
+start_script() {
+  local script="$1" flags="$2" arguments=("${@:3}")
+  local -a accepted options
+  read -ra accepted <<<"--address --moved --incident --verbose ${flags}"
+  mapfile -t options < <(list_given_options "${accepted[@]}")
+  bash "${script}" "${arguments[@]}" "${options[@]}" >&2 9<<<"${IDENTITY}"
 }
 
 record_achievement() {
@@ -666,6 +754,8 @@ confirm_script() {
   if [[ ! -t 0 ]]; then die 64 "cannot ask whether to apply ${script}" 'run recover.sh in a terminal, or add --yes'; fi
   if [[ "${role}" == 'prepare' ]]; then
     show_restore_phases
+    if has_request; then answer_request "${CALLER_DIR}"; fi
+    show_equivalent_command "${TYPED_OPTIONS[@]}"
     info 'Cannot be undone: the restored cluster then accepts writes, and a rollback would lose them.'
     question+=' and phases 2 to 4'
   fi
@@ -673,7 +763,7 @@ confirm_script() {
   if [[ "${typed}" != 'yes' ]]; then finish 3 here "${script} was not applied. To continue, run recover.sh again."; fi
 }
 
-# Their dry runs need the checkpoint of phase 1, so this shows the changes that their headers list.
+# Their dry runs need the preflight record of phase 1, so this shows the changes that their headers list.
 show_restore_phases() {
   local row script role
   # shellcheck disable=SC2034  # read by show_changes
@@ -714,17 +804,18 @@ hand_over_held_nodes() {
   if [[ "${ACTION}" == 'hand-over' ]] && is_left_out "${ROW}"; then hand_over "${ROW}" 75; fi
 }
 
+# An operator at a terminal is asked on the next host, and needs no options for that.
 hand_over() {
   local row="$1" status="${2:-0}"
-  local script role host subject machine gone command='bash recover.sh'
+  local script role host subject machine destroyed command='bash recover.sh'
   read -r script role host subject _ <<<"${row}"
-  gone=$(list_pending_removals)
+  destroyed=$(list_pending_removals)
   machine="${ADDRESSES_OF["${host}"]%% *}"
-  if is_one_of "${role}" join client-clear; then command="${JOIN_COMMAND}"; fi
+  if is_one_of "${role}" join client-clear && ! is_attended; then command="${JOIN_COMMAND}"; fi
   if [[ "${role}" == 'remove' && "${subject}" == "${HOST}" ]] && is_new_machine; then
     info "${DATA_DIR_OF["${HOST}"]} holds no credentials. If its disk is only unmounted, mount it and run recover.sh again."
     info "If this is a new machine, remove the old ${HOST} as follows. That prints the command to run here."
-    gone+="${gone:+,}${HOST}"
+    destroyed+="${destroyed:+,}${HOST}"
   elif [[ "${role}" == 'client-join' ]]; then
     command+=" --join ${subject}"
   elif is_one_of "${role}" join client-clear && is_removed "${host}"; then
@@ -733,13 +824,17 @@ hand_over() {
     if [[ "${role}" == 'join' ]]; then
       info "To join the Swarm, ${host} needs a token, and will ask for it. To print it, run here: docker swarm join-token manager"
     fi
-  elif [[ "${host}" != "${RECOVERY_HOST}" ]]; then
-    info "Only if the disk of ${host} is lost for good, run on ${RECOVERY_HOST}: bash recover.sh --gone ${gone}${gone:+,}${host}"
+  elif [[ "${host}" == "${RECOVERY_HOST}" ]]; then
+    if is_attended; then destroyed=''; fi
+  elif is_attended; then
+    info "If ${host} will not return after all, run bash recover.sh on ${RECOVERY_HOST}, and answer replace or retire"
+  else
+    info "Only if the disk of ${host} is lost for good, run on ${RECOVERY_HOST}: bash recover.sh --replace ${destroyed}${destroyed:+,}${host}"
   fi
   if [[ "${host}" == "${RECOVERY_HOST}" ]]; then
-    command+="${gone:+ --gone ${gone}}"
+    command+="${destroyed:+ --replace ${destroyed}}"
   else
-    command+="${gone:+ --also ${gone}}"
+    command+="${destroyed:+ --also ${destroyed}}"
   fi
   command+=$(get_moved_option "${host}")
   if [[ "${host}" != "${RECOVERY_HOST}" ]] && is_ip_address "${ADDRESSES_OF["${host}"]%% *}"; then
@@ -748,12 +843,12 @@ hand_over() {
   finish "${status}" elsewhere "Next: ${script}. Log in to ${host} (${machine}) and run: ${command}" "${script}" "${host}"
 }
 
-# Prints the hosts that are gone, but still have an entry: those that return come first. The cluster does not record them,
+# Prints the hosts that are destroyed, but still have an entry: those that return come first. The cluster does not record them,
 # so each command names them for the next.
 list_pending_removals() {
   local host hosts=''
   for host in "${HOSTS[@]}"; do
-    if is_gone "${host}" && ! is_removed "${host}"; then hosts+="${hosts:+,}${host}"; fi
+    if is_destroyed "${host}" && ! is_removed "${host}"; then hosts+="${hosts:+,}${host}"; fi
   done
   echo "${hosts}"
 }
@@ -823,6 +918,7 @@ finish() {
   local status="$1" state="$2" text="$3" next_script="${4:-}" next_host="${5:-${HOST}}"
   local left repairs='{}'
   left=$(printf '%s\n' "${LEFT[@]}")
+  if [[ "${state}" == 'finished' ]] && ! is_status_only; then forget_answers; fi
   if [[ "${state}" == 'stopped' ]] && has_moved "${RECOVERY_HOST}"; then
     info "On any other host, add:$(get_moved_option '' || true)"
   fi
@@ -912,6 +1008,24 @@ has_address() {
   return 1
 }
 
+# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
+is_listening() {
+  local endpoint="${1#*://}" seconds="${2:-3}"
+  endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
+  # shellcheck disable=SC2016  # expanded by the inner bash
+  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
+}
+
+# Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
+get_listening() (
+  local seconds="$1"
+  local endpoint
+  for endpoint in "${@:2}"; do
+    if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi &
+  done
+  wait
+)
+
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
 http_request() {
   local seconds="$1"
@@ -924,13 +1038,14 @@ http_request() {
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
   local flag
+  local -A current_name_of=([--gone]='--replace' [--release]='--cancel-task') # earlier releases had these names
   while (($# > 0)); do
-    flag="$1"
+    flag="${current_name_of["${1:-none}"]:-$1}"
     if [[ "${flag}" == '--help' ]]; then
       sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
       exit 0
     elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
-      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
+      die 64 "unknown option $1" "see bash ${SELF##*/} --help"
     elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
       OPTIONS["${flag}"]='yes'
       shift
@@ -963,6 +1078,16 @@ set_option() {
     die 64 "invalid value for ${flag}: ${value}" "use ${flag} ${placeholder}"
   fi
   OPTIONS["${flag}"]="${value}"
+}
+
+# Prints those of these flags that were given, and their values, one word per line.
+list_given_options() {
+  local flag
+  for flag in "$@"; do
+    if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then continue; fi
+    echo "${flag}"
+    if [[ -n "${OPTION_SYNTAX["${flag}"]:-}" ]]; then echo "${OPTIONS["${flag}"]}"; fi
+  done
 }
 
 # == output.sh
@@ -1003,13 +1128,16 @@ warn() {
   fi
 }
 
-# Succeeds under recover.sh, which closes the whole run with one summary. It collects that on descriptor 8.
+# Succeeds under recover.sh, which ends the whole run with one summary. It collects that on descriptor 8.
 is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
   local text="$1"
   if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
+
+# Succeeds if recover.sh asks the operator for options that are missing.
+is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 
 # Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
 # tell a reported error from a command that failed silently.
@@ -1602,7 +1730,7 @@ get_hosts_by_address() (
 
 # ==== 5. State ========================================================================================================
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. Phase 1 ends with a checkpoint, and phases 2 to 4 refuse to run once it no longer applies.
+# own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
 # Sets: RUN_DIR
 
@@ -1707,6 +1835,27 @@ get_host_of_recovery() {
   printf '%s\n' "${without_cluster%-*-*}"
 }
 
+# ==== 6. Quorum =======================================================================================================
+# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
+# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
+
+# == quorum.sh
+
+# Has the operator type the name of each unconfirmed server, and exits on any other answer.
+confirm_fencing() {
+  local unconfirmed="$1" retry="$2"
+  local host machine typed
+  warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
+  for host in ${unconfirmed}; do
+    machine="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
+    info "Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
+    read -r typed || true
+    if [[ "${typed}" != "${host}" ]]; then
+      die 78 "${host} is not confirmed as fenced" "power it off or isolate it, then ${retry}"
+    fi
+  done
+}
+
 # ==== 7. Archives =====================================================================================================
 # Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
 # it is known to be complete and to belong to this cluster.
@@ -1729,6 +1878,18 @@ read_identity() {
       'correct the path after --identity. sudo does not pass on <(COMMAND), so pipe the key into --identity - instead'
   fi
 }
+
+# == share.sh
+# Backups may be on a network share, which the outage that took the servers can take too.
+
+# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
+# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
+is_responding() {
+  local path="$1"
+  local status=0 killed=137
+  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
+  ((status != killed))
+} >/dev/null 2>&1
 
 # ==== 10. Databases ===================================================================================================
 # Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
@@ -1850,10 +2011,236 @@ has_joined() {
   [[ "${api_state}" == 'serving' ]]
 }
 
+# ==== 20. Interview ===================================================================================================
+# On a terminal, recover.sh asks what it cannot observe. Each answer stands for an option, so the scripts behave exactly
+# as if it had been typed, and they still show their dry runs and ask before they apply.
+#
+# Sets: ANSWERS
+
+# == answers.sh
+# ANSWERS has a line for each answer, such as "replace host-2". Apart from `return`, its first word names an option.
+
+get_answers_file() { echo "/run/plan-${PLAN}.answers"; }
+
+record_answer() {
+  local kind="$1" value="$2"
+  apply_answer "${kind}" "${value}"
+  ANSWERS+=("${kind} ${value}")
+  save_answers
+}
+
+apply_answer() {
+  local kind="$1" value="$2"
+  if [[ "${kind}" != 'return' ]]; then set_option "--${kind}" "${value}"; fi
+}
+
+apply_answers() {
+  local answer
+  for answer in "${ANSWERS[@]}"; do apply_answer "${answer%% *}" "${answer#* }"; done
+}
+
+save_answers() (
+  local file
+  file=$(get_answers_file)
+  umask 077
+  printf '%s\n' "${ANSWERS[@]}" >"${file}" || warn 'your answers could not be saved, so the next run will ask again'
+)
+
+# Sets ANSWERS to the saved ones, except for those about hosts that are no longer silent.
+load_answers() {
+  local silent="$1"
+  local file kind value
+  file=$(get_answers_file)
+  ANSWERS=()
+  if [[ ! -f "${file}" ]]; then return 0; fi
+  while read -r kind value; do
+    if is_one_of "${kind}" from identity || is_listed "${value}" "${silent}"; then ANSWERS+=("${kind} ${value}"); fi
+  done <"${file}"
+}
+
+# Once the cluster has quorum, a second loss must not find a backup chosen, or a server confirmed as fenced.
+drop_restore_answers() {
+  local answer
+  local -a kept=()
+  for answer in "${ANSWERS[@]}"; do
+    if ! is_one_of "${answer%% *}" fenced from identity; then kept+=("${answer}"); fi
+  done
+  ANSWERS=("${kept[@]}")
+}
+
+forget_answers() {
+  local file
+  file=$(get_answers_file)
+  ANSWERS=()
+  rm -f -- "${file}"
+}
+
+has_fate() {
+  local host="$1"
+  local fate
+  for fate in return replace retire reattach; do
+    if is_one_of "${fate} ${host}" "${ANSWERS[@]}"; then return 0; fi
+  done
+  return 1
+}
+
+show_answers() {
+  local answer value
+  info 'Your earlier answers:'
+  for answer in "${ANSWERS[@]}"; do
+    value="${answer#* }"
+    case "${answer%% *}" in
+      return) info "  ${value} returns with its disk" ;;
+      replace) info "  ${value} is replaced by a new machine" ;;
+      retire) info "  ${value} is retired" ;;
+      reattach) info "  ${value} has damaged etcd data, and is reattached" ;;
+      fenced) info "  ${value} is powered off or isolated" ;;
+      from) info "  the backup is ${value}" ;;
+      *) info "  its key is ${value/#-/pasted}" ;;
+    esac
+  done
+}
+
+# Says how to give the same answers as options, after those that were typed. Lists are joined as set_option joins them.
+show_equivalent_command() {
+  local typed=("$@")
+  local -A OPTIONS=()
+  local -a answered
+  apply_answers
+  mapfile -t answered < <(list_given_options --fenced --from --identity --replace --retire --reattach)
+  if ((${#answered[@]} == 0)); then return 0; fi
+  typed=("${typed[@]}" "${answered[@]}")
+  info "The same without questions: bash recover.sh $(quote_words "${typed[@]}")"
+}
+
+# Unlike printf %q, this leaves commas alone.
+quote_words() {
+  local word
+  for word in "$@"; do
+    if [[ "${word}" =~ ^[A-Za-z0-9_./,:=-]+$ ]]; then printf '%s\n' "${word}"; else printf '%s\n' "${word@Q}"; fi
+  done | paste -sd ' '
+}
+
+# == questions.sh
+
+# Succeeds if a person is there to answer.
+is_attended() { [[ -t 0 && -z "${OPTIONS[--yes]:-}${OPTIONS[--json]:-}" ]]; }
+
+# Prints what the operator types, or the default.
+ask() {
+  local question="$1" default="${2:-}"
+  local typed
+  read -rp "${question}${default:+ [${default}]}: " typed \
+    || die 64 'a question was not answered' 'run recover.sh again, or give the answers as options: see --help'
+  printf '%s\n' "${typed:-${default}}"
+}
+
+# Asks until the answer is one of the choices.
+ask_to_choose() {
+  local question="$1" default="$2" choices=("${@:3}")
+  local typed
+  while true; do
+    typed=$(ask "${question}" "${default}") || return
+    if is_one_of "${typed}" "${choices[@]}"; then break; fi
+    info "Type one of: ${choices[*]}"
+  done
+  printf '%s\n' "${typed}"
+}
+
+# Asks until the answer is a file or -, and prints its absolute path. A wrong answer is not repeated: it may be a key.
+ask_for_file() (
+  local question="$1" default="$2" directory="$3"
+  local path
+  cd -- "${directory}" || return
+  while true; do
+    path=$(ask "${question}" "${default}") || return
+    path="${path/#\~\///root/}"
+    if [[ "${path}" == '-' && "${default}" == '-' ]]; then break; fi
+    if [[ "${path}" != /* ]]; then path="${PWD}/${path}"; fi
+    if is_responding "${path}" && [[ -f "${path}" ]]; then break; fi
+    info 'There is no such file on this machine. Copy it here, or press Ctrl-C to stop.'
+  done
+  printf '%s\n' "${path}"
+)
+
+# Prints the other hosts that accept no connection.
+list_silent_hosts() {
+  local host listening
+  listening=$(get_listening 2 "${API_URL_OF[@]}" "${PEER_URL_OF[@]}")
+  for host in "${HOSTS[@]}"; do
+    if [[ "${host}" == "${HOST}" ]] || is_listed "${API_URL_OF["${host}"]}" "${listening}"; then continue; fi
+    if ! is_listed "${PEER_URL_OF["${host}"]}" "${listening}"; then echo "${host}"; fi
+  done
+}
+
+confirm_answers() {
+  local typed
+  typed=$(ask_to_choose 'Is all of that still true? Type yes, or no to answer again' '' yes no)
+  if [[ "${typed}" == 'no' ]]; then ANSWERS=(); fi
+}
+
+# Asks about each silent host whose fate is not known from an earlier answer or from the inventory.
+ask_about_hosts() {
+  local silent="$1" reattachable="$2"
+  local host fate
+  local -a open=() fates
+  for host in ${silent}; do
+    if ! has_fate "${host}" && ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
+  done
+  if ((${#open[@]} == 0)); then return 0; fi
+  info "Not answering: ${open[*]}. Say what will happen to each. Nothing changes before you confirm a dry run."
+  info '  return     it comes back with its disk. Choose this if you are not sure: you can change it later'
+  info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
+  info '  retire     it stays off for good, and no machine replaces it'
+  if [[ -n "${reattachable}" ]]; then info '  reattach   a server whose etcd data alone is damaged'; fi
+  for host in "${open[@]}"; do
+    fates=(return replace retire)
+    if is_listed "${host}" "${reattachable}"; then fates+=(reattach); fi
+    fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" return "${fates[@]}")
+    record_answer "${fate}" "${host}"
+  done
+}
+
+# Prints the flag and the suggestion of the latest request_option that has not been answered, or nothing.
+get_request() { sed -n 's/^Request: //p' /dev/fd/8 | tail -n 1; }
+
+has_request() {
+  local request
+  request=$(get_request)
+  [[ -n "${request}" ]]
+}
+
+# Asks for what phase 1 has requested. Paths are relative to a directory.
+answer_request() {
+  local directory="$1"
+  local request flag suggestion host path
+  request=$(get_request)
+  read -r flag suggestion <<<"${request}"
+  add_to_summary 'Request: '
+  case "${flag}" in
+    --fenced)
+      confirm_fencing "${suggestion}" 'run bash recover.sh again'
+      for host in ${suggestion}; do record_answer fenced "${host}"; done
+      ;;
+    --from)
+      path=$(ask_for_file 'The backup to restore' "${suggestion}" "${directory}")
+      record_answer from "${path}"
+      ;;
+    *)
+      path=$(ask_for_file 'The file with its age private key, or - to paste the key' "${suggestion}" "${directory}")
+      record_answer identity "${path}"
+      ;;
+  esac
+}
+
 set -euo pipefail
 exec 3>&2
 trap '' HUP PIPE # a dropped SSH session must not stop the recovery between two phases
 SELF=$(readlink -f -- "$0")
+CALLER_DIR="${PWD}"
+TYPED_OPTIONS=("$@")
+ANSWERS=()
+IDENTITY='' # the key for a backup, if it is not in a file
 POSITION=0 # the first row of SCRIPTS that this run has not dealt with
 FINISHED=()
 ACHIEVEMENTS=() # in words, for the summary

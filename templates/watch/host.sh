@@ -154,7 +154,7 @@ check_off_host_copy() {
   fi
 }
 
-# Prints DATABASE:NODE for each promotion hold that a recovery on this host has not released.
+# Prints DATABASE:NODE for each promotion hold that a recovery on this host has not lifted.
 list_hold_files() {
   local file
   for file in plan-recovery/holds/*:*; do

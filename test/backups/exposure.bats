@@ -81,6 +81,13 @@ assert_metric() { assert_line "plan_$1{cluster=\"acme\",host=\"host-1\",$2} $3";
   done
 }
 
+@test "the rehearsal does not vouch for a database whose schema it could not read" {
+  echo '{"databases": []}' >"${WORK}/api/v1/databases"
+  add_database shop '1 2 3'
+  rehearse 0 'it is not certain that a lost node of shop could be rebuilt'
+  refute_output --partial 'This cluster could be recovered'
+}
+
 @test "a database that could not be rebuilt is a warning, which watch.sh exports" {
   echo '{"databases": []}' >"${WORK}/api/v1/databases"
   add_database shop '1 2 3' '{database_name: "my-shop"}'

@@ -17,7 +17,7 @@ const instances = ['a', 'b', 'c'].map((id) => ({
 }));
 
 /** The primary a and the replica c are fenced. The replica b has all that a had published. */
-async function assess(config: object, standby = 'b', gone = '') {
+async function assess(config: object, standby = 'b', destroyed = '') {
   const keys = {
     'db:n1/leader': 'hold',
     'db:n1/status': { optime: 100 },
@@ -29,9 +29,19 @@ async function assess(config: object, standby = 'b', gone = '') {
   const node = JSON.stringify({ ...listed, fenced: ['host-a', 'host-c'] });
   const surveyed = instances.map((each) => ({
     ...each,
-    state: each.id === 'b' && gone === '' ? { position: 100 } : null,
+    state: each.id === 'b' && destroyed === '' ? { position: 100 } : null,
   }));
-  const variables = ['--argjson', 'node', node, '--arg', 'gone', gone, '--arg', 'named', ''];
+  const variables = [
+    '--argjson',
+    'node',
+    node,
+    '--arg',
+    'destroyed',
+    destroyed,
+    '--arg',
+    'named',
+    '',
+  ];
   return jq('12-promotion/find-missing-instances', variables, surveyed).json();
 }
 

@@ -86,7 +86,7 @@ test('a database that waits for a promotion holds up no other', async () => {
   expect(cluster.changes).toEqual([update]);
 });
 
-test('--release cancels the stuck task, and its rerun waits for the same update', async () => {
+test('--cancel-task cancels the stuck task, and its rerun waits for the same update', async () => {
   const { cluster, remove } = await loseHost2();
   const requests: string[] = [];
   cluster.onRequest = (request) => void requests.push(request);
@@ -95,8 +95,8 @@ test('--release cancels the stuck task, and its rerun waits for the same update'
   cluster.tasks = [{ task_id: 'a', type: 'restore', status: 'running' }];
   cluster.overrides.set('GET /v1/databases/db1/tasks/a', [200, { status: 'canceling' }]);
   cluster.task = { status: 'running' };
-  expectExit(await remove('--release', 'db1'), 75, 'Cancelled task a', 'tasks/t/cancel');
-  expectExit(await remove('--release', 'db1'), 75, 'keep waiting');
+  expectExit(await remove('--cancel-task', 'db1'), 75, 'Cancelled task a', 'tasks/t/cancel');
+  expectExit(await remove('--cancel-task', 'db1'), 75, 'keep waiting');
   expect(requests.filter((request) => /cancel|POST/u.test(request))).toEqual([
     'GET /v1/databases/db1/tasks/a/cancel',
     update,

@@ -231,15 +231,15 @@ test('an update that returns 404 has not succeeded', async () => {
   expect(cluster.changes).toEqual([update]);
 });
 
-test('--release unblocks a stuck database, also under etcd_key_root', async () => {
+test('--cancel-task unblocks a stuck database, also under etcd_key_root', async () => {
   const { cluster, remove } = await loseHost2();
   cluster.keyRoot = '/acme';
   cluster.database.spec = shownSpec;
   cluster.etcd.set('/acme/databases/db1', '{"state":"modifying"}');
   cluster.overrides.set(update, [409, {}]);
-  expectExit(await remove(), 75, 'add --release DATABASE');
+  expectExit(await remove(), 75, 'add --cancel-task DATABASE');
   cluster.overrides.clear();
-  expectExit(await remove('--release', 'db1'), 0);
+  expectExit(await remove('--cancel-task', 'db1'), 0);
   expect(cluster.etcd.get('/acme/databases/db1')).toContain('"state":"failed"');
 });
 

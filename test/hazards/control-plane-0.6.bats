@@ -32,7 +32,7 @@ load ../scripts/case
   export WORLD_GENERATION=0.6 WORLD_VARIANT='no database'
   world_for "${five}" 05-reattach-on-eu-2.sh
   refused 78 'older than 0.7' "${five}/05-reattach-on-eu-2.sh"
-  assert_fix 'recover.sh --gone eu-2'
+  assert_fix 'recover.sh --replace eu-2'
   # Its Docker has not yet learned that the service was scaled down.
   set_state host/eu-2/cp stuck
   in_world event 20 container-gone eu-2

@@ -119,7 +119,7 @@ done
   refused 78 'docker swarm unlock' "${reattach}"
   set_state host/host-2/swarm error
   refused 75 'systemctl restart docker' "${reattach}"
-  refute_output --regexp 'remove|--gone'
+  refute_output --regexp 'remove|--replace'
 }
 
 @test "after the service has started, a Swarm without a leader is reported with the way out" {

@@ -5,7 +5,7 @@ load ../scripts/case
 @test "phase 8 names a host that has neither rejoined nor been removed" {
   world_after "${reattach}"
   refused 78 'host-3 has not rejoined' "${verify}"
-  assert_fix 'bash recover.sh --gone host-3'
+  assert_fix 'bash recover.sh --replace host-3'
 }
 
 @test "phase 8 reports a removed host and the remaining fault tolerance" {

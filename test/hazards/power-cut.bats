@@ -9,7 +9,7 @@ rerun() {
   run_script "${script}" --apply "${OPTIONS_FOR[@]}" "${@:2}"
 }
 
-# A reboot invalidates the checkpoint, so the operator starts again with phase 1.
+# A reboot invalidates the preflight record, so the operator starts again with phase 1.
 reboot_and_rerun() {
   local script
   reboot_host host-1

@@ -263,11 +263,11 @@ finish_recovery() {
 }
 
 # bats test_tags=exhaustive
-@test "--gone does not wait for an instance whose disk is lost" {
+@test "--replace does not wait for an instance whose disk is lost" {
   with_replica "${three}" host-1 host-3
   restore_stale_backup
   recovered host-2 'Log in to host-3'
-  recover host-1 --yes --gone host-3
+  recover host-1 --yes --replace host-3
   assert_output --partial 'Promoting app-n1-host1'
   assert_primary host-1 '0 1'
 }

@@ -19,7 +19,7 @@ unpack_state() {
   diff -r -- "${old_run}/before" "${BATS_TEST_TMPDIR}/before"
 }
 
-@test "2a02352 stopped after phase 2: its recovery is named, and its checkpoint is not used" {
+@test "2a02352 stopped after phase 2: its recovery is named, and its preflight record is not used" {
   unpack_state interrupted
   refused 78 'acme-host-1-f8fdf3b0bc76-1 belongs to an unfinished recovery' "${prepare}"
   refused 78 '01-prepare-on-host-1.sh' "${restore}"
@@ -31,7 +31,7 @@ unpack_state() {
   assert_line --regexp $'^4321\t[0-9]+\t.*/snapshots/20261225T090239Z.db$'
 }
 
-# ---- ddcce66: its own scripts run first, so that the Swarm, the checkpoint and the certificates are theirs too.
+# ---- ddcce66: its own scripts run first, so that the Swarm, the preflight record and the certificates are theirs too.
 
 released='ddcce66/three-servers-two-lost'
 

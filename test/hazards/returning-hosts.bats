@@ -16,7 +16,7 @@ load ../scripts/case
   assert_fix if-needed/03-join-on-host-2.sh
   rm -- "${WORLD}"/state/users/*/host-host-2
   refused 78 'password: authentication failed' "${reattach}"
-  assert_fix 'recover.sh --gone host-2'
+  assert_fix 'recover.sh --replace host-2'
 }
 
 @test "hosts that are powered on during the recovery do not start with their old data" {
@@ -75,7 +75,7 @@ load ../scripts/case
   world_before "${reattach}"
   fault 'etcdctl *' hang
   refused 75 'does not answer' "${reattach}"
-  refute_output --regexp 'remove|--gone'
+  refute_output --regexp 'remove|--replace'
 }
 
 @test "reattaching next to a running old cluster reports the split brain and its data loss" {

@@ -59,7 +59,7 @@ setup() {
   world_before "${script}"
   set_state host/host-2/swarm pending
   refused 75 'its state is pending' "${script}"
-  refute_output --regexp 'remove|--gone'
+  refute_output --regexp 'remove|--replace'
   set_state host/host-2/swarm-next worker
   in_world event 8 swarm host-2
   applied "${script}"

@@ -48,7 +48,7 @@ load ../scripts/case
   refused 78 'phase 1 was run from another bundle' "${restore}"
 }
 
-@test "the checkpoint expires after an hour or a reboot, and phase 1 renews it" {
+@test "the preflight record expires after an hour or a reboot, and phase 1 renews it" {
   world_before "${restore}"
   printf '105000.00 500.00\n' >"${WORLD}/uptime"
   refused 78 'more than an hour old' "${restore}"

@@ -229,7 +229,7 @@ async function verifyListeners(cluster: Cluster, host: Host, baseline: Baseline)
 
 /**
  * Every original file still exists, moved or copied if not in place. Only the
- * phase 1 checkpoint is rewritten.
+ * preflight record is rewritten.
  */
 async function verifyKept(host: Host, before: readonly FileMark[]): Promise<string> {
   const now = await dataFiles(host);

@@ -52,6 +52,8 @@ export type Ran = {
 
 export type RunOptions = {
   readonly stdin?: string;
+  /** Is shown the last line of output, and returns what to type if that is a question. */
+  readonly answer?: (line: string) => string | undefined;
   /** Added to a bare PATH, HOME and LANG. */
   readonly env?: Readonly<Record<string, string>>;
   /** Seconds until the command and all it started are killed; status is then 124. */
@@ -348,7 +350,7 @@ export async function until<T>(
   }
 }
 
-async function must(ran: Promise<Ran>, what = 'command'): Promise<Ran> {
+export async function must(ran: Promise<Ran>, what = 'command'): Promise<Ran> {
   const { status, stdout, stderr } = await ran;
   if (status === 0) return ran;
   throw new Error(`${what}\nended with status ${status}\n${stdout}${stderr}`.trimEnd());
@@ -414,6 +416,7 @@ function execute(
     let stdout = '';
     let stderr = '';
     let late = false;
+    let answered = 0;
     const limit = options.timeout ?? 900;
     const timer = setTimeout(() => {
       late = true;
@@ -421,6 +424,11 @@ function execute(
     }, limit * 1000);
     child.stdout.setEncoding('utf8').on('data', (text: string) => {
       stdout += text;
+      const answer = options.answer?.(getLastLine(stdout.slice(answered)));
+      if (answer === undefined) return;
+      answered = stdout.length;
+      // A program turns off the echo of a secret only after it has printed the question.
+      setTimeout(() => child.stdin.write(`${answer}\n`), 300);
     });
     child.stderr.setEncoding('utf8').on('data', (text: string) => {
       stderr += text;
@@ -433,10 +441,12 @@ function execute(
     });
     // A command that does not read its input may exit before all of it is written.
     child.stdin.on('error', () => {});
-    child.stdin.end(options.stdin ?? '');
+    if (options.answer === undefined) child.stdin.end(options.stdin ?? '');
   });
   return { done, kill };
 }
+
+const getLastLine = (text: string): string => text.trimEnd().split('\n').at(-1) ?? '';
 
 /** Stops a process first, so that it starts no more, then kills its descendants, then itself. */
 async function killTree(pid: number): Promise<void> {

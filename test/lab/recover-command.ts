@@ -49,7 +49,9 @@ export async function followRecover(operator: Operator, story: Story = {}): Prom
 
   // A new machine asks for its predecessor to be removed, and for the operator to come back.
   const returnToNewMachine: Rule = async ({ step, status, output }) => {
-    const waiting = story.replaced?.find((id) => step.options.join(' ').includes(`--gone ${id}`));
+    const waiting = story.replaced?.find((id) =>
+      step.options.join(' ').includes(`--replace ${id}`),
+    );
     if (waiting === undefined || (status !== 0 && findMissingHost(output) === undefined)) return;
     return [await arrive(scriptOf(bundle, 'join', waiting), findMoves(output))];
   };

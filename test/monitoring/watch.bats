@@ -198,7 +198,7 @@ END
   assert_metric closed_nodes 2
 }
 
-@test "a promotion hold is critical until it is released" {
+@test "a promotion hold is critical until it is lifted" {
   assert_metric promotion_holds 0
   mkdir "${data}/plan-recovery/holds"
   touch "${data}"/plan-recovery/holds/{db1:n1,db2:n3}

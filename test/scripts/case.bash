@@ -187,6 +187,16 @@ recovered() {
   assert_sound
 }
 
+# type_on HOST 'BUNDLE/SCRIPT [OPTION...]' [LINE...] powers the host on, runs the command in a terminal there, and types
+# these lines.
+type_on() {
+  switch_on "$1"
+  mkdir -p "${WORLD_MEMORY}"
+  WORLD_HOST="$1" run timeout 900 script --quiet --return --echo never --command \
+    "'${WORLD_HOME}/enter' bash '${GENERATED}'/$2" /dev/null < <(if (($# > 2)); then printf '%s\n' "${@:3}"; fi) 3>&-
+  settle
+}
+
 # run_function BUNDLE/SCRIPT CODE runs the code in place of the script's preflight checks.
 run_function() {
   find_script "$1"

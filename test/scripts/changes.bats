@@ -16,7 +16,7 @@ load case
   assert_line --partial '2. ! Drop node n2'
   assert_line --regexp 'POST http://192.168.104.1:3000/v1/databases/app.remove_host=host-2, .*: n1 on host-1, n3 on host-3$'
   refute_line --partial 'cancels'
-  allowed "${remove}" --release app
+  allowed "${remove}" --cancel-task app
   assert_line --partial '! First cancels its running tasks, and marks it as failed in etcd'
 
   world_before "${verify}"

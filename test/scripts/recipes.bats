@@ -21,13 +21,8 @@ follow() {
   local step="$1" host command line
   host=$(sed -n "s/^${step}\. On \(host-[0-9]\).*/\1/p" "${recipe}")
   command=$(get_block "${step}" sh)
-  switch_on "${host}"
-  mkdir -p "${WORLD_MEMORY}"
-  WORLD_HOST="${host}" run timeout 900 script --quiet --return --command \
-    "'${WORLD_HOME}/enter' bash '${GENERATED}/${bundle}'/${command#bash }" /dev/null \
-    < <(printf '%s\n' "${@:2}" yes yes yes yes yes) 3>&-
-  settle
-  assert_equal "${status}" "${EXPECTED_STATUS:-0}"
+  type_on "${host}" "${bundle}/${command#bash }" "${@:2}" yes yes yes yes yes
+  [[ "${status}" == "${EXPECTED_STATUS:-0}" ]] || fail "step ${step} ended with ${status}: ${output}"
   while IFS= read -r line; do assert_output --partial "${line}"; done < <(get_block "${step}" text)
 }
 
@@ -37,7 +32,7 @@ get_token() {
 
 @test "recipe: quorum is lost, and the servers return" {
   open_recipe servers-return
-  follow 2 yes host-2 host-3
+  follow 2 return return host-2 host-3
   follow 3
   follow 4
   follow 5
@@ -47,11 +42,11 @@ get_token() {
 # bats test_tags=exhaustive
 @test "recipe: replace destroyed hosts" {
   open_recipe replacing-hosts
-  follow 2 yes host-2 host-3
+  follow 2 replace replace host-2 host-3
   replace_machine host-2
   follow 4 yes "$(get_token host-2)"
   replace_machine host-3
-  follow 5 yes "$(get_token host-3)"
+  follow 5 host-1 yes "$(get_token host-3)"
   follow 6
   assert_voters host-1 host-2 host-3
 }
@@ -59,7 +54,7 @@ get_token() {
 # bats test_tags=exhaustive
 @test "recipe: retire a host" {
   open_recipe retiring-a-host
-  follow 2 yes host-2 host-3
+  follow 2 return retire host-2 host-3
   follow 3
   follow 4
   assert_voters host-1 host-2
@@ -69,7 +64,7 @@ get_token() {
 @test "recipe: reattach a server" {
   WORLD_INTACT=yes open_recipe broken-server
   stop_container host-3
-  follow 2
+  follow 2 reattach
   follow 3
   follow 4
   assert_output --partial '3 of 3 servers are voting members'
@@ -88,9 +83,8 @@ lose_quorum_after_backup() {
   lose_quorum_after_backup
   reboot_host host-1
   in_world damage_data host-1
-  EXPECTED_STATUS=78 follow 2 yes host-2 host-3
-  assert_line --regexp 'Fix: .*--from .*\.tar'
-  follow 3 yes host-2 host-3
+  follow 2 return return host-2 host-3 yes ''
+  assert_line --regexp 'The same without questions: .* --from /data/.*\.tar'
 }
 
 # bats test_tags=exhaustive
@@ -101,8 +95,9 @@ lose_quorum_after_backup() {
   age-keygen -o "${home}/backup.key" 2>/dev/null
   age --encrypt --identity "${home}/backup.key" -o "${home}/backup.tar.age" "${home}/backup.tar"
   replace_machine host-1
-  follow 3 yes host-2 host-3
+  EXPECTED_STATUS=78 follow 3 '' replace replace /root/backup.tar.age /root/backup.key host-2 host-3
   assert_ran 'docker stack deploy'
+  assert_output --partial 'every node of app is on a destroyed host'
 }
 
 # bats test_tags=exhaustive
@@ -110,7 +105,7 @@ lose_quorum_after_backup() {
   compile_variant with-stack-file before-the-incident '.swarm.stackFile = "/root/stack.yaml"'
   open_recipe new-addresses with-stack-file
   move_machine host-1 host-2
-  follow 2 yes host-1 host-2 host-3
+  follow 2 return return host-1 host-2 host-3
   follow 3 yes "$(get_token host-2)"
   assert_voters host-1 host-2
 }

@@ -63,9 +63,9 @@ ROWS
 @test "decisions about lost hosts" {
   assert_decisions three-servers-two-lost <<'ROWS'
 host-3 |         | HAS_CREDENTIALS=no                                     | hand-over 02-remove-host-3-on-host-1
-host-1 | start   | OPTIONS[--gone]=host-3                                 | run 02-remove-host-3-on-host-1
-host-1 | start   | OPTIONS[--gone]=host-3 LAST_APPLIED=x                  | hand-over 05-reattach-on-host-2
-host-1 |         | OPTIONS[--gone]=host-3 OPTIONS[--quorum-intact]=yes    | run 02-remove-host-3-on-host-1
+host-1 | start   | OPTIONS[--replace]=host-3                                 | run 02-remove-host-3-on-host-1
+host-1 | start   | OPTIONS[--replace]=host-3 LAST_APPLIED=x                  | hand-over 05-reattach-on-host-2
+host-1 |         | OPTIONS[--replace]=host-3 OPTIONS[--quorum-intact]=yes    | run 02-remove-host-3-on-host-1
 host-1 | 02-remo | OPTIONS[--reattach]=host-3                             | hand-over 06-reattach-on-host-3
 host-3 |         | REGISTERED_HOSTS=host-1,host-2 HAS_CREDENTIALS=no      | run 04-join-on-host-3
 host-3 | 04-join | REGISTERED_HOSTS=host-1,host-3 LACKS_INSTANCES=maybe   | hand-over 03-join-on-host-2: host-2 has not been replaced

@@ -44,12 +44,18 @@ type_in_terminal() {
 @test "recover.sh passes each option only to the scripts that take it" {
   run_recover host-1 --yes --fenced host-2 --fenced host-3 --from 'root/a backup' --verbose
   assert_ended 0
-  assert_line --partial 'Only if the disk of host-2 is lost for good, run on host-1: bash recover.sh --gone host-2'
-  run_recover host-1 --yes --gone host-2,host-3 --release app --connect-as admin
+  assert_line --partial 'Only if the disk of host-2 is lost for good, run on host-1: bash recover.sh --replace host-2'
+  run_recover host-1 --yes --replace host-2,host-3 --cancel-task app --connect-as admin
   run cat "${copy}/calls"
   assert_line --regexp '^01-prepare-on-host-1.sh --apply --verbose --fenced host-2,host-3 --from /+root/a backup$'
   assert_line '02-restore-on-host-1.sh --apply --verbose'
-  assert_line '01-remove-host-2-on-host-1.sh --apply --also host-2,host-3 --release app --connect-as admin'
+  assert_line '01-remove-host-2-on-host-1.sh --apply --also host-2,host-3 --cancel-task app --connect-as admin'
+}
+
+@test "recover.sh takes the former names of its options" {
+  run_recover host-1 --yes --gone host-2 --replace host-3 --release app
+  run cat "${copy}/calls"
+  assert_line '01-remove-host-2-on-host-1.sh --apply --also host-2,host-3 --cancel-task app'
 }
 
 @test "recover.sh does not wait for an earlier host, and stops when a script refuses" {
@@ -90,11 +96,11 @@ type_in_terminal() {
 @test "recover.sh asks once for phases 1 to 4, and a script can ask too" {
   run_recover host-1
   assert_refuses 64 'cannot ask whether to apply 01-prepare-on-host-1.sh'
-  type_in_terminal no
+  type_in_terminal return return no
   assert_refuses 3 '01-prepare-on-host-1.sh was not applied'
   refute grep -q -e --apply "${copy}/calls"
   touch "${copy}/ask.01-prepare-on-host-1.sh"
-  type_in_terminal yes host-2
+  type_in_terminal yes yes host-2
   assert_ended 0
   assert_output --partial 'Apply 01-prepare-on-host-1.sh and phases 2 to 4 on host-1 now? Type yes:'
   assert_output --partial 'typed host-2'
@@ -126,11 +132,11 @@ type_in_terminal() {
   assert_refuses 64 'unknown option --force'
   run_recover host-1 --fenced
   assert_refuses 64 '--fenced needs a value'
-  run_recover host-1 --gone host-1
+  run_recover host-1 --replace host-1
   assert_refuses 64 'host-1 is not one of the other hosts'
-  run_recover host-1 --gone host-2,host
+  run_recover host-1 --replace host-2,host
   assert_refuses 64 'host is not one of the other hosts'
-  run_recover host-2 --gone host-3
+  run_recover host-2 --replace host-3
   assert_refuses 64 'only on the recovery host'
   run_recover host-1 --recovery-host host-2
   assert_refuses 64 'this bundle recovers on host-1'
@@ -138,7 +144,7 @@ type_in_terminal() {
   run sh "${copy}/recover.sh" --help
   assert_ended 0
   assert_line --partial 'apply without asking'
-  assert_output --regexp 'Situations:.*--from FILE.*Restoring quorum:.*--fenced.*Replacing hosts.*--swarm-token-file.*Databases.*--promote'
+  assert_output --regexp 'Situations.*--from FILE.*Restoring quorum:.*--fenced.*Replacing hosts.*--swarm-token-file.*Databases.*--promote'
 }
 
 @test "recover.sh refuses a damaged bundle, a missing script and a missing tool" {

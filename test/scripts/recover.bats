@@ -63,12 +63,12 @@ load case
 }
 
 # bats test_tags=exhaustive
-@test "after --gone, the recovery is finished only when the operator says that no replacement will come" {
+@test "after --replace, the recovery is finished only when the operator says that no replacement will come" {
   world_after "${start}"
-  recover host-1 --status --gone host-2,host-3
+  recover host-1 --status --replace host-2,host-3
   assert_ended 3
   assert_output --partial 'Cannot be undone: '
-  recovered host-1 'Log in to host-2' --gone host-2,host-3
+  recovered host-1 'Log in to host-2' --replace host-2,host-3
   assert_output --partial '1 of 3 servers are voting members; the cluster tolerates the loss of 0'
   assert_equal "$(ls "${WORLD}/state/record")" host-1
   run --separate-stderr on_machine host-1 "${GENERATED}/${bundle}/recover.sh" --json
@@ -80,9 +80,9 @@ load case
 
 @test "a host that returns does not send the operator to one that is gone" {
   build_world "${three}"
-  recovered host-1 'Log in to host-2 (192.168.104.2) and run: bash recover.sh --also host-3' "${fenced[@]}" --gone host-3
-  recovered host-2 'Log in to host-1 (192.168.104.1) and run: bash recover.sh --gone host-3' --also host-3
-  recovered host-1 'Log in to host-3 (its new machine)' --gone host-3
+  recovered host-1 'Log in to host-2 (192.168.104.2) and run: bash recover.sh --also host-3' "${fenced[@]}" --replace host-3
+  recovered host-2 'Log in to host-1 (192.168.104.1) and run: bash recover.sh --replace host-3' --also host-3
+  recovered host-1 'Log in to host-3 (its new machine)' --replace host-3
   refute_output --partial '--also'
   recovered host-2 'Log in to host-3 (its new machine)' --also host-3
   replace_machine host-3
@@ -93,7 +93,7 @@ load case
 
 @test "recover.sh leads through both replacements, and gives them their nodes in one update" {
   world_after "${start}"
-  recovered host-1 'Log in to host-2' --gone host-2,host-3
+  recovered host-1 'Log in to host-2' --replace host-2,host-3
   replace_machine host-2
   replace_machine host-3
   recovered host-3 'Log in to host-2' --swarm-token-file /root/manager-token
@@ -110,14 +110,14 @@ load case
 }
 
 # bats test_tags=exhaustive
-@test "--gone replaces a host of a cluster that has kept its quorum, and a later loss can still be recovered" {
+@test "--replace replaces a host of a cluster that has kept its quorum, and a later loss can still be recovered" {
   WORLD_INTACT=yes build_world before-the-incident/host-1
   bundle='before-the-incident'
-  recover host-1 --yes --gone host-3
+  recover host-1 --yes --replace host-3
   assert_refuses 78 'host-3 is running'
   replace_machine host-3
-  recovered host-3 'run: bash recover.sh --gone host-3'
-  recovered host-1 'Log in to host-3' --gone host-3
+  recovered host-3 'run: bash recover.sh --replace host-3'
+  recovered host-1 'Log in to host-3' --replace host-3
   refute_output --partial '01-prepare'
   recovered host-3 'Log in to host-1' --recovery-host host-1 --swarm-token-file /root/manager-token
   recovered host-1 'The recovery is finished' --writes-paused
@@ -144,9 +144,9 @@ load case
   world_after "${reattach}"
   replace_machine host-3
   rmdir -- "$(data_path host-3)"
-  recovered host-3 'run: bash recover.sh --gone host-3'
+  recovered host-3 'run: bash recover.sh --replace host-3'
   assert_output --partial 'If its disk is only unmounted'
-  recover host-1 --yes --gone host-3
+  recover host-1 --yes --replace host-3
   assert_ended 0
   recovered host-3 'Log in to host-1' --swarm-token-file /root/manager-token
   recovered host-1 'The recovery is finished' --writes-paused
@@ -159,8 +159,8 @@ load case
 @test "recover.sh leads a new client machine through remove, clear and join" {
   world_after guide-rejoin/08-join-on-host-3.sh
   replace_machine host-4
-  recovered host-4 'run: bash recover.sh --gone host-4'
-  recover host-1 --yes --gone host-4 --writes-paused
+  recovered host-4 'run: bash recover.sh --replace host-4'
+  recover host-1 --yes --replace host-4 --writes-paused
   assert_ended 0
   recovered host-4 'run: bash recover.sh --join host-4' --swarm-token-file /root/worker-token
   recovered host-1 'The recovery is finished' --join host-4 --writes-paused
@@ -189,7 +189,7 @@ load case
   replace_machine host-3
   recover host-3 --status
   assert_output --partial 'Assuming that host-1 is the recovery host'
-  recover host-2 --yes --gone host-3
+  recover host-2 --yes --replace host-3
   assert_output --partial 'and run: bash recover.sh --recovery-host host-2'
   recovered host-3 'Log in to host-2' --recovery-host host-2 --swarm-token-file /root/manager-token
   recovered host-2 'The recovery is finished' --writes-paused
@@ -199,7 +199,7 @@ load case
 @test "a late removal does not send the operator back to hosts that have joined" {
   world_after guide-rejoin/08-join-on-host-3.sh
   replace_machine host-4
-  recover host-1 --yes --gone host-4 --writes-paused
+  recover host-1 --yes --replace host-4 --writes-paused
   assert_ended 0
   refute_output --partial 'Log in to host-2'
 }

@@ -49,7 +49,7 @@ start_fails() {
   already_done "${five}/04-start-on-eu-1.sh"
 }
 
-@test "phase 4 continues after a reboot and an expired checkpoint" {
+@test "phase 4 continues after a reboot and an expired preflight record" {
   world_before "${start}"
   killed_at 'etcdctl *put plan-recovery *' "${start}"
   reboot_host host-1

@@ -75,7 +75,7 @@ cache_world() {
   exec {lock}>&-
 }
 
-# clone_world FROM TO copies a world, keeping its checkpoints valid.
+# clone_world FROM TO copies a world, keeping its preflight records valid.
 clone_world() (
   untraced
   # shellcheck source=test/scripts/world/copy.bash

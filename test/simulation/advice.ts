@@ -68,7 +68,7 @@ function hasLostDisk(situation: Context, host: string): boolean {
   return isNew || fateOf(situation, host) === 'gone';
 }
 
-function removeHosts(situation: Context, hosts: readonly string[], flag = '--gone'): Step {
+function removeHosts(situation: Context, hosts: readonly string[], flag = '--replace'): Step {
   const intact = hosts.find((host) => !hasLostDisk(situation, host));
   if (intact !== undefined && situation.notes.scenario.rejoin !== 'guide') {
     throw new Finding(`the advice is to remove ${intact}, whose disk is intact`);
@@ -80,8 +80,8 @@ function removeHosts(situation: Context, hosts: readonly string[], flag = '--gon
 function goTo(situation: Context, host: string, printed = recoverOn(host)): Step {
   if (fateOf(situation, host) !== 'gone') return printed;
   const [, flag, hosts] =
-    [...situation.output.matchAll(/(--gone|--retire) ([\w,-]+)/gu)].findLast(([, , named = '']) =>
-      named.split(',').includes(host),
+    [...situation.output.matchAll(/(--replace|--retire) ([\w,-]+)/gu)].findLast(
+      ([, , named = '']) => named.split(',').includes(host),
     ) ?? [];
   if (hosts === undefined) {
     throw new Finding(`the only advice is to go to ${host}, which no longer exists`);
@@ -192,7 +192,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     },
   ],
   [
-    /Fix: wait for (\S+) to start, or run recover\.sh there.*run recover\.sh --gone/u,
+    /Fix: wait for (\S+) to start, or run recover\.sh there.*run recover\.sh --replace/u,
     (situation, list) => {
       const hosts = list.split(',');
       const intact = hosts.find((host) => !hasLostDisk(situation, host));
@@ -210,7 +210,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     },
   ],
   [
-    /Fix: run on \S+: bash recover\.sh --gone (\S+); then on/u,
+    /Fix: run on \S+: bash recover\.sh --replace (\S+); then on/u,
     (situation, host) => [removeHosts(situation, [host]), recoverOn(host)],
   ],
   [
@@ -218,7 +218,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     (situation, host) => [goTo(situation, host)],
   ],
   [
-    /Fix: .*run bash recover\.sh there.*--gone (\S+)/u,
+    /Fix: .*run bash recover\.sh there.*--replace (\S+)/u,
     (situation, host) => [goTo(situation, host)],
   ],
   [
@@ -257,7 +257,7 @@ export function listRules(notes: Notes): readonly Rule[] {
   };
   const handOver = logIn(({ step }, situation) => {
     const context = { ...situation, notes };
-    const gone = getOption(step, '--gone');
+    const gone = getOption(step, '--replace');
     if (gone === undefined) return [goTo(context, step.host, step)];
     return [{ ...removeHosts(context, gone.split(',')), host: step.host }, situation.step];
   });

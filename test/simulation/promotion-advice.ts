@@ -53,8 +53,8 @@ export function followPromotionAdvice(
   if (awaited === undefined || !isStuck || !/no primary|not healthy/u.test(output)) return [];
   const fate = scenario.hosts.find(({ id }) => id === awaited)?.fate;
   if (fate === 'gone' || (fate === 'replaced' && readHost(awaited, 'joined') === '')) {
-    const gone = [getOption(step, '--gone') ?? [], awaited].flat().join();
-    return [setOption({ ...recoverOn(recoveryHost), options: step.options }, '--gone', gone)];
+    const gone = [getOption(step, '--replace') ?? [], awaited].flat().join();
+    return [setOption({ ...recoverOn(recoveryHost), options: step.options }, '--replace', gone)];
   }
   changeWorld(`visit ${awaited}`);
   return scenario.rejoin === 'guide' ? [step] : [recoverOn(awaited), step];

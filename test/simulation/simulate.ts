@@ -103,7 +103,7 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
 function getFirstOptions({ condition, hosts }: Scenario): string {
   const lost = hosts.find(({ fate }) => fate !== 'alive');
   if (condition !== 'quorum kept' || lost === undefined) return '';
-  return `${lost.fate === 'returning' ? '--reattach' : '--gone'} ${lost.id}`;
+  return `${lost.fate === 'returning' ? '--reattach' : '--replace'} ${lost.id}`;
 }
 
 function formatCommand({ scenario, recoveryHost, moved }: Notes, step: Step): string {

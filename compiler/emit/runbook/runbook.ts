@@ -1,6 +1,6 @@
 // Builds the runbook of a plan, and the README of a bundle that is compiled before an incident.
 
-import type { Host } from '../../cluster/hosts.ts';
+import { formatHostState, type Host } from '../../cluster/hosts.ts';
 import { runName } from '../../plan/addresses.ts';
 import type { Plan, Role, Script } from '../../plan/ir.ts';
 import { hasDisk } from '../../plan/scripts.ts';
@@ -43,7 +43,7 @@ export function buildRunbookView(plan: Plan, summaries: ScriptSummaries) {
       id: host.id,
       mode: host.mode,
       addresses: host.addresses.join(', '),
-      state: host.state ?? 'not declared',
+      state: host.state === null ? 'not declared' : formatHostState(host.state),
       ...describeOutcome(host, recovery.host, findScripts),
     })),
     hostNotes: cluster.hosts

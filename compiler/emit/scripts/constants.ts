@@ -50,7 +50,7 @@ export function getPlanConstants(plan: Plan): Constants {
     HOSTS: hosts.map(({ id }) => id),
     SERVERS: servers.map(({ id }) => id),
     CLIENTS: hosts.filter(({ mode }) => mode === 'client').map(({ id }) => id),
-    GONE_HOSTS: hosts
+    DESTROYED_HOSTS: hosts
       .filter((host) => host !== recoveryHost && !hasDisk(host))
       .map(({ id }) => id)
       .join(','),
@@ -93,7 +93,7 @@ export function getScriptConstants(script: Script, view: ScriptView): Constants 
     REJOIN_ADVICE:
       subject.id === recovery.id || script.role === 'remove'
         ? `restore the credentials of ${host.id} from a backup archive`
-        : `run on ${recovery.id}: bash recover.sh --gone ${subject.id}; then on ${subject.id}: bash recover.sh`,
+        : `run on ${recovery.id}: bash recover.sh --replace ${subject.id}; then on ${subject.id}: bash recover.sh`,
   };
 }
 

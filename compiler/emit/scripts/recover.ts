@@ -45,7 +45,7 @@ export function emitRecover(plan: Plan, templates: Templates): EmittedFile {
 /** The recover.sh at the top of a pre-incident bundle, which picks a recovery host. Any of its plans will do. */
 export function emitTopLevelRecover(plan: Plan, templates: Templates): EmittedFile {
   const { text } = emitRecover(plan, templates);
-  const usage = text.slice(text.indexOf('# Situations:'), text.indexOf('\n\n'));
+  const usage = text.slice(text.indexOf('# On a terminal'), text.indexOf('\n\n'));
   const view = { usage, hasOnePlan: hasOnePlan(plan) };
   return toFile(renderStandalone(plan, templates, templates.recoverAny, { view }));
 }

@@ -1,3 +1,4 @@
+import { formatHostState } from '../../cluster/hosts.ts';
 import { assessQuorum, chooseRecoveryHost } from '../../cluster/quorum.ts';
 import type { Diagnostic } from '../../diagnostics/diagnostic.ts';
 import type { Path } from '../json.ts';
@@ -59,7 +60,7 @@ function checkRecoveryHostState(
       : `Name a host that is alive, such as ${alive[0]?.id}. If ${hostLabel(host)} is back, declare it "alive".`;
   return [
     report('INV032', path, {
-      what: `recovery host ${hostLabel(host)} is declared ${state}`,
+      what: `recovery host ${hostLabel(host)} is declared ${formatHostState(state)}`,
       why:
         state === 'replaced'
           ? 'A new machine has no data, but a server host that is alive still has its data.'

@@ -1,13 +1,14 @@
 # Fills OPTIONS from the command line. OPTION_SYNTAX has each flag with the placeholder of its value.
 parse_options() {
   local flag
+  local -A current_name_of=([--gone]='--replace' [--release]='--cancel-task') # earlier releases had these names
   while (($# > 0)); do
-    flag="$1"
+    flag="${current_name_of["${1:-none}"]:-$1}"
     if [[ "${flag}" == '--help' ]]; then
       sed -n '2,/^$/s/^# \{0,1\}//p' -- "${SELF}"
       exit 0
     elif ! is_one_of "${flag}" "${!OPTION_SYNTAX[@]}"; then
-      die 64 "unknown option ${flag}" "see bash ${SELF##*/} --help"
+      die 64 "unknown option $1" "see bash ${SELF##*/} --help"
     elif [[ -z "${OPTION_SYNTAX["${flag}"]}" ]]; then
       OPTIONS["${flag}"]='yes'
       shift

@@ -34,13 +34,31 @@ warn() {
   fi
 }
 
-# Succeeds under recover.sh, which closes the whole run with one summary. It collects that on descriptor 8.
+# Succeeds under recover.sh, which ends the whole run with one summary. It collects that on descriptor 8.
 is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
   local text="$1"
   if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
+
+# Succeeds if recover.sh asks the operator for options that are missing.
+is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
+
+# Has recover.sh ask for an option once this script has exited.
+request_option() {
+  local flag="$1" suggestion="$2"
+  add_to_summary "Request: ${flag} ${suggestion}"
+}
+
+# Exits without an error message if recover.sh can ask for the option that solves a problem.
+exit_to_ask() {
+  local problem="$1" flag="$2" suggestion="$3"
+  if ! is_interviewing || [[ -n "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi
+  info "${problem}"
+  request_option "${flag}" "${suggestion}"
+  exit 78
+}
 
 # Shows what recover.sh would say in its summary, unless it is there to say it.
 advise() {

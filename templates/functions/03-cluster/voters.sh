@@ -9,6 +9,6 @@ load_voters() {
 require_healthy_voters() {
   if ! poll_until "${DEADLINE_API}" 'every voting member' healthy probe_etcd_health "${VOTERS[@]}"; then
     die 75 "${LAST_STATE}" \
-      'start that host, then run this script again. Only if it is lost for good: bash recover.sh --gone HOST'
+      'start that host, then run this script again. Only if it is lost for good: bash recover.sh --replace HOST'
   fi
 }

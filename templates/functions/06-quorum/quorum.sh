@@ -96,7 +96,7 @@ require_no_leader() {
       "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
   elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
     die 78 "${host} has a leader: quorum is not lost" \
-      "start the hosts that are down, or replace a destroyed one with bash recover.sh --gone HOST. If ${host} was recovered, run the recover.sh of its bundle here"
+      "start the hosts that are down, or replace a destroyed one with bash recover.sh --replace HOST. If ${host} was recovered, run the recover.sh of its bundle here"
   elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
     die 75 "${host} accepts connections but does not answer, so it may have a leader" \
       "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
@@ -136,33 +136,43 @@ require_valid_fenced_option() {
 # Requires that the operator confirms that each unreachable server is off. Silence proves nothing.
 require_fencing() {
   local source="$1"
-  local unreachable host machine typed
+  local unreachable host
   local -a unconfirmed=()
   unreachable=$(get_servers_to_fence)
   for host in ${unreachable}; do
     if ! is_listed "${host}" "${OPTIONS[--fenced]:-}"; then unconfirmed+=("${host}"); fi
   done
   if ((${#unconfirmed[@]} == 0)); then return; fi
-  if is_dry_run; then
+  if is_dry_run && is_interviewing; then
+    request_option --fenced "${unconfirmed[*]}"
+    return
+  elif is_dry_run; then
     info "You will be asked to confirm that the unreachable servers are off, unless you add --fenced ${unreachable// /,}"
     return
   fi
 
-  warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
-  for host in "${unconfirmed[@]}"; do
-    machine="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
-    info "Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
-    read -r typed || true
-    if [[ "${typed}" != "${host}" ]]; then
-      die 78 "${host} is not confirmed as fenced" "power it off or isolate it, then add --fenced ${unreachable// /,}"
-    fi
-  done
+  confirm_fencing "${unconfirmed[*]}" "add --fenced ${unreachable// /,}"
 
   # The answer may have taken minutes.
   OPTIONS[--fenced]="${unreachable// /,}"
   log "Confirmed: --fenced ${OPTIONS[--fenced]}"
   require_quorum_lost "${source}"
   require_fencing "${source}"
+}
+
+# Has the operator type the name of each unconfirmed server, and exits on any other answer.
+confirm_fencing() {
+  local unconfirmed="$1" retry="$2"
+  local host machine typed
+  warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
+  for host in ${unconfirmed}; do
+    machine="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
+    info "Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
+    read -r typed || true
+    if [[ "${typed}" != "${host}" ]]; then
+      die 78 "${host} is not confirmed as fenced" "power it off or isolate it, then ${retry}"
+    fi
+  done
 }
 
 # Leaves out survivors that an earlier attempt has stopped: powering them off would take their databases down.

@@ -45,6 +45,7 @@ read_identity() {
 require_decoder() {
   local file="$1" decoder="$2"
   if [[ "${decoder}" == 'age' && -z "${OPTIONS[--identity]:-}" ]]; then
+    exit_to_ask "A key is needed: ${file} is encrypted" --identity -
     die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
   elif ! type -P "${decoder}" >/dev/null; then
     die 69 "${decoder} is not installed, and is needed to read ${file}" \

@@ -61,7 +61,7 @@ restart_hosts() {
   for host in "$@"; do
     set_marker "restarting.${host}" # so that an interrupted run resumes with this host, not with the next
     # Change: docker service update --force ... ${SERVICE_OF[host]} (restarts it, and removes its gate)
-    release_service "${SERVICE_OF["${host}"]}" --force
+    ungate_service "${SERVICE_OF["${host}"]}" --force
   done
   for host in "$@"; do
     wait_for_service "${SERVICE_OF["${host}"]}" "${DEADLINE_API}" "${host} to restart" \

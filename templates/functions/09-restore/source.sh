@@ -197,19 +197,21 @@ die_with_backups() {
   if database_revision=$(get_intact_database_revision); then
     info "Database file: revision ${database_revision}, intact: ${database}"
     revision="${backups%%$'\t'*}"
-    if [[ ! "${revision}" =~ ^[0-9]+$ ]] || ((database_revision >= revision)); then printf -v best '%q' "${database}"; fi
+    if [[ ! "${revision}" =~ ^[0-9]+$ ]] || ((database_revision >= revision)); then best="${database}"; fi
   fi
   while IFS=$'\t' read -r revision created path; do
     if [[ -z "${path}" ]]; then continue; fi
     age=$(get_age "${created}")
     info "Backup: revision ${revision}, age ${age}: ${path}"
-    if [[ -z "${best}" ]]; then printf -v best '%q' "${path}"; fi
+    if [[ -z "${best}" ]]; then best="${path}"; fi
   done <<<"${backups}"
   if [[ -n "${BACKUP_FILE:-}" ]]; then
     info "Backup: revision ${BACKUP_REVISION}, from the inventory: ${BACKUP_FILE}"
   fi
   info 'If another server has intact data, recover there instead: a backup loses every change made since it was taken'
-  die 78 "${problem}" "restore a backup: bash recover.sh --from ${best:-FILE}"
+  exit_to_ask "A backup is needed: ${problem}" --from "${best}"
+  printf -v best '%q' "${best:-FILE}"
+  die 78 "${problem}" "restore a backup: bash recover.sh --from ${best}"
 }
 
 # Prints the revision of this host's database file, or fails unless it is idle, consistent and of this cluster.

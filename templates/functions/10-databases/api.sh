@@ -181,9 +181,9 @@ require_valid_update() {
   fi
 }
 
-is_released() {
+is_cancelling() {
   local database="$1"
-  is_listed "${database}" "${OPTIONS[--release]:-}"
+  is_listed "${database}" "${OPTIONS['--cancel-task']:-}"
 }
 
 # Prints NODE, the number that pgBackRest gives the repository, whether this host has an instance of the node, and the

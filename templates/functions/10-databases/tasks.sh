@@ -16,7 +16,7 @@ run_api_task() {
     *' none') die 75 "no response to ${method} ${path}" 'run this script again' ;;
     *' 409')
       die 75 "${method} ${path} conflicts with an operation in progress: $(<"${response_file}")" \
-        'run this script again when it has finished. If it is waiting for a lost host, add --release DATABASE'
+        'run this script again when it has finished. If it is waiting for a lost host, add --cancel-task DATABASE'
       ;;
     *) die 1 "${method} ${path} returned ${status}: $(<"${response_file}")" 'fix the cause, then run this script again' ;;
   esac
@@ -28,7 +28,7 @@ run_api_task() {
 wait_for_task() {
   local subject="$1" path="$2" database="${3:-}" watcher="${4:-true}"
   local period remedy="cancel it with GET ${path}/cancel"
-  if [[ -n "${database}" ]] && ! is_released "${database}"; then remedy="add --release ${database}"; fi
+  if [[ -n "${database}" ]] && ! is_cancelling "${database}"; then remedy="add --cancel-task ${database}"; fi
   if ! follow_task "${subject}" "${path}" "${database}" "${watcher}"; then
     die 75 "timed out waiting for ${subject}: ${LAST_STATE}" \
       "run this script again to keep waiting. If GET ${path}/log shows that it is stuck, ${remedy}"

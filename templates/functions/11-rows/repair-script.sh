@@ -39,27 +39,13 @@ is_comparison_requested() {
 
 may_read_rows() { [[ -z "${OPTIONS['--skip-rows']:-}" ]]; }
 
-# Runs the repair script for a database, with this script's options and lock, and returns its exit status. It runs in the
-# background because bash handles Ctrl-C at once only during `wait`.
+# Runs the repair script for a database with this script's options, and returns its exit status.
 run_repair_script() {
   local database="$1" arguments=("${@:2}")
-  local script="${SELF%/*}/${REPAIR_SCRIPT}" pid_file="${SCRATCH%%/databases/*}/repair-script.${database}" status=0
+  local script="${SELF%/*}/${REPAIR_SCRIPT}"
   local -a options
   if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
   mapfile -t options < <(list_given_options --address --moved --incident --verbose --approve --source-of-truth \
     --compare --compare-for --no-repair --rebuild --ask)
-  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" --database "${database}" "${arguments[@]}" "${options[@]}" </dev/null >&3 &
-  echo "$!" >"${pid_file}"
-  wait "$!" || status=$?
-  rm -f -- "${pid_file}"
-  return "${status}"
-}
-
-# An exit hook. Nothing may be written after this script has exited, so it waits for them to stop their work on the server.
-stop_repair_scripts() {
-  local pid_file pid
-  for pid_file in "${SCRATCH}"/repair-script.*; do
-    if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
-    timeout "${DEADLINE_FRESH}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
-  done
+  run_child_script "repair.${database}" "${script}" --database "${database}" "${arguments[@]}" "${options[@]}"
 }

@@ -32,7 +32,7 @@ else
   "WARNING: \(.scope) stays read-only until \(.missing | names) is back, because it may have newer commits",
   "  Start it, and run bash recover.sh on its host",
   (.missing | map(select(.host != $recovery_host)) | select(. != [])
-    | "  If its disk is lost for good, run on \($recovery_host): bash recover.sh --gone \(hosts)"),
+    | "  If its disk is lost for good, run on \($recovery_host): bash recover.sh --replace \(hosts)"),
   (select(.missing != .silent or .answered != [])
     | "  To promote without it: bash recover.sh --promote \(.database)", "  \(.missing | describe_loss)")
 end

@@ -15,9 +15,9 @@ def is_synchronous: $node.synchronous == null or IN(.id; $node.synchronous[]);
   as $is_failover
 | (. - $answered) as $silent
 | ($silent | map(select(.is_expected and $chosen == null))) as $starting
-| ($silent | map(select(.is_expected or $is_forced or IN(.host; $gone / "," | .[]) | not))) as $absent
+| ($silent | map(select(.is_expected or $is_forced or IN(.host; $destroyed / "," | .[]) | not))) as $absent
 | $node + {$answered, $silent, $chosen}
-+ if all(.[]; .state == null and (.is_expected | not) and IN(.host; $gone / "," | .[])) then {outcome: "lost"}
++ if all(.[]; .state == null and (.is_expected | not) and IN(.host; $destroyed / "," | .[])) then {outcome: "lost"}
   elif $node.is_paused and all($answered[]; .state.is_primary | not) and all($starting[]; .is_registered) then
     {outcome: "paused"}
   elif any($absent[]; is_fenced | not) then {outcome: "absent", missing: $absent}

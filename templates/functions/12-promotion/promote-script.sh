@@ -17,13 +17,14 @@ list_promotion_keys() {
   read_etcd get --prefix --keys-only plan-recovery/ | sed -nE '/^plan-recovery\/(holds|quarantine|promotions)\//p'
 }
 
-# Runs it with this script's options and lock, and exits if it fails.
+# Runs it with this script's options, and exits if it fails.
 run_promote_script() {
   local arguments=("$@")
   local script="${SELF%/*}/${PROMOTE_SCRIPT}" status=0
   local -a options
   if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
   mapfile -t options < <(list_given_options --address --moved --incident --verbose --also)
-  PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" "${options[@]}" </dev/null >&3 || status=$?
+  EXIT_HOOKS+=(stop_child_scripts)
+  run_child_script promote "${script}" "${arguments[@]}" "${options[@]}" || status=$?
   if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`
 }

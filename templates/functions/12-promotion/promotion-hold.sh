@@ -23,12 +23,12 @@ hold_promotions() {
   done <<<"${nodes}"
 }
 
-is_restored_data_current() { [[ "${CHECKPOINT[current]:-}" == 'yes' ]] && ! is_from_backup; }
+is_restored_data_current() { [[ "${PREFLIGHT[current]:-}" == 'yes' ]] && ! is_from_backup; }
 
 get_fenced_servers() {
   local host
   for host in "${OTHER_SERVERS[@]}"; do
-    if ! is_listed "${host}" "${CHECKPOINT[survivors]}"; then echo "${host}"; fi
+    if ! is_listed "${host}" "${PREFLIGHT[survivors]}"; then echo "${host}"; fi
   done | paste -sd ','
 }
 
@@ -46,7 +46,7 @@ is_held() {
   jq -e --arg name "${name}" '.leader == $name' <<<"${node}" >/dev/null
 }
 
-# Holds a node. Its release need not wait for the fenced hosts that are named, as in an ordinary failover.
+# Holds a node. Its promotion need not wait for the fenced hosts that are named, as in an ordinary failover.
 hold_node() {
   local node="$1" fenced_hosts="$2"
   local scope record name

@@ -1,16 +1,16 @@
 # Ends a promotion hold by making the most advanced instance the primary.
 
-# Readmits this host's instances, and releases every hold that can be released now. Explains the others.
-release_promotion_holds() {
+# Readmits this host's instances, and lifts every hold that can be lifted now. Explains the others.
+lift_promotion_holds() {
   HELD_NODES=()
   # Rarely: a rollback has stopped instances
   resume_stopped_instances
   readmit_instances
-  release_holds
+  lift_holds
   finish_promotions
 }
 
-release_holds() {
+lift_holds() {
   local scopes scope verdict outcome deadline
   scopes=$(list_recorded_holds)
   if [[ -z "${scopes}" ]]; then return 0; fi
@@ -37,7 +37,7 @@ list_promotion_work() {
 }
 
 # Prints the held node with one of these outcomes:
-#   released     it is no longer held, or no longer exists
+#   lifted       it is no longer held, or no longer exists
 #   lost         the disks of all its instances are lost for good
 #   paused       its Patroni is in maintenance mode
 #   starting     the instances in `missing` should answer soon
@@ -49,7 +49,7 @@ assess_hold() {
   local node verdict
   node=$(get_held_node "${scope}" | jq -c 'select(.instances != [])')
   if [[ -z "${node}" ]]; then
-    echo '{"outcome":"released"}'
+    echo '{"outcome":"lifted"}'
     return
   fi
   verdict=$(survey_instances "${node}" | find_missing_instances "${node}")
@@ -76,7 +76,7 @@ survey_instances() {
 
 find_missing_instances() {
   local node="$1"
-  jq_find_missing_instances -sc --argjson node "${node}" --arg gone "${GONE_HOSTS},${OPTIONS[--also]:-}" \
+  jq_find_missing_instances -sc --argjson node "${node}" --arg destroyed "${DESTROYED_HOSTS},${OPTIONS[--also]:-}" \
     --arg named "${OPTIONS[--promote]:-}"
 }
 
@@ -105,7 +105,7 @@ list_instances_ahead_of() {
 
 settle_hold() {
   local scope="$1" outcome="$2" verdict="$3"
-  if [[ "${outcome}" == 'released' ]]; then
+  if [[ "${outcome}" == 'lifted' ]]; then
     drop_hold "${scope}"
     return
   fi

@@ -17,9 +17,7 @@ correct_slots() {
   local database="$1" nodes="$2"
   local directory peers sql
   directory=$(get_database_directory "${database}")
-  if [[ -z "${nodes}" ]] || jq -e '.spec.database_name | test("^[a-z0-9_]{1,16}$")' "${directory}/database.json" >/dev/null; then
-    return 0
-  fi
+  if [[ -z "${nodes}" ]] || ! jq_has_respelled_name -e "${directory}/database.json" >/dev/null; then return 0; fi
   peers=$(jq -Rsc '[scan("[^,\n]+")]' <<<"${nodes}")
   sql=$(sql_correct_slots peers="${peers}")
   # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a new node's slots the names that Spock asks for)

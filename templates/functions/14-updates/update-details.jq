@@ -4,7 +4,7 @@ include "closing-rule";
 include "slot-names";
 
 def describe_update($request; $query):
-  [(select(.is_released) | "! First cancels its running tasks, and marks it as failed in etcd, as --release asks"),
+  [(select(.is_cancelling) | "! First cancels its running tasks, and marks it as failed in etcd, as --cancel-task asks"),
     "POST \(.api)/v1/databases/\(.id)\($query), which leaves it with: " + ([$request.spec
       | (.nodes[] | "\(.name) on \(.host_ids | join(" and "))" + if has_closing_rule then " (closed)" else "" end),
         (.services[]? | "service \(.service_id) on \(.host_ids | join(" and "))")] | join(", "))];

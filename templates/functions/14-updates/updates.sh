@@ -14,10 +14,10 @@ attempt_update() {
   directory=$(get_database_directory "${database}")
   task=$(find_update_to_resume "${database}" "${kind}")
   if [[ -z "${task}" ]]; then
-    if ! is_released "${database}"; then require_no_hold "${database}" "${directory}/${kind}.json"; fi
+    if ! is_cancelling "${database}"; then require_no_hold "${database}" "${directory}/${kind}.json"; fi
     require_unchanged_spec "${database}"
-    # Rarely: --release is given
-    if is_released "${database}"; then release_database "${database}"; fi
+    # Rarely: --cancel-task is given
+    if is_cancelling "${database}"; then cancel_stuck_tasks "${database}"; fi
     # Rarely: the last update was cancelled
     save_cancelled_work "${database}"
     note_update "${database}" "${kind}"
@@ -60,21 +60,21 @@ require_unchanged_spec() {
 # This comes before the request, whose response may never arrive. Task ids sort by time.
 note_update() {
   local database="$1" kind="$2"
-  local latest released=false
+  local latest cancelling=false
   latest=$(get_database_tasks "${database}" | jq -r 'map(.task_id) | max // ""') || die_unreadable "${database}"
-  if is_released "${database}"; then released=true; fi
+  if is_cancelling "${database}"; then cancelling=true; fi
   # shellcheck disable=SC2016  # jq variables
-  edit_removal_record "${database}" --arg kind "${kind}" --arg after "${latest}" --argjson released "${released}" \
-    '.update = {$kind, $after, $released}'
+  edit_removal_record "${database}" --arg kind "${kind}" --arg after "${latest}" --argjson cancelling "${cancelling}" \
+    '.update = {$kind, $after, released: $cancelling}'
 }
 
 # Prints the note on the last update that these scripts sent, with its task and one of these outcomes, or nothing:
 #   running, completed   it only needs to be waited for
-#   failed               this includes one that --release gives up, unless --release itself sent it
+#   failed               this includes one that --cancel-task gives up, unless --cancel-task itself sent it
 #   superseded           it failed, and somebody else has updated the database since
 get_noted_update() {
   local database="$1"
-  local directory note updates task is_superseded released=false
+  local directory note updates task is_superseded cancelling=false
   directory=$(get_database_directory "${database}")
   note=$(jq -c '.update // empty' "${directory}/record.json")
   if [[ -z "${note}" ]]; then return 0; fi
@@ -82,11 +82,11 @@ get_noted_update() {
     | jq -c --argjson note "${note}" 'map(select(.type == "update" and .task_id > $note.after))') || return
   task=$(jq -r --argjson note "${note}" '$note.task // .[0].task_id // empty' <<<"${updates}")
   if [[ -z "${task}" ]]; then return 0; fi
-  if is_released "${database}"; then released=true; fi
+  if is_cancelling "${database}"; then cancelling=true; fi
   is_superseded=$(jq 'any(.status == "completed")' <<<"${updates}")
   api_get "/v1/databases/${database}/tasks/${task}" \
     | jq_judge_update -nc --argjson note "${note}" --arg task "${task}" \
-      --argjson is_superseded "${is_superseded}" --argjson released "${released}"
+      --argjson is_superseded "${is_superseded}" --argjson cancelling "${cancelling}"
 }
 
 # Prints the task of an earlier run that sent the same request, unless it has failed. The API stores a spec at once.
@@ -101,7 +101,7 @@ find_update_to_resume() {
 
 # An operation that waits for a lost host would resume on its replacement, so it is cancelled. It cannot finish
 # cancelling without that host either, but a database that is marked as failed accepts a new operation.
-release_database() {
+cancel_stuck_tasks() {
   local database="$1"
   local tasks task
   tasks=$(get_database_tasks "${database}" | jq -r '.[] | select(.status | IN("pending", "running")).task_id') \

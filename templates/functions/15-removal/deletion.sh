@@ -42,7 +42,7 @@ require_consent_to_delete() {
   done
   if [[ -z "${unconfirmed}" ]]; then return 0; fi
   choices="${restorable:+ --restore-database ${restorable}}${lost:+ --delete-database ${lost}}"
-  die 78 "every node of ${unconfirmed} is on a host that is gone, or has no data on ${HOST}" \
+  die 78 "every node of ${unconfirmed} is on a destroyed host, or has no data on ${HOST}" \
     "bring one of those hosts back, or mount the missing disk, if you can. Otherwise add${choices}"
 }
 

@@ -134,7 +134,7 @@ plan_removal() {
   fi
   rebuilt=$(get_node_to_rebuild "${database}")
   jq_observe_removal -c --arg id "${database}" --arg api "${RECOVERY_API}" --arg hosts "${hosts}" \
-    --arg rebuilt "${rebuilt}" --arg released "${OPTIONS[--release]:-}" \
+    --arg rebuilt "${rebuilt}" --arg cancelling "${OPTIONS['--cancel-task']:-}" \
     --arg accepted "${OPTIONS['--accept-divergence']:-}" "${directory}/request.json" \
     | jq_plan_removal -c >"${directory}/removal-plan.json"
   read_removal "${database}" .request >"${directory}/removal.json"
@@ -191,11 +191,11 @@ wait_for_primaries() {
   local directory state primaries hosts
   directory=$(get_database_directory "${database}")
   state=$(jq -r .state "${directory}/database.json")
-  if ! is_one_of "${state}" available degraded || is_released "${database}"; then return 0; fi
+  if ! is_one_of "${state}" available degraded || is_cancelling "${database}"; then return 0; fi
   primaries=$(probe_primaries "${database}" "${directory}/removal.json")
   if [[ "${primaries}" == 'ready' ]]; then return 0; fi
   require_no_hold "${database}" "${directory}/removal.json" # waiting would not end it
-  if ! poll_until "${DEADLINE_API}" "the remaining nodes of ${database} (--release ${database} skips this)" ready \
+  if ! poll_until "${DEADLINE_API}" "the remaining nodes of ${database} (--cancel-task ${database} skips this)" ready \
     probe_primaries "${database}" "${directory}/removal.json"; then
     hosts=$(get_removed_hosts "${database}")
     die 75 "timed out after ${DEADLINE_API} s waiting for the remaining nodes of ${database}: ${LAST_STATE}" \
@@ -264,15 +264,15 @@ describe_removal() {
 
 remove_database_hosts() {
   local database="$1"
-  local directory hosts actions action
+  local directory removed lost actions action
   directory=$(get_database_directory "${database}")
   if [[ ! -e "${directory}/progress.json" ]]; then
     wait_for_primaries "${database}"
     require_comparable_survivors "${database}"
   fi
-  hosts=$(get_removed_hosts "${database}")
-  hosts=$(select_lost_hosts "${hosts}")
-  require_hosts_down "${hosts}"
+  removed=$(get_removed_hosts "${database}")
+  lost=$(select_lost_hosts "${removed}")
+  require_hosts_down "${lost}"
   # Rarely: a host has moved
   repoint_subscriptions "${database}"
   actions=$(read_removal "${database}" '.actions[].action')

@@ -200,7 +200,7 @@ open_nodes() {
   nodes=$(read_action '.nodes | join(", ")')
   hosts=$(read_action '.hosts[]')
   save_request "${database}" opening
-  require_valid_update "${database}" "${SCRATCH}/opening.json" '' 'run recover.sh --gone'
+  require_valid_update "${database}" "${SCRATCH}/opening.json" '' 'run recover.sh --replace'
   if [[ -n "${nodes}" ]]; then info "Opening node ${nodes} of database ${database} to clients"; fi
   if [[ -n "${hosts}" ]]; then info "Adding the replicas and services of database ${database}"; fi
   save_record "${database}" record_before

@@ -26,9 +26,9 @@ complete_node() {
   if [[ "${LAST_STATE}" != 'ready' ]]; then wait_for_table_copies "${database}" "${node}"; fi
   mark_as_rebuilt "${database}" "${node}"
   restore_settings_and_grants "${database}" "${node}"
-  close_gaps "${database}" "${node}" extension,set,table
+  fill_gaps "${database}" "${node}" extension,set,table
   copy_own_sets "${database}" "${node}"
-  close_gaps "${database}" "${node}" subscription
+  fill_gaps "${database}" "${node}" subscription
   restore_sequences "${database}" "${node}"
   refresh_views "${database}" "${node}"
   report_uncopied_data "${database}" "${node}"
@@ -70,7 +70,7 @@ mark_as_rebuilt() {
 }
 
 # Closes the gaps of these kinds that concern a node and need no decision. One that stays open fails verification.
-close_gaps() {
+fill_gaps() {
   local database="$1" node="$2" kinds="$3"
   local batches target sql
   batches=$(jq_find_gaps -c "${SCRATCH}/profiles-${node}.json" \
@@ -115,7 +115,7 @@ copy_own_sets() {
   if jq -e '.profiles[.rebuilt].subscriptions | all(.is_enabled)' "${SCRATCH}/profiles-${node}.json" >/dev/null; then
     return 0
   fi
-  close_gaps "${database}" "${node}" subscription
+  fill_gaps "${database}" "${node}" subscription
   sql=$(sql_enable_subscriptions)
   # Change: psql SELECT spock.sub_enable(...) (on the rebuilt node)
   change_node "${database}" "${node}" "${node}" "${sql}"
@@ -197,7 +197,7 @@ refresh_views() {
     return 0
   fi
   info "Refreshing the materialized views of ${node} in database ${database}"
-  query_seconds="${DEADLINE_TRANSFER}" close_gaps "${database}" "${node}" view
+  query_seconds="${DEADLINE_TRANSFER}" fill_gaps "${database}" "${node}" view
 }
 
 # Says what no other node could give to a copy.

@@ -17,13 +17,13 @@ plan_lost_instance_removals() {
     elif [[ -z "${lost}" ]]; then
       rebuilt=$(get_node_to_rebuild "${database}")
       if [[ -z "${rebuilt}" ]]; then continue; fi
-      plan_removal "${database}" '' 'run recover.sh --gone'
+      plan_removal "${database}" '' 'run recover.sh --replace'
       REMOVALS+=("${database}")
     elif jq -e --arg host "${HOST}" 'all(.instances[]; .host_id == $host or .state == "stopped")' \
       "${directory}/database.json" >/dev/null; then
       warn "skipping database ${database}: no other host has a running instance to copy from"
     else
-      plan_removal "${database}" "${HOST}" 'run recover.sh --gone'
+      plan_removal "${database}" "${HOST}" 'run recover.sh --replace'
       wait_for_primaries "${database}"
       REMOVALS+=("${database}")
     fi
@@ -38,11 +38,11 @@ plan_lost_instance_removals() {
 # whose addition an earlier run has not finished.
 plan_additions() {
   local candidates="$1"
-  local hosts database actions
-  hosts=$(observe_hosts "${candidates}")
+  local observation database actions
+  observation=$(observe_hosts "${candidates}")
   for database in "${DATABASES[@]}"; do
     if is_one_of "${database}" "${RESTORATIONS[@]}"; then continue; fi
-    plan_addition "${database}" "${hosts}"
+    plan_addition "${database}" "${observation}"
     actions=$(read_plan "${database}" '.actions[].action')
     if [[ -n "${actions}" ]]; then ADDITIONS+=("${database}"); fi
   done
@@ -63,13 +63,13 @@ observe_hosts() {
 }
 
 plan_addition() {
-  local database="$1" hosts="$2"
+  local database="$1" observation="$2"
   local directory update removal='null' known awaited
   directory=$(get_database_directory "${database}")
   update=$(get_noted_update "${database}") || die_unreadable "${database}"
   if [[ -e "${directory}/removal-plan.json" ]]; then removal=$(read_removal "${database}" .); fi
   known=$(jq -sc '.[0] + {removal: .[1], update: (.[2] // .[3].update), last_transition: 0}' - \
-    "${directory}/record.json" <<<"${hosts} ${removal} ${update:-null}")
+    "${directory}/record.json" <<<"${observation} ${removal} ${update:-null}")
   observe_addition "${database}" "${known}"
   plan_actions "${database}"
   awaited=$(read_plan "${database}" '.awaited_hosts | join(", ")')
@@ -92,7 +92,7 @@ observe_addition() {
   local database="$1" known="$2"
   local directory
   directory=$(get_database_directory "${database}")
-  jq_observe_addition -nc --arg released "${OPTIONS[--release]:-}" --arg skipped "${OPTIONS['--skip-verification']:-}" \
+  jq_observe_addition -nc --arg cancelling "${OPTIONS['--cancel-task']:-}" --arg skipped "${OPTIONS['--skip-verification']:-}" \
     - "${directory}"/{request,database,record}.json <<<"${known}" >"${directory}/observation.json"
 }
 
@@ -129,7 +129,7 @@ require_possible_addition() {
   directory=$(get_database_directory "${database}")
   save_request "${database}" addition
   if [[ ! -s "${directory}/addition.json" ]]; then return 0; fi
-  require_valid_update "${database}" "${directory}/addition.json" '' 'run recover.sh --gone'
+  require_valid_update "${database}" "${directory}/addition.json" '' 'run recover.sh --replace'
   if ! has_nodes_to_copy "${database}"; then return 0; fi
   require_source_node "${database}" "${directory}/addition.json"
   require_copyable_database "${database}" "${directory}/addition.json" 'To go on with other databases, name them with --database'

@@ -85,12 +85,12 @@ describe_restoration() {
 
 restore_from_repository() {
   local database="$1"
-  local directory task hosts
+  local directory task observation
   directory=$(get_database_directory "${database}")
   if is_created_by_others "${database}"; then
     info "Database ${database} has been created by somebody else, and is left as it is"
     show_closed_nodes "${database}" ''
-    close_restoration "${database}"
+    end_restoration "${database}"
     return
   fi
   task=$(find_restoration_to_resume "${database}")
@@ -99,24 +99,35 @@ restore_from_repository() {
   load_database "${database}"
   report_restore_point "${database}"
   report_dropped_repositories "${database}"
-  hosts=$(observe_hosts "${REGISTERED_HOSTS}")
-  open_restored_node "${database}" "${hosts}"
-  record_missing_hosts "${database}" "${hosts}"
-  close_restoration "${database}"
-  plan_addition "${database}" "${hosts}"
+  observation=$(observe_hosts "${REGISTERED_HOSTS}")
+  open_restored_node "${database}" "${observation}"
+  record_missing_hosts "${database}" "${observation}"
+  end_restoration "${database}"
+  plan_addition "${database}" "${observation}"
+  show_remaining_plan "${database}"
   extend_database "${database}"
+}
+
+# The dry run could not show this plan, because it depends on the restored database.
+show_remaining_plan() {
+  local database="$1"
+  local actions plan line
+  actions=$(read_plan "${database}" '.actions[].action')
+  if [[ -z "${actions}" ]]; then return 0; fi
+  plan=$(describe_addition "${database}")
+  while IFS= read -r line; do info "${line}"; done <<<"${plan}"
 }
 
 # This has an update of its own, so that applications need not wait until the other nodes have been copied.
 open_restored_node() {
-  local database="$1" hosts="$2"
+  local database="$1" observation="$2"
   local node known
   node=$(jq -r '.spec.nodes[0].name' "${SCRATCH}/request.json")
   # Completing a node restarts sequences, which clients may be using once its opening has been sent.
   if ! jq -e '.update.kind == "opening"' "${SCRATCH}/record.json" >/dev/null; then
     complete_nodes "${database}" "${node}"
   fi
-  known=$(jq -c '.is_restoring = true' <<<"${hosts}")
+  known=$(jq -c '.is_restoring = true' <<<"${observation}")
   plan_addition "${database}" "${known}"
   extend_database "${database}"
   show_closed_nodes "${database}" '' # an older Control Plane ignores the rule, so there was nothing to open
@@ -186,7 +197,7 @@ is_created_by_others() {
     "${directory}"/{order,database}.json >/dev/null
 }
 
-close_restoration() {
+end_restoration() {
   local database="$1"
   # Change: etcdctl del plan-recovery/restore/${database}
   run etcdctl_timed del "plan-recovery/restore/${database}"
@@ -260,11 +271,11 @@ report_restore_point() {
 
 # From here on, the other hosts are added like any that were removed. So is this one, if it had other nodes or services.
 record_missing_hosts() {
-  local database="$1" hosts="$2"
+  local database="$1" observation="$2"
   local directory
   directory=$(get_database_directory "${database}")
   jq_list_missing_hosts -nc "${directory}"/{order,request}.json >"${SCRATCH}/missing.json"
   # shellcheck disable=SC2016  # jq variables
-  edit_removal_record "${database}" --slurpfile missing "${SCRATCH}/missing.json" --argjson hosts "${hosts}" \
+  edit_removal_record "${database}" --slurpfile missing "${SCRATCH}/missing.json" --argjson hosts "${observation}" \
     '. + $missing[0] | .voters = $hosts.voters | .moved = $hosts.moves'
 }

@@ -1,20 +1,24 @@
 # The rehearsal's check of the databases. It only warns, because the Control Plane can be recovered regardless.
 
-# Sets UNREBUILDABLE to the databases that could not get a lost node back, and records the figures for watch.sh.
+# Sets UNREBUILDABLE to the databases that could not get a lost node back, and DOUBTFUL to those that might not.
+# Records the figures for watch.sh.
 check_rebuilds() {
   local key database result figures=''
-  UNREBUILDABLE=''
+  UNREBUILDABLE='' DOUBTFUL=''
   HOST_ENTRIES=$(get_host_entries) || HOST_ENTRIES='[]'
   for key in ${LIVE_KEYS}; do
     if [[ "${key}" != /databases/* ]]; then continue; fi
     database="${key##*/}"
     if ! result=$(get_obstacles_of_any_loss "${database}"); then
       warn "could not check whether a node of database ${database} could be rebuilt"
+      DOUBTFUL+="${DOUBTFUL:+, }${database}"
       continue
     fi
     warn_of_obstacles "${database}" <<<"${result}"
     if jq -e 'any(.obstacles[]; .is_blocking)' <<<"${result}" >/dev/null; then
       UNREBUILDABLE+="${UNREBUILDABLE:+, }${database}"
+    elif jq -e '.obstacles[0]' <<<"${result}" >/dev/null; then
+      DOUBTFUL+="${DOUBTFUL:+, }${database}"
     elif jq -e '.needs[0]' <<<"${result}" >/dev/null; then
       info "Database ${database} can be rebuilt on a host with $(jq -r '.needs | join(", ")' <<<"${result}")"
     fi

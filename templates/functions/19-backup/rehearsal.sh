@@ -134,6 +134,10 @@ finish_rehearsal() {
     warn "a lost node of ${UNREBUILDABLE} could NOT be rebuilt: see the warnings above"
     subject='Its Control Plane'
   fi
+  if [[ -n "${DOUBTFUL}" ]]; then
+    warn "it is not certain that a lost node of ${DOUBTFUL} could be rebuilt: see the warnings above"
+    subject='Its Control Plane'
+  fi
   info "${subject} could be recovered today: phases 2 and 3 would take ${RESTORE_SECONDS} s, and ${loss}"
   needs=$(get_recorded '[.image, (.tools | to_entries[] | select(.value != "") | "\(.key) \(.value)")] - [null] | join(", ")')
   if [[ -n "${needs}" ]]; then info "Besides the bundle and the archive, a new machine needs: ${needs}"; fi

@@ -126,6 +126,13 @@ describe('valid inventories', () => {
     ]);
   });
 
+  test('"retired" and its former name "gone" are the same state', () => {
+    const text = read('four-servers-two-lost.json');
+    const hosts = (source: string) => accepted(parseInventory(source, 'x')).hosts;
+    expect(text).toContain('"gone"');
+    expect(hosts(text.replace('"gone"', '"retired"'))).toEqual(hosts(text));
+  });
+
   test('source positions remain available after parsing', () => {
     const parsed = parseInventory(read('minimal.json'), 'minimal.json');
     if (!parsed.ok) throw new Error('refused');

@@ -16,7 +16,7 @@ export const sevenServers: Scenario = {
     await lose(stage, prepared.cluster, ['host-4', 'host-5', 'host-6', 'host-7']);
     const outcome = await recover(stage, prepared, { bundle, story: { recover: true } });
     const removal = outcome.operator.history.find(({ output }) =>
-      /Fix: .*(remove-host|--gone)/u.test(output),
+      /Fix: .*(remove-host|--replace)/u.test(output),
     );
     if (removal !== undefined) throw new Error(`a removal was advised:\n${removal.output}`);
     return { ...outcome, proofs: ['no removal was advised', ...outcome.proofs] };

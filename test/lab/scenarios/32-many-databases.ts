@@ -47,7 +47,7 @@ async function timeReplacement(stage: Stage, operator: Operator, count: number):
     return records?.some(({ status }) => status.state === 'unreachable') || null;
   });
 
-  const removal = await runRecover(operator, 'host-1', ['--gone', 'host-3'], [0]);
+  const removal = await runRecover(operator, 'host-1', ['--replace', 'host-3'], [0]);
   await handOverToken(cluster, 'host-1', 'host-3', 'manager');
   await runRecover(operator, 'host-3', ['--swarm-token-file', tokenFile], [0]);
   const addition = await runRecover(

@@ -33,7 +33,7 @@ export type Habits = {
 
 /** The options that the operator adds when an error or the final table suggests them. */
 const acceptedOption =
-  /--(?:accept-divergence|restore-database|release|promote) [a-z][\w,-]*\w|--writes-paused|--rebuild [\w-]+=n\d/gu;
+  /--(?:accept-divergence|restore-database|cancel-task|promote) [a-z][\w,-]*\w|--writes-paused|--rebuild [\w-]+=n\d/gu;
 
 /** Runs recover.sh wherever it says, and brings back the hosts that it asks for, until it has finished. Returns all output. */
 export async function followAdvice(

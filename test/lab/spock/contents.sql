@@ -12,7 +12,7 @@ SELECT format(
     FROM (SELECT ('x' || left(md5(t::text), 15))::bit(60)::bigint, %2$s, %4$s FROM %1$s AS t OFFSET 0) AS r (digest, is_replicated, note),
       starts_with(note, 'probe ') AS is_probe$$,
   oid::regclass, CASE relname WHEN 'sessions' THEN 'false' WHEN 'contacts' THEN 'shared' ELSE 'true' END, :'note',
-  CASE WHEN relname IN ('writes', 'documents') THEN $$''$$ ELSE 'note' END)
+  CASE WHEN relname ~ '^(writes$|documents$|pgbench_)' THEN $$''$$ ELSE 'note' END)
 FROM pg_class
 WHERE relkind = 'r'
-  AND relnamespace IN (SELECT oid FROM pg_namespace WHERE nspname IN ('public', 'shop', 'Back Office')) \gexec
+  AND relnamespace IN (SELECT oid FROM pg_namespace WHERE nspname IN ('public', 'shop', 'Back Office') OR nspname ~ '^pgbench_') \gexec

@@ -82,12 +82,20 @@ export function buildPsqlCommand(
   node: DatabaseNode,
   session: 'read-write' | 'any' = 'read-write',
 ): readonly string[] {
+  return ['psql', '-XqAt', '--dbname', formatConnection(cluster, node, session)];
+}
+
+export function formatConnection(
+  cluster: Cluster,
+  node: DatabaseNode,
+  session: 'read-write' | 'any' = 'read-write',
+): string {
   const addresses = node.host_ids.map((id) => hostOf(cluster, id).machine.address);
   const settings = [
     `host=${addresses.join(',')} port=${node.port} target_session_attrs=${session} sslmode=disable`,
     'connect_timeout=2 tcp_user_timeout=3000 keepalives_idle=2 keepalives_interval=1',
   ];
-  return ['psql', '-XqAt', '--dbname', settings.join(' ')];
+  return settings.join(' ');
 }
 
 /** Runs SQL on the node's primary, waiting for one if necessary, and returns the rows. */

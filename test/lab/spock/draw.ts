@@ -1,6 +1,7 @@
 // Turns names on the command line, or a seed, into a series of incidents.
 
 import { createHash } from 'node:crypto';
+import { recipeSurvivor } from './recipe.ts';
 import { basicShapes, type ShapeName, shapes, variations } from './shapes.ts';
 
 export type Draw = {
@@ -11,6 +12,9 @@ export type Draw = {
   readonly hasBackup: boolean;
   /** Whether n3 has had rows of its own since before the loss. */
   readonly hasDrift: boolean;
+  readonly hasPgbench: boolean;
+  /** Whether the operator follows the manual on a terminal, instead of the printed advice. */
+  readonly followsRecipe: boolean;
   /** The hosts in the order in which they are considered as the survivor. */
   readonly survivors: readonly string[];
 };
@@ -26,17 +30,22 @@ function shuffle<T>(items: readonly T[], key: string): readonly [T, ...T[]] {
   return ranked.sort((a, b) => a.rank.localeCompare(b.rank)).map(({ item }) => item) as [T, ...T[]];
 }
 
-/** Parses `SHAPE[:idle][:no-backup][:drift][:HOST]`. Without a host, `key` chooses the survivor. */
+/** Parses `SHAPE[:idle][:no-backup][:drift][:pgbench][:recipe][:HOST]`. Without a host, `key` chooses the survivor. */
 export function parseDraw(text: string, key: string): Draw {
   const [name, ...words] = text.split(':');
   const shape = [...shapeNames, 'finish' as const].find((one) => one === name);
   if (
     shape === undefined ||
-    words.some((word) => !['idle', 'no-backup', 'drift', ...hosts].includes(word))
+    words.some(
+      (word) => !['idle', 'no-backup', 'drift', 'pgbench', 'recipe', ...hosts].includes(word),
+    )
   ) {
     throw new Error(`no incident ${text}`);
   }
-  const named = words.filter((word) => hosts.includes(word));
+  const followsRecipe = words.includes('recipe');
+  if (followsRecipe && (shape === 'finish' || shapes[shape].recipe === undefined))
+    throw new Error(`the lab follows no recipe for ${shape}`);
+  const named = followsRecipe ? [recipeSurvivor] : words.filter((word) => hosts.includes(word));
   const isDestroyed = ['destroyed', ...variations].includes(shape);
   const usual = isDestroyed ? ['host-2'] : shuffle(hosts, key);
   return {
@@ -44,6 +53,8 @@ export function parseDraw(text: string, key: string): Draw {
     isIdle: words.includes('idle'),
     hasBackup: !words.includes('no-backup'),
     hasDrift: words.includes('drift'),
+    hasPgbench: words.includes('pgbench'),
+    followsRecipe,
     survivors: named.length > 0 ? named : usual,
   };
 }
@@ -60,12 +71,22 @@ export function drawAtRandom(key: string): Draw {
     isIdle: shuffle([true, false], `${key} load`)[0],
     hasBackup: shuffle([true, true, true, false], `${key} backup`)[0],
     hasDrift: false,
+    hasPgbench: false,
+    followsRecipe: false,
     survivors: shuffle(hosts, key),
   };
 }
 
 /** The name that {@link parseDraw} accepts for the same incident. */
-export const nameDraw = ({ shape, isIdle, hasBackup, hasDrift }: Draw, survivor?: string): string =>
-  [shape, isIdle && 'idle', !hasBackup && 'no-backup', hasDrift && 'drift', survivor]
-    .filter(Boolean)
-    .join(':');
+export function nameDraw(draw: Draw, survivor?: string): string {
+  const words = [
+    draw.shape,
+    draw.isIdle && 'idle',
+    !draw.hasBackup && 'no-backup',
+    draw.hasDrift && 'drift',
+    draw.hasPgbench && 'pgbench',
+    draw.followsRecipe && 'recipe',
+    survivor,
+  ];
+  return words.filter(Boolean).join(':');
+}

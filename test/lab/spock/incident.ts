@@ -8,6 +8,7 @@ import { attempt, until } from '../machines.ts';
 import { type Bundle, dockerToRestart, transcripts } from '../operator.ts';
 import type { Stage } from '../stage.ts';
 import { countRowsPerInstance, type Database, query } from './databases.ts';
+import { startPgbench } from './pgbench.ts';
 import { type Commit, plainLoad, startWriter } from './writer.ts';
 
 export type Site = {
@@ -17,6 +18,7 @@ export type Site = {
   readonly databases: readonly Database[];
   /** The statement that a writer repeats on every node, or null if the databases are idle. */
   readonly load: string | null;
+  readonly hasPgbench?: boolean;
   /** Where the operator types. */
   readonly directory: string;
 };
@@ -30,6 +32,8 @@ export type Command = {
   readonly output: string;
 };
 
+type Answer = (line: string) => string | undefined;
+
 export type Incident = Awaited<ReturnType<typeof startIncident>>;
 
 /** Starts a writer on every node, unless the site is idle. */
@@ -42,9 +46,10 @@ export async function startIncident(site: Site, name: string) {
     nodes.map((node) => ({ id, node, commits: [] as Commit[] })),
   );
   const startWriters = () =>
-    load === null
-      ? []
-      : nodes.map(({ node, commits }) => startWriter(cluster, node, commits, load));
+    nodes.flatMap(({ node, commits }) => [
+      ...(load === null ? [] : [startWriter(cluster, node, commits, load)]),
+      ...(site.hasPgbench === true ? [startPgbench(cluster, node)] : []),
+    ]);
   const stopWriters = () => Promise.all(writers.map((writer) => writer.stop()));
   let writers = startWriters();
   const commands: Command[] = [];
@@ -89,6 +94,20 @@ export async function startIncident(site: Site, name: string) {
   async function type(host: string, command: string, expectedStatus = 0): Promise<string> {
     const ran = await attemptCommand(host, command);
     if (ran.status !== expectedStatus) throw new Error(`${describeCommand(ran)}\n${ran.output}`);
+    return ran.output;
+  }
+
+  /** Runs a command on a terminal, answers its questions, and returns its output. It must succeed. */
+  async function converse(host: string, command: string, answer: Answer): Promise<string> {
+    const at = Date.now();
+    const line = `cd ${directory} && ${command}`;
+    const argv = ['script', '--quiet', '--return', '--command', line, '/dev/null'];
+    const options = { timeout: 1800, ownSession: true, answer };
+    const { status, stdout, seconds } = await attempt(hostOf(cluster, host).machine, argv, options);
+    const ran = { host, command, status, at, seconds, output: stdout.replaceAll('\r', '') };
+    commands.push(ran);
+    await record(describeCommand(ran), `${ran.output}\n`);
+    if (status !== 0) throw new Error(`${describeCommand(ran)}\n${ran.output}`);
     return ran.output;
   }
 
@@ -147,6 +166,7 @@ export async function startIncident(site: Site, name: string) {
     record,
     attempt: attemptCommand,
     type,
+    converse,
     pauseWrites,
     withoutWrites,
     secondsToCommit,

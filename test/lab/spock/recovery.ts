@@ -21,6 +21,8 @@ import { describeOutages, findGaps, type Incident, startIncident } from './incid
 import type { Veteran } from './kept.ts';
 import { examineDatabase } from './oracle.ts';
 import { addEarlierWal, makeNodesEqual, ordinaryLoad } from './ordinary.ts';
+import { initializePgbench } from './pgbench.ts';
+import { followRecipe } from './recipe.ts';
 import { database, type Loss, listReplicas, type Replica, type Shape, shapes } from './shapes.ts';
 import { takeBackup } from './situations.ts';
 import { measureTaskTime } from './task-time.ts';
@@ -58,23 +60,22 @@ export async function playRecovery(
     await updateStackFiles(cluster);
     await addEarlierWal(cluster, database);
   }
+  const { hasPgbench, hasDrift } = draw;
+  if (hasPgbench) await initializePgbench(cluster, database);
   const bundle = await deliverBundle(cluster);
   const load = draw.isIdle || shape === undefined ? null : ordinaryLoad;
-  const site = { stage, cluster, bundle, databases: [database], load, directory };
+  const site = { stage, cluster, bundle, databases: [database], load, hasPgbench, directory };
   const incident = await startIncident(site, 'transcript');
   try {
     const roles = replicas.map(({ node, host }) => `${node.name} on ${host}`);
     await incident.record(`recovering on ${survivor}; replicas: ${roles.join(', ')}`);
     if (shape !== undefined && draw.hasBackup && draw.shape !== 'site')
       await takeBackup(incident, survivor);
-    if (draw.hasDrift) await plantDrift(incident);
+    if (hasDrift) await plantDrift(incident);
     recoveryHosts.push(survivor);
     const loss = (await shape?.strike(incident, survivor)) ?? { options: '', destroyed: [] };
-    await recover(
-      incident,
-      { ...loss, survivor, replicas, shape, hasDrift: draw.hasDrift },
-      result,
-    );
+    const recipe = draw.followsRecipe ? shape?.recipe : undefined;
+    await recover(incident, { ...loss, survivor, replicas, shape, hasDrift, recipe }, result);
     await repair(incident, survivor, result);
   } finally {
     await incident.pauseWrites();
@@ -125,11 +126,12 @@ type Aftermath = Loss & {
   readonly replicas: readonly Replica[];
   readonly shape: Shape | undefined;
   readonly hasDrift: boolean;
+  readonly recipe: string | undefined;
 };
 
 async function recover(incident: Incident, aftermath: Aftermath, result: Result): Promise<void> {
   const { cluster, commands, record } = incident;
-  const { survivor, options, shape } = aftermath;
+  const { survivor, shape, recipe } = aftermath;
   const readLog = (): Promise<string> => readRecoveryLog(hostOf(cluster, survivor));
   const earlierLog = await readLog();
   const isLocalLoss = new RegExp(`^${aftermath.rebuilt} lacks .* of shop.sessions$`, 'u');
@@ -158,14 +160,8 @@ async function recover(incident: Incident, aftermath: Aftermath, result: Result)
     });
   };
   try {
-    const isCopyDisturbed = shape?.isInterrupted === true || shape?.fault !== undefined;
-    if (isCopyDisturbed) await recoverUntilCopy(incident, aftermath);
-    if (shape?.isInterrupted === true) await interruptCopy(incident, survivor);
-    const habits = { isImpatient: shape?.promotesReplica === true, onVerdict };
-    await Promise.all([
-      followAdvice(incident, survivor, isCopyDisturbed ? '' : options, habits),
-      shape?.fault?.(incident, survivor, database.id),
-    ]);
+    if (recipe === undefined) await followScripts(incident, aftermath, onVerdict);
+    else await onVerdict(await followRecipe(incident, recipe, aftermath.destroyed));
   } finally {
     result.scriptSeconds = commands.reduce((sum, { seconds }) => sum + seconds, 0);
     result.taskSeconds = measureTaskTime((await readLog()).slice(earlierLog.length));
@@ -174,6 +170,22 @@ async function recover(incident: Incident, aftermath: Aftermath, result: Result)
   if (result.verdicts.length === 0)
     throw new Error('the recovery finished without a table of databases');
   result.earlyWrites = await countEarlyWrites(incident, aftermath);
+}
+
+async function followScripts(
+  incident: Incident,
+  aftermath: Aftermath,
+  onVerdict: (output: string) => Promise<void>,
+): Promise<void> {
+  const { survivor, options, shape } = aftermath;
+  const isCopyDisturbed = shape?.isInterrupted === true || shape?.fault !== undefined;
+  if (isCopyDisturbed) await recoverUntilCopy(incident, aftermath);
+  if (shape?.isInterrupted === true) await interruptCopy(incident, survivor);
+  const habits = { isImpatient: shape?.promotesReplica === true, onVerdict };
+  await Promise.all([
+    followAdvice(incident, survivor, isCopyDisturbed ? '' : options, habits),
+    shape?.fault?.(incident, survivor, database.id),
+  ]);
 }
 
 /** Goes on until the next command would copy the new nodes. */

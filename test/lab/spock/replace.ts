@@ -33,7 +33,7 @@ export const replacements: readonly Situation[] = [
 
 async function twoHostsAreDestroyed(incident: Incident): Promise<void> {
   await destroy(incident, twoOfThree);
-  await followAdvice(incident, 'host-1', '--fenced host-2,host-3 --gone host-2,host-3');
+  await followAdvice(incident, 'host-1', '--fenced host-2,host-3 --replace host-2,host-3');
   await requireArchivedWal(incident);
 }
 
@@ -43,7 +43,7 @@ async function oneHostIsDestroyed(incident: Incident): Promise<void> {
   await incident.pauseWrites();
   await destroy(incident, ['host-3']);
   await followAdvice(incident, 'host-3', '', {
-    stopsBefore: ({ host, options }) => host === 'host-1' && !options.includes('--gone'),
+    stopsBefore: ({ host, options }) => host === 'host-1' && !options.includes('--replace'),
   });
   const command = 'bash recover.sh --yes --writes-paused';
   // pgBackRest cannot create its stanza in a read-only folder.
@@ -69,7 +69,7 @@ async function siteIsLost(incident: Incident): Promise<void> {
   await requireArchivedWal(incident);
   await destroy(incident, ['host-1', ...twoOfThree]);
   await copyIn(machine, copy, '/root/backup.tar');
-  const options = '--from /root/backup.tar --fenced host-1,host-2,host-3 --gone host-2,host-3';
+  const options = '--from /root/backup.tar --fenced host-1,host-2,host-3 --replace host-2,host-3';
   const transcript = await followAdvice(incident, 'host-1', options);
   assert.match(transcript, /database db1 is restored to \d{4}-/u);
   await requireArchivedWal(incident);

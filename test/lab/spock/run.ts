@@ -21,7 +21,7 @@ import { playRecovery, type Result } from './recovery.ts';
 import { database } from './shapes.ts';
 import { formatSummary, hasPassed, type Played } from './summary.ts';
 
-const usage = `usage: npm run lab:spock -- [OPTION...] [SHAPE[:idle][:no-backup][:drift][:HOST]...]
+const usage = `usage: npm run lab:spock -- [OPTION...] [SHAPE[:idle][:no-backup][:drift][:pgbench][:recipe][:HOST]...]
   SHAPE       return, destroyed, lagging, young, site, second, diverged, migrated, interrupted, cancelled, crashed or large.
               finish continues a kept cluster's last recovery
   --all       the first six shapes, under load and idle

@@ -43,6 +43,8 @@ export type Loss = {
 };
 
 export type Shape = {
+  /** The page of the manual that recovers from it. */
+  readonly recipe?: string;
   /** The survivor must have a replica, which the operator promotes without waiting for the other hosts. */
   readonly promotesReplica?: boolean;
   /** The operator interrupts the script while the new nodes are closed. */
@@ -53,8 +55,8 @@ export type Shape = {
 };
 
 export const shapes: Readonly<Record<ShapeName, Shape>> = {
-  return: { strike: cutPower },
-  destroyed: { strike: destroyOthers },
+  return: { strike: cutPower, recipe: 'servers-return' },
+  destroyed: { strike: destroyOthers, recipe: 'replacing-hosts' },
   lagging: { strike: loseWithLaggingReplica, promotesReplica: true },
   young: { strike: loseWithYoungReplica, promotesReplica: true },
   site: { strike: destroySite },
@@ -103,7 +105,7 @@ async function cutPower({ stage, cluster }: Incident, survivor: string): Promise
 async function destroyOthers(incident: Incident, survivor: string): Promise<Loss> {
   const destroyed = othersOf(incident.cluster, survivor);
   await destroy(incident, destroyed);
-  return { options: `--fenced ${destroyed.join()} --gone ${destroyed.join()}`, destroyed };
+  return { options: `--fenced ${destroyed.join()} --replace ${destroyed.join()}`, destroyed };
 }
 
 /** n3 misses the last 150 commits of n2, which n1 has. Only host-2 survives that with both of them. */
@@ -214,7 +216,7 @@ async function destroySite(incident: Incident, recoveryHost: string): Promise<Lo
   const destroyed = cluster.hosts.map(({ id }) => id);
   await destroy(incident, destroyed);
   await copyIn(machine, copy, '/root/backup.tar');
-  const options = `--from /root/backup.tar --fenced ${others} --gone ${others}`;
+  const options = `--from /root/backup.tar --fenced ${others} --replace ${others}`;
   return { options, destroyed, restored: n3.name };
 }
 

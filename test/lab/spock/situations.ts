@@ -62,7 +62,7 @@ async function oneHostIsReplaced(incident: Incident): Promise<void> {
   await loseQuorum(incident, ['host-3']);
   await type('host-1', restore);
   await bringBack(incident, ['host-2']);
-  const removal = await type('host-1', `${recover} --gone host-3`);
+  const removal = await type('host-1', `${recover} --replace host-3`);
   assert.match(removal, /n1 is the most complete copy of n3 .*Repaired the rows .* on n2/su);
   await replaceHost(stage, cluster, 'host-3', bundle);
   await pullPostgres(cluster, 'host-3');
@@ -159,7 +159,7 @@ async function databaseLosesEveryNode(incident: Incident): Promise<void> {
   await createDatabase(cluster, lost);
   await loseQuorum(incident, twoOfThree);
   await type('host-1', restore);
-  const remove = `${recover} --gone host-2,host-3`;
+  const remove = `${recover} --replace host-2,host-3`;
   assert.match(await type('host-1', remove, 78), /add --delete-database lost/u);
   await type('host-1', `${remove} --delete-database lost`);
   for (const host of twoOfThree) {

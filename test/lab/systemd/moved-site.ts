@@ -84,7 +84,7 @@ async function recoverSite(incident: Incident, options: string): Promise<void> {
   const start = Date.now();
   // No machine replaces a host here.
   const runs = await followRecover(incident, recoverOn('host-1', options), ({ step }) => [
-    { ...step, options: step.options.map((word) => (word === '--gone' ? '--retire' : word)) },
+    { ...step, options: step.options.map((word) => (word === '--replace' ? '--retire' : word)) },
   ]);
   for (const { output } of runs) {
     assert.doesNotMatch(output, /to catch up with n\d \([4-9]\d of 90 s/u);

@@ -27,7 +27,7 @@ export async function replaceHostWithNode(incident: Incident): Promise<void> {
   await until('the table', 60, () => runSql(replaced, insert));
   await runScript(incident, survivor, 'before/snapshot-on-host-1.sh --apply');
   await powerCut(replaced.machine);
-  await runScript(incident, survivor, 'recover.sh --yes --gone host-3');
+  await runScript(incident, survivor, 'recover.sh --yes --replace host-3');
   await replaceHost(cluster, replaced);
   await installPostgres(replaced.machine, cluster.distribution);
   await enableControlPlane(cluster, replaced);

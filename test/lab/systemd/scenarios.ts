@@ -173,8 +173,8 @@ async function replaceOneHost(incident: Incident): Promise<void> {
   await replaceHost(cluster, replaced);
   await enableControlPlane(cluster, replaced);
   await copyBundle(cluster, replaced);
-  assert.match(await runScript(incident, replaced, 'recover.sh --yes'), /--gone host-3/u);
-  await runScript(incident, survivor, 'recover.sh --yes --gone host-3');
+  assert.match(await runScript(incident, replaced, 'recover.sh --yes'), /--replace host-3/u);
+  await runScript(incident, survivor, 'recover.sh --yes --replace host-3');
 
   assert.match(await runScript(incident, replaced, 'recover.sh --yes', 69), /Postgres/u);
   assert.equal((await membersOf(survivor)).length, 2);
@@ -209,7 +209,7 @@ async function restoreFromBackup(incident: Incident): Promise<void> {
   await runScript(incident, first, `${recover} --from /root/${archive}`);
   assert.match((await run(first.machine, ['cat', configFile])).stdout, /peer_addresses/u);
   note('a new machine with the default config.json serves the cluster from one archive');
-  await runScript(incident, first, 'recover.sh --yes --gone host-2,host-3');
+  await runScript(incident, first, 'recover.sh --yes --replace host-2,host-3');
   for (const host of others) {
     await enableControlPlane(cluster, host);
     await runScript(incident, host, 'recover.sh --yes');

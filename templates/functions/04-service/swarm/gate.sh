@@ -1,5 +1,5 @@
 # Lets Swarm start a returning server as soon as its own script has opened the gate, and never with its old data:
-# the container needs the gate as a bind mount. Labels keep the settings that release_service restores.
+# the container needs the gate as a bind mount. Labels keep the settings that ungate_service restores.
 gate_service() {
   local service="$1" data_dir="$2" recovery_id="$3"
   local gate="${data_dir}/plan-recovery/joined/${recovery_id}"
@@ -26,7 +26,7 @@ get_saved_restart_delay() {
 }
 
 # Updates a service with the given options, and removes its gate if it has one.
-release_service() {
+ungate_service() {
   local service="$1"
   local saved_delay saved_mode limits limit
   local -a changes=("${@:2}")
@@ -65,7 +65,7 @@ scale_down_hosts() {
   if ((${#scales[@]} > 0)); then run docker_retry service scale --detach "${scales[@]}"; fi
 }
 
-release_other_servers() {
+ungate_other_servers() {
   local host
   for host in "${OTHER_SERVERS[@]}"; do retire_service "${SERVICE_OF["${host}"]}"; done
 }

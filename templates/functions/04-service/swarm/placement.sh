@@ -48,7 +48,7 @@ start_client_service() {
   if [[ "${node_state}" != 'ready' ]]; then
     if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" 'ready.*' probe_client_node "${host}"; then
       die 75 "${host} is not a ready node of this Swarm" \
-        "start it and run bash recover.sh there, then run this script again. Only if it is lost for good: bash recover.sh --gone ${host}"
+        "start it and run bash recover.sh there, then run this script again. Only if it is lost for good: bash recover.sh --replace ${host}"
     fi
     # Rarely: the client host is a new Swarm node
     if [[ "${LAST_STATE}" != 'ready' ]]; then pin_service "${service}" "${LAST_STATE##* }"; fi

@@ -121,7 +121,7 @@ kill_containers() {
 
 # An earlier recovery may have left a gate on it.
 # Change: docker service update --replicas 1 ... ${SERVICE}
-start_service() { release_service "${SERVICE}" --replicas 1; }
+start_service() { ungate_service "${SERVICE}" --replicas 1; }
 
 # Stops a returning host's Control Plane once its gate is closed. This needs no manager: see gate_service.
 # When: its Control Plane is running
@@ -194,7 +194,7 @@ retire_service() {
   local existing
   existing=$(get_service_names)
   # Change: docker service update --replicas 0 ... ${service}
-  if is_listed "${service}" "${existing}"; then release_service "${service}" --replicas 0; fi
+  if is_listed "${service}" "${existing}"; then ungate_service "${service}" --replicas 0; fi
 }
 
 # Prints `stopped` if this Swarm controls another host and keeps its Control Plane stopped.

@@ -1,5 +1,5 @@
 # Records what phase 1 has verified, for phases 2 to 4. The file keeps the name that released bundles look for.
-write_checkpoint() {
+write_preflight_record() {
   local original digest uptime survivors
   original=$(get_original_data_dir)
   digest=$(get_data_digest "${original}")
@@ -28,22 +28,22 @@ assess_data_currency() {
 }
 
 # Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
-# Reads the checkpoint into CHECKPOINT, and sets RUN_DIR and RECOVERY_ID from it.
-load_checkpoint() {
+# Reads the preflight record into PREFLIGHT, and sets RUN_DIR and RECOVERY_ID from it.
+load_preflight_record() {
   local key value
-  declare -gA CHECKPOINT=()
+  declare -gA PREFLIGHT=()
   if [[ -s plan-recovery/seal ]]; then
-    while read -r key value; do CHECKPOINT["${key}"]="${value}"; done <plan-recovery/seal
-    if [[ "${CHECKPOINT[plan]:-}" != "${PLAN}" ]]; then
+    while read -r key value; do PREFLIGHT["${key}"]="${value}"; done <plan-recovery/seal
+    if [[ "${PREFLIGHT[plan]:-}" != "${PLAN}" ]]; then
       die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
     fi
-    RUN_DIR="plan-recovery/${CHECKPOINT[run]}"
+    RUN_DIR="plan-recovery/${PREFLIGHT[run]}"
   else
-    select_current_run # once the service has been started, the checkpoint is no longer needed
+    select_current_run # once the service has been started, the preflight record is no longer needed
     if ! has_started; then die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"; fi
   fi
   if is_abandoned || ! has_marker id; then
-    die 78 'the checkpoint belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
+    die 78 'the preflight record belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
   fi
   RECOVERY_ID=$(<"${RUN_DIR}/id")
   debug "Continuing recovery ${RECOVERY_ID}"
@@ -52,21 +52,21 @@ load_checkpoint() {
 
 # Requires that phase 1 ran less than an hour ago and since the last boot, that the Control Plane is still stopped, and
 # that the original data is unchanged.
-require_valid_checkpoint() {
+require_valid_preflight_record() {
   local uptime original digest
   local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
   uptime=$(get_uptime)
-  if [[ "${CHECKPOINT[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
+  if [[ "${PREFLIGHT[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
     die 78 'this machine has rebooted since phase 1' "${fix}"
-  elif ((uptime - CHECKPOINT[up] >= 3600)); then
-    die 78 'the phase 1 checkpoint is more than an hour old' "${fix}"
+  elif ((uptime - PREFLIGHT[up] >= 3600)); then
+    die 78 'the preflight record is more than an hour old' "${fix}"
   fi
 
   require_service_stopped
   original=$(get_original_data_dir)
   lock_etcd_database "${original}/member/snap/db"
   digest=$(get_data_digest "${original}")
-  if [[ "${CHECKPOINT[data]}" != "${digest}" ]]; then
+  if [[ "${PREFLIGHT[data]}" != "${digest}" ]]; then
     die 78 "the data in ${original} has changed since phase 1" "${fix}"
   fi
   require_renamable_data
@@ -106,7 +106,7 @@ require_previous_phase() {
 # be recovering it.
 require_no_rival_recovery() {
   local host
-  for host in ${CHECKPOINT[survivors]}; do
+  for host in ${PREFLIGHT[survivors]}; do
     if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
       'running|stopped' probe_survivor "${host}"; then
       die 75 "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
