@@ -11,7 +11,7 @@
 #   --apply   make the changes
 #   --address ADDRESS   this machine's IP address, if the inventory has another
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
-#   --incident N   act only on recovery number N
+#   --incident N   act only on recovery number N; the backup scripts ignore it
 #   --verbose   also print every command; plan-recovery/log always has them
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing

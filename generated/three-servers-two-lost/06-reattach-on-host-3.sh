@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# 06-reattach-on-host-3.sh: bring host-3 back with its host entry, credentials and databases (phase 6)
+# 06-reattach-on-host-3.sh: bring host-3 back with its host entry, credentials and databases
 #
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-3 (192.168.104.3), after 05-reattach-on-host-2.sh.
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
@@ -13,7 +13,7 @@
 #   --swarm-token-file FILE   the join token, if this machine is not in the recovery host's Swarm; - to paste it
 #   --address ADDRESS   this machine's IP address, if the inventory has another
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
-#   --incident N   act only on recovery number N
+#   --incident N   act only on recovery number N; the backup scripts ignore it
 #   --verbose   also print every command; plan-recovery/log always has them
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing

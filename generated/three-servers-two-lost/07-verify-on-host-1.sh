@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# 07-verify-on-host-1.sh: restart the servers, and verify every host, member and database (phase 8)
+# 07-verify-on-host-1.sh: restart the servers, and verify every host, member and database
 #
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-1 (192.168.104.1), after 06-reattach-on-host-3.sh.
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
@@ -22,7 +22,7 @@
 #   --skip-verification DB,DB   list these databases as NOT VERIFIED, without asking their instances
 #   --address ADDRESS   this machine's IP address, if the inventory has another
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
-#   --incident N   act only on recovery number N
+#   --incident N   act only on recovery number N; the backup scripts ignore it
 #   --verbose   also print every command; plan-recovery/log always has them
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
@@ -1630,7 +1630,7 @@ get_running_task() {
   docker_retry service ps --filter desired-state=running --quiet --no-trunc "${service}" | sed -n 1p
 }
 
-# Sets RESTARTS to the hosts that phase 8 still has to restart under a policy, this host last. A gated server is
+# Sets RESTARTS to the hosts that the verify script still has to restart under a policy, this host last. A gated server is
 # restarted under every policy, because Swarm cannot remove a gate in any other way. A server that has joined as a new
 # one has never seen the old cluster, so a rolling restart leaves it out, and also this host if all others are new.
 select_restarts() {

@@ -780,7 +780,7 @@ show_restore_phases() {
   info "  If a database node is held, if-needed/promote-on-${HOST}.sh then promotes its most advanced instance."
 }
 
-# If the databases have to wait, typically for a pause in writes, phase 8 still runs, so that backups resume.
+# If the databases have to wait, typically for a pause in writes, the verify script still runs, so that backups resume.
 handle_failure() {
   local status="$1" script="$2" role="$3"
   if ((status == 130 || status == 143)); then finish_interrupted "${status}"; fi

@@ -133,7 +133,7 @@ done
   done
 }
 
-@test "a hold lifts the limits under which Swarm would give up, and phase 8 puts them back" {
+@test "a hold lifts the limits under which Swarm would give up, and the verify script puts them back" {
   local service=service/control-plane_host-2
   get_limits() { (cd "${WORLD}/state/${service}" && cat restart-{condition,max-attempts} update-failure-action | xargs); }
   world_before "${start}"

@@ -2,13 +2,13 @@
 # Hosts that never return: the recovery finishes without them, and reports what that means.
 load ../scripts/case
 
-@test "phase 8 names a host that has neither rejoined nor been removed" {
+@test "the verify script names a host that has neither rejoined nor been removed" {
   world_after "${reattach}"
   refused 78 'host-3 has not rejoined' "${verify}"
   assert_fix 'bash recover.sh --replace host-3'
 }
 
-@test "phase 8 reports a removed host and the remaining fault tolerance" {
+@test "the verify script reports a removed host and the remaining fault tolerance" {
   world_with_two_voters
   applied "${verify}"
   assert_output --partial 'A removed host must never start with its old data: host-3'

@@ -17,7 +17,7 @@ load ../scripts/case
   assert_sound
 }
 
-@test "a second loss before phase 8 starts a new recovery" {
+@test "a second loss before verification starts a new recovery" {
   world_after "${reattach}"
   lose_hosts host-2
   applied "${prepare}" "${fenced[@]}"

@@ -2,7 +2,7 @@
 # Phase 8: restarts the servers, verifies the cluster, and closes the recovery.
 load case
 
-@test "phase 8 restarts every server, and leaves services and nodes as they were before the recovery" {
+@test "the verify script restarts every server, and leaves services and nodes as they were before the recovery" {
   local settings
   build_world "${three}"
   settings=$(get_swarm_settings)
@@ -61,7 +61,7 @@ load case
   fails 75 'etcd on host-2 is not healthy' "${verify}"
 }
 
-@test "running phase 8 again verifies the servers again" {
+@test "running the verify script again verifies the servers again" {
   world_after "${verify}"
   already_done "${verify}"
   switch_off host-3
@@ -69,7 +69,7 @@ load case
 }
 
 # bats test_tags=exhaustive
-@test "running phase 8 again verifies the client hosts again" {
+@test "running the verify script again verifies the client hosts again" {
   world_after guide-rejoin/10-verify-on-host-1.sh
   switch_off host-4
   refused 75 'host-4 is unreachable' guide-rejoin/10-verify-on-host-1.sh
@@ -102,7 +102,7 @@ load case
 }
 
 # bats test_tags=exhaustive
-@test "a subscription that breaks after phase 8 is still listed for repair once it runs again" {
+@test "a subscription that breaks after verification is still listed for repair once it runs again" {
   world_after "${verify}"
   set_state host/host-2/no-slots yes
   allowed "${verify}"
@@ -123,7 +123,7 @@ load case
   assert_line --regexp 'app +NOT VERIFIED'
 }
 
-@test "phase 8 refuses while a removed host serves, or may serve, the old cluster" {
+@test "the verify script refuses while a removed host serves, or may serve, the old cluster" {
   world_with_two_voters
   set_control_plane host-3 intact
   refused 78 'split brain: the old cluster is running on host-3' "${verify}"

@@ -174,6 +174,9 @@ function listCronTables(plan: Plan, servers: readonly Host[], findScripts: FindS
     .filter(({ jobs }) => jobs.length > 0);
 }
 
+/** The operator decides before these. A warning at every script that only follows from them would single out nothing. */
+const pointsOfNoReturn: ReadonlySet<Role> = new Set(['prepare', 'start', 'remove']);
+
 /** Groups consecutive scripts on the same host. */
 function groupByLogin(plan: Plan, summaries: ScriptSummaries) {
   const { scripts, cluster, recovery } = plan;
@@ -193,7 +196,7 @@ function groupByLogin(plan: Plan, summaries: ScriptSummaries) {
       return {
         path,
         title: [summary.title],
-        irreversible: summary.lasting ? [summary.lasting] : [],
+        irreversible: summary.lasting && pointsOfNoReturn.has(role) ? [summary.lasting] : [],
         duration: estimateDuration(role, plan),
       };
     }),

@@ -19,7 +19,7 @@ restart_stale_clients() {
   done
 }
 
-# Sets RESTARTS to the hosts that phase 8 still has to restart under a policy, this host last. A gated server is
+# Sets RESTARTS to the hosts that the verify script still has to restart under a policy, this host last. A gated server is
 # restarted under every policy, because Swarm cannot remove a gate in any other way. A server that has joined as a new
 # one has never seen the old cluster, so a rolling restart leaves it out, and also this host if all others are new.
 select_restarts() {

@@ -92,26 +92,17 @@ test('every planned script has a checkbox, in order, under its host', () => {
   const boxes = [...text.matchAll(/^- \[ \] `(.+?)`: /gmu)].map(([, path]) => path);
   expect(boxes).toEqual(way.map(({ path }) => path));
   expect(text).toMatch(
-    /^### On s-2 \(10\.0\.1\.2\)\n\nPower it on.*\n\n- \[ \] `05-reattach-on-s-2\.sh`: .*\. 20 s to 1 min\. \*\*Cannot be undone:\*\* promoting .*$/mu,
+    /^### On s-2 \(10\.0\.1\.2\)\n\nPower it on.*\n\n- \[ \] `05-reattach-on-s-2\.sh`: .*\. 20 s to 1 min\.$/mu,
   );
 });
 
-test('irreversible changes are marked at their scripts', () => {
-  const world = { servers: ['alive', 'returning', 'returning'] } as const;
-  const marked = runbook(world).match(/(?<=^- \[ \] `)\S+(?=`.*Cannot be undone)/gmu);
-  const irreversible = [...scriptTexts(planOf(world))]
-    .filter(
-      ([path, text]) =>
-        /^\d/u.test(path) &&
-        (/^# +! /mu.test(text.replace('# ! cannot be undone', '')) ||
-          text.includes('run_promote_script')),
-    )
-    .map(([path]) => path);
-  expect(marked).toEqual(irreversible);
-  expect(marked).toEqual(
-    expect.arrayContaining(['01-prepare-on-s-1.sh', '04-start-on-s-1.sh', '05-reattach-on-s-2.sh']),
-  );
-  expect(marked).not.toContain('02-restore-on-s-1.sh');
+test('only the points of no return are marked', () => {
+  const text = runbook({ servers: ['alive', 'returning', 'gone'] });
+  expect(text.match(/(?<=^- \[ \] `\d+-)[a-z]+(?=\S+`.*Cannot be undone)/gmu)).toEqual([
+    'prepare',
+    'start',
+    'remove',
+  ]);
 });
 
 test.each<readonly [string, Readonly<Record<string, unknown>>, RegExp]>([
