@@ -1,7 +1,7 @@
 // The inventory schema, from which its types, JSON Schema and reference page are derived.
 
 import * as z from 'zod';
-import { type Host, hostMode, retired, type ValueOf } from '../cluster/hosts.ts';
+import { type Host, hostMode, hostState, retired, type ValueOf } from '../cluster/hosts.ts';
 import type { Code } from '../diagnostics/codes.ts';
 import { escapeControls } from '../text/characters.ts';
 import { canonicalAddress, parseLegacyAddress } from './address.ts';
@@ -232,7 +232,8 @@ export const hostObject = strict({
   ),
   state: z
     .enum(['alive', 'returning', 'replaced', 'retired', 'lost', retired])
-    .transform((state) => (state === 'retired' ? retired : state))
+    .overwrite((state) => (state === 'retired' ? retired : state))
+    .pipe(hostState)
     .nullable()
     .default(null)
     .meta({

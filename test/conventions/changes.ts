@@ -59,7 +59,7 @@ const harmless = [
   /: > \$\{(samples|response|task|error|database|profiles|request|plan|verdict|pid)_file\}$/u,
   /^write_certificates: > \$\{prefix\}/u,
   /^run_client: rm -f -- "\$\{certificates\}/u,
-  /^run_repair_script: (bash \$\{script\} |rm -f -- \$\{pid_file\})/u, // it logs for itself, and a dry run passes no --apply
+  /^run_child_script: (bash \$\{script\} |rm -f -- \$\{pid_file\})/u, // it logs for itself, and a dry run passes no --apply
   /^get_instance_access: > \$\{access_file\}$/u,
   // The one real exception: a temporary Swarm service is the only way to query a database on another host.
   /^run_beside_instance: docker(_once|_retry)? service (create|logs|rm) /u,
@@ -71,7 +71,7 @@ const unlogged = [
   /^start_temporary_etcd: (etcd |> \$\{log_file\}$)/u, // runs in the background, and logs its own command
   /^(run_api_task|create_swarm_object): \w+_request /u, // they log their requests, and need the response
   /^follow_task: \$\{watcher\} /u, // it is passed by name, and checked like a probe
-  /^(take_first_backup|run_promote_script): bash /u, // that script logs for itself
+  /^take_first_backup: bash /u, // that script logs for itself
   /^record_database_state: > \S+\.new$/u, // a draft, which `run` renames
 ];
 

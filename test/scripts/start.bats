@@ -66,3 +66,17 @@ start_fails() {
   recovered host-1 'Next: 05-reattach-on-host-2.sh' "${fenced[@]}"
   assert_voters host-1
 }
+
+@test "phase 4, when it is terminated, stops the promote script that it has started" {
+  world_before "${start}"
+  mkdir "${WORLD}/tmp/if-needed"
+  cat >"${WORLD}/tmp/if-needed/promote-on-host-1.sh" <<'STUB'
+trap 'echo "promote script stopped"; exit 143' TERM
+until compgen -G '/dev/shm/plan.*/child-script.promote' >/dev/null; do :; done
+kill -TERM "${PPID}"
+while ((SECONDS < 10)); do :; done
+STUB
+  run_function "${start}" 'run_promote_script --apply'
+  assert_ended 143
+  assert_line 'promote script stopped'
+}

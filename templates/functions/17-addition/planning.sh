@@ -92,7 +92,8 @@ observe_addition() {
   local database="$1" known="$2"
   local directory
   directory=$(get_database_directory "${database}")
-  jq_observe_addition -nc --arg cancelling "${OPTIONS['--cancel-task']:-}" --arg skipped "${OPTIONS['--skip-verification']:-}" \
+  jq_observe_addition -nc --arg cancelling "${OPTIONS['--cancel-task']:-}" \
+    --arg skipped "${OPTIONS['--skip-verification']:-}" \
     - "${directory}"/{request,database,record}.json <<<"${known}" >"${directory}/observation.json"
 }
 

@@ -17,7 +17,7 @@ type RecipeStep = {
 export const recipeSurvivor = 'host-1';
 
 /** Returns the steps that have a command. */
-export function parseRecipe(markdown: string): readonly RecipeStep[] {
+function parseRecipe(markdown: string): readonly RecipeStep[] {
   return markdown.split(/^(?=\d+\. |#)/mu).flatMap((step) => {
     const readBlock = (language: string) =>
       new RegExp(`\`\`\`${language}\n(.*?)\`\`\``, 'su').exec(step)?.[1]?.trim().split(/\n */u) ??
