@@ -163,7 +163,7 @@ apply() {
   for host in "${RESTARTS[@]}"; do step "8.1 Restart ${host}" restart_hosts "${host}"; done
   step '8.2, 8.4 Verify every host and every etcd member' verify_cluster
   # Before the databases, so that a broken one never leaves the recovery unfinished.
-  step '8.4 Mark the recovery as finished' finish_recovery
+  step '8.4 Clear the mark that a recovery is in progress' finish_recovery
   # Rarely: the stack file has replaced nodes or former addresses
   if is_corrected_stack_pending; then step '8.4 Write a corrected copy of the stack file' write_corrected_stack; fi
   if is_corrected_inventory_pending; then
