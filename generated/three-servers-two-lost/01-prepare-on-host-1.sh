@@ -2582,7 +2582,7 @@ read_identity() {
   local key=''
   if [[ "${identity}" == '-' && -t 0 ]]; then
     info 'Paste the age private key:'
-    read -rs key || true
+    while read -rs key && [[ "${key}" == '#'* ]]; do :; done # a key file begins with comments
     printf '%s' "${key}"
   elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
     cat -- "${identity}"

@@ -234,10 +234,10 @@ keep_piped_identity() {
 
 # ---- ask: these functions get from the operator what cannot be observed.
 
-# An option that describes the situation replaces all questions.
+# An option that names other hosts takes the place of all questions, and of the earlier answers.
 may_interview() {
   local given
-  given=$(list_given_options --fenced --from --replace --retire --reattach --join)
+  given=$(list_given_options --fenced --replace --retire --reattach --join)
   [[ "${HOST}" == "${RECOVERY_HOST}" && -z "${given}" ]] && is_attended
 }
 
@@ -246,6 +246,7 @@ interview() {
   local host silent reattachable='' has_quorum='no'
   if is_api_serving && HOST_ENTRIES=$(get_host_entries); then
     has_quorum='yes'
+    forget_restore_answers
     learn_new_addresses "${HOST_ENTRIES}"
     silent=$(list_lost_hosts)
     for host in ${silent}; do
@@ -255,7 +256,6 @@ interview() {
     silent=$(list_silent_hosts)
   fi
   load_answers "${silent}"
-  if [[ "${has_quorum}" == 'yes' ]]; then drop_restore_answers; fi
   if ((${#ANSWERS[@]} > 0)); then
     show_answers
     if ! is_status_only; then confirm_answers; fi
@@ -627,18 +627,17 @@ act() {
 
 run_row() {
   local row="$1"
-  local script role flags
-  read -r script role _ _ _ flags <<<"${row}"
+  local script role subject flags
+  read -r script role _ subject _ flags <<<"${row}"
   if [[ "${role}" == 're-add' ]]; then
     restore_redundancy "${script}" "${flags}"
   else
     run_script "${script}" "${role}" "${flags}"
   fi
   if [[ "${script}" != "${POSTPONED}" ]]; then FINISHED+=("${script}"); fi
-  if [[ "${role}" == 'start' ]] && is_interviewing; then
-    drop_restore_answers
-    save_answers
-  fi
+  if [[ "${role}" == 'start' ]]; then forget_restore_answers; fi
+  # The next machine of that name is not the one that the operator has given up.
+  if [[ "${role}" == 'remove' ]]; then forget_answers " ${subject}\$"; fi
   # Phase 4 and reattach have started the promote script, but not with these decisions of the operator.
   if [[ "${LAST_APPLIED}" != "${script}" ]]; then return; fi
   if [[ "${role}" == 'start' && -n "${OPTIONS[--promote]:-}" ]] \
@@ -673,7 +672,7 @@ run_script() {
   if ! is_confirmed "${role}"; then
     start_script "${script}" "${flags}" </dev/null || status=$?
     if ((status == 0)) || is_tolerated "${role}" "${status}"; then return; fi
-    if ((status == 78)) && has_request; then
+    if ((status == 78)) && has_request --from --identity; then
       retry_with_answer "${script}" "${role}" "${flags}"
       return
     elif ((status != 3)); then
@@ -687,7 +686,7 @@ run_script() {
   # A script that finds nothing to do writes no log.
   log_before=$(get_log_size)
   start_script "${script}" "${flags}" --apply || status=$?
-  if ((status == 78)) && has_request; then
+  if ((status == 78)) && has_request --from --identity; then
     retry_with_answer "${script}" "${role}" "${flags}"
     return
   fi
@@ -754,7 +753,7 @@ confirm_script() {
   if [[ ! -t 0 ]]; then die 64 "cannot ask whether to apply ${script}" 'run recover.sh in a terminal, or add --yes'; fi
   if [[ "${role}" == 'prepare' ]]; then
     show_restore_phases
-    if has_request; then answer_request "${CALLER_DIR}"; fi
+    if has_request --fenced; then answer_request "${CALLER_DIR}"; fi
     show_equivalent_command "${TYPED_OPTIONS[@]}"
     info 'Cannot be undone: the restored cluster then accepts writes, and a rollback would lose them.'
     question+=' and phases 2 to 4'
@@ -918,7 +917,7 @@ finish() {
   local status="$1" state="$2" text="$3" next_script="${4:-}" next_host="${5:-${HOST}}"
   local left repairs='{}'
   left=$(printf '%s\n' "${LEFT[@]}")
-  if [[ "${state}" == 'finished' ]] && ! is_status_only; then forget_answers; fi
+  if [[ "${state}" == 'finished' ]]; then forget_answers '.'; fi
   if [[ "${state}" == 'stopped' ]] && has_moved "${RECOVERY_HOST}"; then
     info "On any other host, add:$(get_moved_option '' || true)"
   fi
@@ -1135,9 +1134,6 @@ add_to_summary() {
   local text="$1"
   if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
-
-# Succeeds if recover.sh asks the operator for options that are missing.
-is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 
 # Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
 # tell a reported error from a command that failed silently.
@@ -1869,7 +1865,7 @@ read_identity() {
   local key=''
   if [[ "${identity}" == '-' && -t 0 ]]; then
     info 'Paste the age private key:'
-    read -rs key || true
+    while read -rs key && [[ "${key}" == '#'* ]]; do :; done # a key file begins with comments
     printf '%s' "${key}"
   elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
     cat -- "${identity}"
@@ -2046,34 +2042,34 @@ save_answers() (
   printf '%s\n' "${ANSWERS[@]}" >"${file}" || warn 'your answers could not be saved, so the next run will ask again'
 )
 
-# Sets ANSWERS to the saved ones, except for those about hosts that are no longer silent.
+# Sets ANSWERS to the saved ones that still matter. A backup or a key on the command line takes precedence.
 load_answers() {
   local silent="$1"
-  local file kind value
+  local file stale kind value
   file=$(get_answers_file)
   ANSWERS=()
   if [[ ! -f "${file}" ]]; then return 0; fi
+  stale=$(find "${file}" -mmin +60)
+  if [[ -n "${stale}" ]]; then forget_restore_answers; fi
   while read -r kind value; do
-    if is_one_of "${kind}" from identity || is_listed "${value}" "${silent}"; then ANSWERS+=("${kind} ${value}"); fi
+    if is_one_of "${kind}" from identity; then
+      if [[ -z "${OPTIONS["--${kind}"]:-}" ]]; then ANSWERS+=("${kind} ${value}"); fi
+    elif is_listed "${value}" "${silent}"; then
+      ANSWERS+=("${kind} ${value}")
+    fi
   done <"${file}"
 }
 
-# Once the cluster has quorum, a second loss must not find a backup chosen, or a server confirmed as fenced.
-drop_restore_answers() {
-  local answer
-  local -a kept=()
-  for answer in "${ANSWERS[@]}"; do
-    if ! is_one_of "${answer%% *}" fenced from identity; then kept+=("${answer}"); fi
-  done
-  ANSWERS=("${kept[@]}")
-}
-
+# Deletes the saved answers that match a regular expression.
 forget_answers() {
+  local pattern="$1"
   local file
   file=$(get_answers_file)
-  ANSWERS=()
-  rm -f -- "${file}"
+  if [[ -f "${file}" ]]; then sed -Ei "/${pattern}/d" -- "${file}" || rm -f -- "${file}"; fi
 }
+
+# The next loss of quorum must not find a backup chosen, or a server confirmed as fenced.
+forget_restore_answers() { forget_answers '^(fenced|from|identity) '; }
 
 has_fate() {
   local host="$1"
@@ -2091,9 +2087,9 @@ show_answers() {
     value="${answer#* }"
     case "${answer%% *}" in
       return) info "  ${value} returns with its disk" ;;
-      replace) info "  ${value} is replaced by a new machine" ;;
-      retire) info "  ${value} is retired" ;;
-      reattach) info "  ${value} has damaged etcd data, and is reattached" ;;
+      replace) info "  ${value} will be removed, and a new machine will take its name" ;;
+      retire) info "  ${value} will be removed, and no machine will replace it" ;;
+      reattach) info "  ${value} has damaged etcd data, and will be reattached" ;;
       fenced) info "  ${value} is powered off or isolated" ;;
       from) info "  the backup is ${value}" ;;
       *) info "  its key is ${value/#-/pasted}" ;;
@@ -2147,13 +2143,17 @@ ask_to_choose() {
   printf '%s\n' "${typed}"
 }
 
-# Asks until the answer is a file or -, and prints its absolute path. A wrong answer is not repeated: it may be a key.
+# Asks until the answer is a file or -, and prints its absolute path.
 ask_for_file() (
   local question="$1" default="$2" directory="$3"
   local path
   cd -- "${directory}" || return
   while true; do
     path=$(ask "${question}" "${default}") || return
+    if [[ "${path}" == *AGE-SECRET-KEY-* ]]; then
+      info 'That is a key, and it is now on your screen. To paste it unseen, press Enter first.'
+      continue
+    fi
     path="${path/#\~\///root/}"
     if [[ "${path}" == '-' && "${default}" == '-' ]]; then break; fi
     if [[ "${path}" != /* ]]; then path="${PWD}/${path}"; fi
@@ -2189,7 +2189,7 @@ ask_about_hosts() {
   done
   if ((${#open[@]} == 0)); then return 0; fi
   info "Not answering: ${open[*]}. Say what will happen to each. Nothing changes before you confirm a dry run."
-  info '  return     it comes back with its disk. Choose this if you are not sure: you can change it later'
+  info '  return     it has its disk, and is off or only its Control Plane is. If unsure, choose this: you can change it later'
   info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
   info '  retire     it stays off for good, and no machine replaces it'
   if [[ -n "${reattachable}" ]]; then info '  reattach   a server whose etcd data alone is damaged'; fi
@@ -2204,10 +2204,11 @@ ask_about_hosts() {
 # Prints the flag and the suggestion of the latest request_option that has not been answered, or nothing.
 get_request() { sed -n 's/^Request: //p' /dev/fd/8 | tail -n 1; }
 
+# Succeeds if one of these flags has been requested.
 has_request() {
   local request
   request=$(get_request)
-  [[ -n "${request}" ]]
+  is_one_of "${request%% *}" "$@"
 }
 
 # Asks for what phase 1 has requested. Paths are relative to a directory.
@@ -2227,7 +2228,7 @@ answer_request() {
       record_answer from "${path}"
       ;;
     *)
-      path=$(ask_for_file 'The file with its age private key, or - to paste the key' "${suggestion}" "${directory}")
+      path=$(ask_for_file 'The path of its age private key, or Enter to be asked for the key itself' "${suggestion}" "${directory}")
       record_answer identity "${path}"
       ;;
   esac

@@ -28,12 +28,17 @@ list_answers() {
 
   answer yes no
   assert_ended 3
-  assert_output --regexp 'host-2 is replaced by a new machine.*host-3 is retired.*host-3 is powered off'
+  assert_output --regexp 'host-2 will be removed, and a new.*host-3 will be removed, and no.*host-3 is powered off'
   refute_output --regexp 'Not answering|To confirm, type'
   assert_output --partial '--fenced host-2,host-3 --replace host-2 --retire host-3'
 
   answer no '' '' host-2 host-3 no
   assert_output --regexp 'bash recover.sh --fenced host-2,host-3[[:space:]]+[0-9:]+  Cannot be undone'
+
+  touch -d '-2 hours' -- "${WORLD}/run/host-1"/plan-*.answers
+  answer yes no
+  refute_output --partial 'is powered off'
+  assert_refuses 78 'host-2 is not confirmed as fenced'
 }
 
 @test "a server that is not confirmed as off stops the recovery, and so does a question without an answer" {
@@ -54,7 +59,7 @@ list_answers() {
   assert_equal "$(list_answers)" $'return host-2\nretire host-3'
 
   type_on host-1 "${bundle}/recover.sh --status"
-  assert_output --partial 'host-3 is retired'
+  assert_output --partial 'host-3 will be removed'
   refute_output --partial 'still true'
   type_on host-1 "${bundle}/recover.sh --yes"
   refute_output --regexp 'earlier answers|--also'
@@ -72,12 +77,18 @@ list_answers() {
   lose_hosts host-2 host-3
   replace_machine host-1
   # shellcheck disable=SC2088  # the script expands it
-  answer '' replace replace missing.tar '~/a backup.age' - "${key}" host-2 host-3 no
+  answer '' replace replace missing.tar '~/a backup.age' "${key}" '' '# created: today' "${key}" host-2 host-3 no
   assert_ended 3
   assert_output --partial 'There is no such file'
   assert_output --partial "--from '/root/a backup.age' --identity - --replace host-2,host-3"
   refute_line --regexp "ERROR|[0-9]  .*${key}"
+  assert_output --partial 'That is a key'
   refute grep -q AGE-SECRET < <(list_answers)
+
+  cp -- "${WORLD}/tmp/key" "${home}/backup.key"
+  type_on host-1 "${bundle}/recover.sh --identity /root/backup.key" '' yes no
+  assert_ended 3
+  refute_output --partial 'Paste the age private key'
 }
 
 @test "with quorum, only a host that is down is asked about, and none needs fencing" {
@@ -89,4 +100,15 @@ list_answers() {
   assert_ended 3
   assert_output --partial 'Not answering: host-3.'
   assert_output --regexp 'bash recover.sh --replace host-3.*Apply if-needed/02-remove-host-3-on-host-1.sh'
+}
+
+# bats test_tags=exhaustive
+@test "an unattended run forgets the answers that it has acted on" {
+  open_bundle
+  answer return replace host-2 host-3 no
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  assert_equal "$(list_answers)" $'return host-2\nreplace host-3'
+  recovered host-2 'Log in to host-' --also host-3
+  recovered host-1 'Log in to host-3' --replace host-3
+  assert_equal "$(list_answers)" 'return host-2'
 }

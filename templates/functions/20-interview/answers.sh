@@ -26,34 +26,34 @@ save_answers() (
   printf '%s\n' "${ANSWERS[@]}" >"${file}" || warn 'your answers could not be saved, so the next run will ask again'
 )
 
-# Sets ANSWERS to the saved ones, except for those about hosts that are no longer silent.
+# Sets ANSWERS to the saved ones that still matter. A backup or a key on the command line takes precedence.
 load_answers() {
   local silent="$1"
-  local file kind value
+  local file stale kind value
   file=$(get_answers_file)
   ANSWERS=()
   if [[ ! -f "${file}" ]]; then return 0; fi
+  stale=$(find "${file}" -mmin +60)
+  if [[ -n "${stale}" ]]; then forget_restore_answers; fi
   while read -r kind value; do
-    if is_one_of "${kind}" from identity || is_listed "${value}" "${silent}"; then ANSWERS+=("${kind} ${value}"); fi
+    if is_one_of "${kind}" from identity; then
+      if [[ -z "${OPTIONS["--${kind}"]:-}" ]]; then ANSWERS+=("${kind} ${value}"); fi
+    elif is_listed "${value}" "${silent}"; then
+      ANSWERS+=("${kind} ${value}")
+    fi
   done <"${file}"
 }
 
-# Once the cluster has quorum, a second loss must not find a backup chosen, or a server confirmed as fenced.
-drop_restore_answers() {
-  local answer
-  local -a kept=()
-  for answer in "${ANSWERS[@]}"; do
-    if ! is_one_of "${answer%% *}" fenced from identity; then kept+=("${answer}"); fi
-  done
-  ANSWERS=("${kept[@]}")
-}
-
+# Deletes the saved answers that match a regular expression.
 forget_answers() {
+  local pattern="$1"
   local file
   file=$(get_answers_file)
-  ANSWERS=()
-  rm -f -- "${file}"
+  if [[ -f "${file}" ]]; then sed -Ei "/${pattern}/d" -- "${file}" || rm -f -- "${file}"; fi
 }
+
+# The next loss of quorum must not find a backup chosen, or a server confirmed as fenced.
+forget_restore_answers() { forget_answers '^(fenced|from|identity) '; }
 
 has_fate() {
   local host="$1"
@@ -71,9 +71,9 @@ show_answers() {
     value="${answer#* }"
     case "${answer%% *}" in
       return) info "  ${value} returns with its disk" ;;
-      replace) info "  ${value} is replaced by a new machine" ;;
-      retire) info "  ${value} is retired" ;;
-      reattach) info "  ${value} has damaged etcd data, and is reattached" ;;
+      replace) info "  ${value} will be removed, and a new machine will take its name" ;;
+      retire) info "  ${value} will be removed, and no machine will replace it" ;;
+      reattach) info "  ${value} has damaged etcd data, and will be reattached" ;;
       fenced) info "  ${value} is powered off or isolated" ;;
       from) info "  the backup is ${value}" ;;
       *) info "  its key is ${value/#-/pasted}" ;;

@@ -22,13 +22,17 @@ ask_to_choose() {
   printf '%s\n' "${typed}"
 }
 
-# Asks until the answer is a file or -, and prints its absolute path. A wrong answer is not repeated: it may be a key.
+# Asks until the answer is a file or -, and prints its absolute path.
 ask_for_file() (
   local question="$1" default="$2" directory="$3"
   local path
   cd -- "${directory}" || return
   while true; do
     path=$(ask "${question}" "${default}") || return
+    if [[ "${path}" == *AGE-SECRET-KEY-* ]]; then
+      info 'That is a key, and it is now on your screen. To paste it unseen, press Enter first.'
+      continue
+    fi
     path="${path/#\~\///root/}"
     if [[ "${path}" == '-' && "${default}" == '-' ]]; then break; fi
     if [[ "${path}" != /* ]]; then path="${PWD}/${path}"; fi
@@ -64,7 +68,7 @@ ask_about_hosts() {
   done
   if ((${#open[@]} == 0)); then return 0; fi
   info "Not answering: ${open[*]}. Say what will happen to each. Nothing changes before you confirm a dry run."
-  info '  return     it comes back with its disk. Choose this if you are not sure: you can change it later'
+  info '  return     it has its disk, and is off or only its Control Plane is. If unsure, choose this: you can change it later'
   info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
   info '  retire     it stays off for good, and no machine replaces it'
   if [[ -n "${reattachable}" ]]; then info '  reattach   a server whose etcd data alone is damaged'; fi
@@ -79,10 +83,11 @@ ask_about_hosts() {
 # Prints the flag and the suggestion of the latest request_option that has not been answered, or nothing.
 get_request() { sed -n 's/^Request: //p' /dev/fd/8 | tail -n 1; }
 
+# Succeeds if one of these flags has been requested.
 has_request() {
   local request
   request=$(get_request)
-  [[ -n "${request}" ]]
+  is_one_of "${request%% *}" "$@"
 }
 
 # Asks for what phase 1 has requested. Paths are relative to a directory.
@@ -102,7 +107,7 @@ answer_request() {
       record_answer from "${path}"
       ;;
     *)
-      path=$(ask_for_file 'The file with its age private key, or - to paste the key' "${suggestion}" "${directory}")
+      path=$(ask_for_file 'The path of its age private key, or Enter to be asked for the key itself' "${suggestion}" "${directory}")
       record_answer identity "${path}"
       ;;
   esac
