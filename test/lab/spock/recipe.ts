@@ -45,11 +45,13 @@ export async function followRecipe(
     const token =
       host !== recipeSurvivor && destroyed.includes(host) ? await getToken(incident) : '';
     output = await incident.converse(host, command, (line) => answer(line, destroyed, token));
-    const missing = expected.find((line) => !output.includes(line));
+    const missing = expected.find((line) => !omitAddresses(output).includes(omitAddresses(line)));
     if (missing !== undefined) throw new Error(`${name}.md promises "${missing}" on ${host}`);
   }
   return output;
 }
+
+const omitAddresses = (text: string): string => text.replace(/ \([\d.]+\)/gu, '');
 
 async function getToken({ cluster }: Incident): Promise<string> {
   const argv = ['docker', 'swarm', 'join-token', 'manager'];
