@@ -136,7 +136,7 @@ readonly -A OPTION_SYNTAX=(
   ['--identity']='FILE'
   ['--hold-promotions']=''
 )
-readonly IRREVERSIBLE='reviving a Swarm that has lost quorum, which restarts every container on this host.'
+declare IRREVERSIBLE='reviving a Swarm that has lost quorum, which restarts every container on this host.'
 
 # ---- main: the preflight checks, then the steps.
 

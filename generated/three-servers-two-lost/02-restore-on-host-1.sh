@@ -89,7 +89,7 @@ readonly -A OPTION_SYNTAX=(
   ['--incident']='N'
   ['--verbose']=''
 )
-readonly IRREVERSIBLE=''
+declare IRREVERSIBLE=''
 
 # ---- main: the preflight checks, then the steps.
 

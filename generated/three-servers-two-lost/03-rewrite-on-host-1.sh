@@ -104,7 +104,7 @@ readonly -A OPTION_SYNTAX=(
   ['--incident']='N'
   ['--verbose']=''
 )
-readonly IRREVERSIBLE=''
+declare IRREVERSIBLE=''
 
 # ---- main: the preflight checks, then the steps.
 
@@ -1987,7 +1987,7 @@ del --prefix /patroni/${scope}/members/
 
 
 END
-  info "Holding ${scope}: it serves reads, but has no primary until its instances have been compared"
+  info "Holding ${scope}: it has no primary until its instances have been compared. Those that are up serve reads"
 }
 
 # triage.sh and watch.sh read these files, which need no etcd.

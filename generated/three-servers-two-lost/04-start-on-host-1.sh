@@ -107,7 +107,7 @@ readonly -A OPTION_SYNTAX=(
   ['--verbose']=''
   ['--also']='HOST,HOST'
 )
-readonly IRREVERSIBLE='the restored cluster accepts writes from here on, and a rollback would lose them. Nor can a promotion.'
+declare IRREVERSIBLE='the restored cluster accepts writes from here on, and a rollback would lose them. Nor can a promotion.'
 
 # ---- main: the preflight checks, then the steps.
 

@@ -113,7 +113,7 @@ readonly -A OPTION_SYNTAX=(
   ['--verbose']=''
   ['--swarm-token-file']='FILE'
 )
-readonly IRREVERSIBLE='promoting a database replica that was waiting for this host, or replacing its Swarm node.'
+declare IRREVERSIBLE='promoting a database replica that was waiting for this host, or replacing its Swarm node.'
 
 # ---- main: the preflight checks, then the steps.
 

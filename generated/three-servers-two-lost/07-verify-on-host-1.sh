@@ -123,7 +123,7 @@ readonly -A OPTION_SYNTAX=(
   ['--compare']='DB,DB'
   ['--skip-verification']='DB,DB'
 )
-readonly IRREVERSIBLE='setting where nodes resume after a promotion.'
+declare IRREVERSIBLE='setting where nodes resume after a promotion.'
 
 # ---- main: the preflight checks, then the steps.
 
@@ -3695,7 +3695,7 @@ jq_list_remarks() {
 
     (.[] | "Database \(.id): \(.remarks[]?)"),
     (map(select(.replicating and status == "ok" and (.is_compared | not)).id) | select(. != [])
-      | "Nothing shows a missed commit, so no rows were compared. To compare them, run: bash recover.sh --compare \(join(","))")' "$@"
+      | "Nothing shows a missed commit, so no rows were compared in this step. To compare them, run: bash recover.sh --compare \(join(","))")' "$@"
 }
 
 # == merge-evidence.jq

@@ -37,7 +37,8 @@ def verdict_with_leader:
     elif servers_in("leader") == servers then ["kept", "Quorum is intact. There is nothing to recover."]
     elif $voters >= (servers | quorum_size) then
       ["kept", "Quorum is intact. If a recovery is in progress, run bash recover.sh --status. "
-        + "Otherwise start the servers that are down: they rejoin automatically."]
+        + "Otherwise start the servers that are down: they rejoin automatically. "
+        + "If one cannot start, run bash recover.sh on a healthy server."]
     else ["unclear", "There is a leader, but the cluster has only \($voters) of \(servers | length) voting members, so a "
       + "recovery may be in progress. Run bash recover.sh --status."] end;
 

@@ -62,6 +62,14 @@ test('a paused node names its remedy', async () => {
   );
 });
 
+test('the advice never sends the operator to a destroyed host', async () => {
+  const verdict = await assess({}, 'b', 'host-b,host-c');
+  const options = ['-r', '--arg', 'host', 'host-d', '--arg', 'recovery_host', 'host-d'];
+  const advice = await jq('12-promotion/describe-hold', options, verdict).text();
+  expect(advice).toContain('until a on host-a is back');
+  expect(advice).not.toMatch(/host-b|host-c|--promote/u);
+});
+
 test('a node whose hosts are all lost for good is not waited for', async () => {
   expect((await assess({}, 'b', 'host-a,host-b,host-c')).outcome).toBe('lost');
 });

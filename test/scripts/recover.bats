@@ -131,6 +131,8 @@ load case
   WORLD_INTACT=yes build_world before-the-incident/host-1
   bundle='before-the-incident'
   stop_container host-3
+  recover host-1 --status --reattach host-3
+  assert_line --regexp 'Cannot be undone: .* Its database nodes are kept'
   recovered host-1 'Log in to host-3' --reattach host-3
   assert_output --partial 'Done: removed host-3 from etcd'
   recovered host-3 'Log in to host-1'

@@ -105,9 +105,11 @@ export function declareConstants(constants: Constants, used: ReadonlySet<string>
     .join('\n');
 }
 
-/** move_host rewrites the addresses of a host that has moved. */
+/** move_host rewrites the addresses of a host that has moved, and an option can change what cannot be undone. */
 function getKeyword(name: string): string {
-  return /^(?:ADDRESS(?:ES_OF)?|NEXT|\w+_URL(?:_OF)?|RECOVERY_(?:API|ETCD|MANAGER))$/u.test(name)
+  return /^(?:ADDRESS(?:ES_OF)?|NEXT|IRREVERSIBLE|\w+_URL(?:_OF)?|RECOVERY_(?:API|ETCD|MANAGER))$/u.test(
+    name,
+  )
     ? 'declare'
     : 'readonly';
 }

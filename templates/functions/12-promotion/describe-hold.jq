@@ -33,6 +33,6 @@ else
   "  Start it, and run bash recover.sh on its host",
   (.missing | map(select(.host != $recovery_host)) | select(. != [])
     | "  If its disk is lost for good, run on \($recovery_host): bash recover.sh --replace \(hosts)"),
-  (select(.missing != .silent or .answered != [])
+  (select(.missing != .returning or .answered != [])
     | "  To promote without it: bash recover.sh --promote \(.database)", "  \(.missing | describe_loss)")
 end

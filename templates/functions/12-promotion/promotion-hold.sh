@@ -65,7 +65,7 @@ del --prefix /patroni/${scope}/members/
 
 
 END
-  info "Holding ${scope}: it serves reads, but has no primary until its instances have been compared"
+  info "Holding ${scope}: it has no primary until its instances have been compared. Those that are up serve reads"
 }
 
 # triage.sh and watch.sh read these files, which need no etcd.

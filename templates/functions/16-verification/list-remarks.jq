@@ -3,4 +3,4 @@ include "database-status";
 
 (.[] | "Database \(.id): \(.remarks[]?)"),
 (map(select(.replicating and status == "ok" and (.is_compared | not)).id) | select(. != [])
-  | "Nothing shows a missed commit, so no rows were compared. To compare them, run: bash recover.sh --compare \(join(","))")
+  | "Nothing shows a missed commit, so no rows were compared in this step. To compare them, run: bash recover.sh --compare \(join(","))")
