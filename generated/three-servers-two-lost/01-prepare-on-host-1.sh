@@ -2229,12 +2229,12 @@ require_fencing() {
   require_fencing "${source}"
 }
 
-# Has the operator type the name of each unconfirmed server, and exits on any other answer.
+# Has the operator type the name of each of these servers, and exits on any other answer.
 confirm_fencing() {
-  local unconfirmed="$1" retry="$2"
+  local servers="$1" retry="$2"
   local host machine typed
   warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
-  for host in ${unconfirmed}; do
+  for host in ${servers}; do
     machine="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
     info "Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
     read -r typed || true

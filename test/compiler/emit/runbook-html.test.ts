@@ -167,7 +167,7 @@ test('the diagrams show the voting members before, during and after the recovery
     ['Before Votes: 3. Needed: 2.', 's-1 votes', 's-2 votes', 's-3 votes', 'c-1 client'],
     [
       'During Votes: 1. Needed: 2. No leader.',
-      ...['s-1 the recovery starts here', 's-2 returning', 's-3 gone', 'c-1 alive'],
+      ...['s-1 the recovery starts here', 's-2 returning', 's-3 retired', 'c-1 alive'],
     ],
     [
       'After Votes: 2. Needed: 2.',
