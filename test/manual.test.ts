@@ -190,11 +190,11 @@ describe('against the scripts', async () => {
 
   test('the recipes and the sample incident show only words that the scripts print', () => {
     const outputs = pages.flatMap(({ text }) => text.match(/(?<=```text\n)[^`]*/gu) ?? []);
-    // What the operator types follows a shell's prompt or a question.
+    // What the operator types follows a shell's prompt, a question or its default.
     const messages = outputs
       .flatMap((output) => output.split('\n'))
       .filter((line) => !/^host-\d(?:#|$)/u.test(line))
-      .map((line) => line.replace(/(?<=Type yes:).*/u, ''));
+      .map((line) => line.replace(/(?<=Type yes:).*| \[\w+\]:.*/u, ''));
     // Names, numbers and paths vary, and punctuation joins the parts of a message.
     const phrases = messages.flatMap((message) =>
       message.split(/\S*(?:[\d/_]|\.\w)\S*|[,.:;()] ?| {2,}/u),
