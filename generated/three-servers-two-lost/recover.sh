@@ -165,7 +165,9 @@ main() {
   open_summary
   if [[ ! -f "${CALLER_DIR}/recover.sh" ]]; then info "To paste the commands that follow, first run: cd ${PWD@Q}"; fi
   require_own_bundle
-  if may_interview; then interview; fi
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_attended; then
+    if has_host_options; then warn_of_unused_answers; else interview; fi
+  fi
   keep_piped_identity
   require_valid_host_options
   OPTIONS[--all]='yes' OPTIONS['--no-verification']='yes'
@@ -173,7 +175,7 @@ main() {
   trap 'finish_interrupted 130' INT
   trap 'finish_interrupted 143' TERM
   observe_this_host
-  promote_held_nodes
+  run_pending_promotions
   while true; do
     observe_cluster
     decide
@@ -235,10 +237,10 @@ keep_piped_identity() {
 # ---- ask: these functions get from the operator what cannot be observed.
 
 # An option that names other hosts takes the place of all questions, and of the earlier answers.
-may_interview() {
+has_host_options() {
   local given
   given=$(list_given_options --fenced --replace --retire --reattach --join)
-  [[ "${HOST}" == "${RECOVERY_HOST}" && -z "${given}" ]] && is_attended
+  [[ -n "${given}" ]]
 }
 
 # Sets the options that the operator's answers stand for. --status uses the earlier answers, and asks nothing.
@@ -246,7 +248,6 @@ interview() {
   local host silent reattachable='' has_quorum='no'
   if is_api_serving && HOST_ENTRIES=$(get_host_entries); then
     has_quorum='yes'
-    forget_restore_answers
     learn_new_addresses "${HOST_ENTRIES}"
     silent=$(list_lost_hosts)
     for host in ${silent}; do
@@ -255,7 +256,7 @@ interview() {
   else
     silent=$(list_silent_hosts)
   fi
-  load_answers "${silent}"
+  load_answers "${silent}" "${has_quorum}"
   if ((${#ANSWERS[@]} > 0)); then
     show_answers
     if ! is_status_only; then confirm_answers; fi
@@ -272,7 +273,7 @@ interview() {
 # Prints the cluster's other hosts that are down. The API takes 30 s to notice, but a server's ports tell at once.
 list_lost_hosts() {
   local host down silent REGISTERED_HOSTS
-  REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
+  REGISTERED_HOSTS=$(list_registered_hosts)
   down=$(list_down_hosts)
   silent=$(list_silent_hosts)
   for host in "${HOSTS[@]}"; do
@@ -342,7 +343,7 @@ observe_cluster() {
   UNRESTORED='?' HAS_CREDENTIALS='no' LACKS_INSTANCES='no'
   if [[ -e "${DATA_DIR_OF["${HOST}"]}/generated.config.json" ]]; then HAS_CREDENTIALS='yes'; fi
   if is_restoring || ! HOST_ENTRIES=$(get_host_entries); then return 0; fi
-  REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
+  REGISTERED_HOSTS=$(list_registered_hosts)
   DOWN_HOSTS=$(list_down_hosts)
   learn_new_addresses "${HOST_ENTRIES}"
   JOINED_HOSTS=$(list_joined_hosts)
@@ -350,6 +351,8 @@ observe_cluster() {
   if ((POSITION == ${#SCRIPTS[@]})); then UNRESTORED=$(list_recorded restore) || UNRESTORED='?'; fi
   if may_lack_instances; then LACKS_INSTANCES='maybe'; fi
 }
+
+list_registered_hosts() { jq -r '.[].id' <<<"${HOST_ENTRIES}"; }
 
 list_down_hosts() { jq -r '.[] | select(.status.state | IN("unreachable", "unknown")).id' <<<"${HOST_ENTRIES}"; }
 
@@ -635,19 +638,19 @@ run_row() {
     run_script "${script}" "${role}" "${flags}"
   fi
   if [[ "${script}" != "${POSTPONED}" ]]; then FINISHED+=("${script}"); fi
-  if [[ "${role}" == 'start' ]]; then forget_restore_answers; fi
+  if is_one_of "${role}" start remove; then forget_restore_answers; fi
   # The next machine of that name is not the one that the operator has given up.
   if [[ "${role}" == 'remove' ]]; then forget_answers " ${subject}\$"; fi
   # Phase 4 and reattach have started the promote script, but not with these decisions of the operator.
   if [[ "${LAST_APPLIED}" != "${script}" ]]; then return; fi
   if [[ "${role}" == 'start' && -n "${OPTIONS[--promote]:-}" ]] \
     || [[ "${role}" == 'reattach' && -n "${OPTIONS[--promote]:-}${OPTIONS[--also]:-}" ]]; then
-    promote_held_nodes
+    run_pending_promotions
   fi
 }
 
 # Runs the promote script if a node is held, or if an instance on this host is waiting to rejoin.
-promote_held_nodes() {
+run_pending_promotions() {
   local work
   work=$(get_promotion_work 2>/dev/null 3>&2) || return 0
   if [[ -z "${work}${OPTIONS[--promote]:-}" ]]; then return; fi
@@ -672,11 +675,8 @@ run_script() {
   if ! is_confirmed "${role}"; then
     start_script "${script}" "${flags}" </dev/null || status=$?
     if ((status == 0)) || is_tolerated "${role}" "${status}"; then return; fi
-    if ((status == 78)) && has_request --from --identity; then
-      retry_with_answer "${script}" "${role}" "${flags}"
-      return
-    elif ((status != 3)); then
-      handle_failure "${status}" "${script}" "${role}"
+    if ((status != 3)); then
+      handle_failure "${status}" "${script}" "${role}" "${flags}"
       return
     fi
     confirm_script "${script}" "${role}"
@@ -686,11 +686,9 @@ run_script() {
   # A script that finds nothing to do writes no log.
   log_before=$(get_log_size)
   start_script "${script}" "${flags}" --apply || status=$?
-  if ((status == 78)) && has_request --from --identity; then
-    retry_with_answer "${script}" "${role}" "${flags}"
-    return
+  if ((status != 0)) && ! is_tolerated "${role}" "${status}"; then
+    handle_failure "${status}" "${script}" "${role}" "${flags}"
   fi
-  if ((status != 0)) && ! is_tolerated "${role}" "${status}"; then handle_failure "${status}" "${script}" "${role}"; fi
   log_after=$(get_log_size)
   if [[ "${log_after}" == "${log_before}" || "${role}" == 'promote' ]]; then return; fi
   LAST_APPLIED="${script}"
@@ -737,8 +735,6 @@ is_tolerated() {
 
 get_log_size() { stat -c %s -- "${DATA_DIR_OF["${HOST}"]}/plan-recovery/log" 2>/dev/null || echo none; }
 
-is_status_only() { [[ -n "${OPTIONS[--status]:-}${OPTIONS[--json]:-}" ]]; }
-
 # Phases 1 to 4 are confirmed together, because databases may be down until phase 4.
 is_confirmed() {
   local role="$1"
@@ -781,8 +777,12 @@ show_restore_phases() {
 
 # If the databases have to wait, typically for a pause in writes, the verify script still runs, so that backups resume.
 handle_failure() {
-  local status="$1" script="$2" role="$3"
+  local status="$1" script="$2" role="$3" flags="$4"
   if ((status == 130 || status == 143)); then finish_interrupted "${status}"; fi
+  if ((status == 78)) && has_request --from --identity; then
+    retry_with_answer "${script}" "${role}" "${flags}"
+    return
+  fi
   if [[ "${role}" == 're-add' ]] && ((status == 78)); then
     POSTPONED="${script}"
     LEFT+=('the databases lack instances')
@@ -2044,19 +2044,30 @@ save_answers() (
 
 # Sets ANSWERS to the saved ones that still matter. A backup or a key on the command line takes precedence.
 load_answers() {
-  local silent="$1"
+  local silent="$1" has_quorum="$2"
   local file stale kind value
+  local -a outdated=()
   file=$(get_answers_file)
   ANSWERS=()
   if [[ ! -f "${file}" ]]; then return 0; fi
-  stale=$(find "${file}" -mmin +60)
-  if [[ -n "${stale}" ]]; then forget_restore_answers; fi
+  stale=$(find "${file}" -mmin +60) # it is saved whenever the operator has confirmed it
+  if [[ -n "${stale}" || "${has_quorum}" == 'yes' ]]; then outdated+=(fenced from identity); fi
+  if [[ -n "${OPTIONS[--from]:-}" ]]; then outdated+=(from identity); fi
+  if [[ -n "${OPTIONS[--identity]:-}" ]]; then outdated+=(identity); fi
   while read -r kind value; do
-    if is_one_of "${kind}" from identity; then
-      if [[ -z "${OPTIONS["--${kind}"]:-}" ]]; then ANSWERS+=("${kind} ${value}"); fi
-    elif is_listed "${value}" "${silent}"; then
-      ANSWERS+=("${kind} ${value}")
-    fi
+    if is_one_of "${kind}" "${outdated[@]}" || [[ "${value}" == '-' ]]; then continue; fi # a pasted key is not saved
+    if is_one_of "${kind}" from identity || is_listed "${value}" "${silent}"; then ANSWERS+=("${kind} ${value}"); fi
+  done <"${file}"
+}
+
+# Advice often has an option for one host, and would otherwise drop what the operator has said about another.
+warn_of_unused_answers() {
+  local named="${OPTIONS[--replace]:-},${OPTIONS[--retire]:-},${OPTIONS[--reattach]:-}" file kind host
+  file=$(get_answers_file)
+  if [[ ! -f "${file}" ]]; then return 0; fi
+  while read -r kind host; do
+    if ! is_one_of "${kind}" replace retire reattach || is_listed "${host}" "${named}"; then continue; fi
+    warn "options that name hosts take the place of your earlier answers. If that about ${host} is still true, add --${kind} ${host}"
   done <"${file}"
 }
 
@@ -2065,7 +2076,8 @@ forget_answers() {
   local pattern="$1"
   local file
   file=$(get_answers_file)
-  if [[ -f "${file}" ]]; then sed -Ei "/${pattern}/d" -- "${file}" || rm -f -- "${file}"; fi
+  if is_status_only || [[ ! -f "${file}" ]]; then return 0; fi
+  sed -Ei "/${pattern}/d" -- "${file}" || rm -f -- "${file}"
 }
 
 # The next loss of quorum must not find a backup chosen, or a server confirmed as fenced.
@@ -2092,7 +2104,7 @@ show_answers() {
       reattach) info "  ${value} has damaged etcd data, and will be reattached" ;;
       fenced) info "  ${value} is powered off or isolated" ;;
       from) info "  the backup is ${value}" ;;
-      *) info "  its key is ${value/#-/pasted}" ;;
+      *) info "  its key is ${value}" ;;
     esac
   done
 }
@@ -2106,7 +2118,7 @@ show_equivalent_command() {
   mapfile -t answered < <(list_given_options --fenced --from --identity --replace --retire --reattach)
   if ((${#answered[@]} == 0)); then return 0; fi
   typed=("${typed[@]}" "${answered[@]}")
-  info "The same without questions: bash recover.sh $(quote_words "${typed[@]}")"
+  info "Equivalent command: bash recover.sh $(quote_words "${typed[@]}")"
 }
 
 # Unlike printf %q, this leaves commas alone.
@@ -2121,6 +2133,8 @@ quote_words() {
 
 # Succeeds if a person is there to answer.
 is_attended() { [[ -t 0 && -z "${OPTIONS[--yes]:-}${OPTIONS[--json]:-}" ]]; }
+
+is_status_only() { [[ -n "${OPTIONS[--status]:-}${OPTIONS[--json]:-}" ]]; }
 
 # Prints what the operator types, or the default.
 ask() {

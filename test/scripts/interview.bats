@@ -64,7 +64,21 @@ list_answers() {
   type_on host-1 "${bundle}/recover.sh --yes"
   refute_output --regexp 'earlier answers|--also'
   type_on host-1 "${bundle}/recover.sh --fenced host-2"
-  refute_output --regexp 'earlier answers|--also'
+  refute_output --regexp 'Your earlier answers|--also'
+  assert_output --partial 'If that about host-3 is still true, add --retire host-3'
+  type_on host-1 "${bundle}/recover.sh --replace host-3 --status"
+  refute_output --partial 'earlier answers'
+}
+
+@test "--status and --json forget no answer, even one that has expired" {
+  open_bundle
+  answer return replace host-2 host-3 no
+  list_answers >"${WORLD}/tmp/answers"
+  touch -d '-2 hours' -- "${WORLD}/run/host-1"/plan-*.answers
+  type_on host-1 "${bundle}/recover.sh --status"
+  refute_output --partial 'is powered off'
+  type_on host-1 "${bundle}/recover.sh --json"
+  assert_equal "$(list_answers)" "$(<"${WORLD}/tmp/answers")"
 }
 
 @test "a new machine is asked for a backup and its key, which is neither shown nor saved" {
@@ -85,10 +99,20 @@ list_answers() {
   assert_output --partial 'That is a key'
   refute grep -q AGE-SECRET < <(list_answers)
 
+  type_on host-1 "${bundle}/recover.sh --status"
+  refute_output --partial 'Paste the age private key'
+
   cp -- "${WORLD}/tmp/key" "${home}/backup.key"
   type_on host-1 "${bundle}/recover.sh --identity /root/backup.key" '' yes no
   assert_ended 3
   refute_output --partial 'Paste the age private key'
+
+  answer '' yes /root/backup.key no
+  assert_output --partial '--identity /root/backup.key'
+  cp -- "${home}/a backup.age" "${home}/another.age"
+  type_on host-1 "${bundle}/recover.sh --from /root/another.age --status"
+  assert_output --partial 'host-2 will be removed'
+  refute_output --partial 'backup.key'
 }
 
 @test "with quorum, only a host that is down is asked about, and none needs fencing" {

@@ -84,7 +84,7 @@ lose_quorum_after_backup() {
   reboot_host host-1
   in_world damage_data host-1
   follow 2 return return host-2 host-3 yes ''
-  assert_line --regexp 'The same without questions: .* --from /data/.*\.tar'
+  assert_line --regexp 'Equivalent command: .* --from /data/.*\.tar'
 }
 
 # bats test_tags=exhaustive

@@ -28,19 +28,30 @@ save_answers() (
 
 # Sets ANSWERS to the saved ones that still matter. A backup or a key on the command line takes precedence.
 load_answers() {
-  local silent="$1"
+  local silent="$1" has_quorum="$2"
   local file stale kind value
+  local -a outdated=()
   file=$(get_answers_file)
   ANSWERS=()
   if [[ ! -f "${file}" ]]; then return 0; fi
-  stale=$(find "${file}" -mmin +60)
-  if [[ -n "${stale}" ]]; then forget_restore_answers; fi
+  stale=$(find "${file}" -mmin +60) # it is saved whenever the operator has confirmed it
+  if [[ -n "${stale}" || "${has_quorum}" == 'yes' ]]; then outdated+=(fenced from identity); fi
+  if [[ -n "${OPTIONS[--from]:-}" ]]; then outdated+=(from identity); fi
+  if [[ -n "${OPTIONS[--identity]:-}" ]]; then outdated+=(identity); fi
   while read -r kind value; do
-    if is_one_of "${kind}" from identity; then
-      if [[ -z "${OPTIONS["--${kind}"]:-}" ]]; then ANSWERS+=("${kind} ${value}"); fi
-    elif is_listed "${value}" "${silent}"; then
-      ANSWERS+=("${kind} ${value}")
-    fi
+    if is_one_of "${kind}" "${outdated[@]}" || [[ "${value}" == '-' ]]; then continue; fi # a pasted key is not saved
+    if is_one_of "${kind}" from identity || is_listed "${value}" "${silent}"; then ANSWERS+=("${kind} ${value}"); fi
+  done <"${file}"
+}
+
+# Advice often has an option for one host, and would otherwise drop what the operator has said about another.
+warn_of_unused_answers() {
+  local named="${OPTIONS[--replace]:-},${OPTIONS[--retire]:-},${OPTIONS[--reattach]:-}" file kind host
+  file=$(get_answers_file)
+  if [[ ! -f "${file}" ]]; then return 0; fi
+  while read -r kind host; do
+    if ! is_one_of "${kind}" replace retire reattach || is_listed "${host}" "${named}"; then continue; fi
+    warn "options that name hosts take the place of your earlier answers. If that about ${host} is still true, add --${kind} ${host}"
   done <"${file}"
 }
 
@@ -49,7 +60,8 @@ forget_answers() {
   local pattern="$1"
   local file
   file=$(get_answers_file)
-  if [[ -f "${file}" ]]; then sed -Ei "/${pattern}/d" -- "${file}" || rm -f -- "${file}"; fi
+  if is_status_only || [[ ! -f "${file}" ]]; then return 0; fi
+  sed -Ei "/${pattern}/d" -- "${file}" || rm -f -- "${file}"
 }
 
 # The next loss of quorum must not find a backup chosen, or a server confirmed as fenced.
@@ -76,7 +88,7 @@ show_answers() {
       reattach) info "  ${value} has damaged etcd data, and will be reattached" ;;
       fenced) info "  ${value} is powered off or isolated" ;;
       from) info "  the backup is ${value}" ;;
-      *) info "  its key is ${value/#-/pasted}" ;;
+      *) info "  its key is ${value}" ;;
     esac
   done
 }
@@ -90,7 +102,7 @@ show_equivalent_command() {
   mapfile -t answered < <(list_given_options --fenced --from --identity --replace --retire --reattach)
   if ((${#answered[@]} == 0)); then return 0; fi
   typed=("${typed[@]}" "${answered[@]}")
-  info "The same without questions: bash recover.sh $(quote_words "${typed[@]}")"
+  info "Equivalent command: bash recover.sh $(quote_words "${typed[@]}")"
 }
 
 # Unlike printf %q, this leaves commas alone.

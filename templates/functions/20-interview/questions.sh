@@ -1,6 +1,8 @@
 # Succeeds if a person is there to answer.
 is_attended() { [[ -t 0 && -z "${OPTIONS[--yes]:-}${OPTIONS[--json]:-}" ]]; }
 
+is_status_only() { [[ -n "${OPTIONS[--status]:-}${OPTIONS[--json]:-}" ]]; }
+
 # Prints what the operator types, or the default.
 ask() {
   local question="$1" default="${2:-}"

@@ -43,7 +43,12 @@ test('verification reads no table unless a node has missed something, and says s
   expect(await countRowsRead(site)).toBe(read);
 
   site.onlyOn('n1', 'DELETE FROM orders');
-  expectExit(await site.verify(), 0, 'compared 1 of its 2', /db1 +ok/u);
+  expectExit(
+    await site.verify(),
+    0,
+    /compared 1 of its 2 .* To compare all, run: bash recover.sh --compare db1/u,
+    /db1 +ok/u,
+  );
 });
 
 test('a gap reads only the tables that its commits have touched', async () => {

@@ -18,7 +18,9 @@ input as $request | input
     findings: [
       (select($obstacle != "" and .changes != []) | "changes are pending on \(.changes | describe_by_node): \($obstacle)"),
       (open_questions[] | "\(describe_question): bash recover.sh shows the choices")],
-    remarks: ["compared \(.compared) of its \(.tables | count("replicated table"))",
+    remarks: ["compared \(.compared) of its \(.tables | count("replicated table"))"
+        + if .compared == .tables or $request.is_total then ""
+          else ". To compare all, run: bash recover.sh --compare \($request.database)" end,
       (.questions[] | select(.answer == "leave it") | "\(describe_question), which you have accepted"),
       (.questions[] | select(.answer == null and .is_expected) | describe_question
         + if .obstacle then "" else ", which may be intended: it has no key, a row filter, or deletes that stay local" end)]
