@@ -41,7 +41,7 @@ export async function followRecover(operator: Operator, story: Story = {}): Prom
         ? [await arrive(scriptOf(bundle, 'reattach', host), findMoves(output))]
         : [await arrive(scriptAt(bundle, due), options)];
     }
-    if (!new RegExp(`--(gone|retire) \\S*${host}`, 'u').test(output)) {
+    if (!new RegExp(`--(replace|retire) \\S*${host}`, 'u').test(output)) {
       throw new Error(`no advice for a host that never returns:\n${output}`);
     }
     return [await arrive(scriptOf(bundle, 'remove'), ['--retire', host])];

@@ -272,7 +272,7 @@ export function listRules(notes: Notes): readonly Rule[] {
 
 /** Unfinished business comes before a hand-over to the next host. */
 const resumeAgenda: Rule = ({ later, output }) => {
-  const isUrgent = /run: bash recover\.sh --(gone|join) /u.test(getClosingLine(output));
+  const isUrgent = /run: bash recover\.sh --(replace|join) /u.test(getClosingLine(output));
   return later.length > 0 && !isUrgent ? [] : undefined;
 };
 

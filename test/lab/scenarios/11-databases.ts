@@ -269,7 +269,9 @@ async function verifyClientsUntouched(incident: Incident): Promise<string> {
   const seconds = ((Date.now() - began) / 1000).toFixed(0);
   let kept = 0;
   for (const [id, container] of incident.containers) {
-    if ((await containerOf(hostOf(cluster, id))) === container) kept += 1;
+    // Phase 4 does not wait for the clients that it restarts, so one may be between two containers.
+    const now = await containerOf(hostOf(cluster, id)).catch(() => undefined);
+    if (now === container) kept += 1;
   }
   return (
     `${ids.join(', ')} fresh ${seconds} s after phase 4, ` +
