@@ -109,6 +109,8 @@ load case
   fails 75 'these databases are not healthy: app' "${verify}"
   refused 75 'these databases are not healthy: app' "${verify}"
   set_state host/host-2/no-slots no
+  applied "${verify}"
+  assert_output --partial 'are compared, because a repair note says that rows may be missing'
   already_done "${verify}"
   assert_line --regexp 'app +REPAIR .* n1 may be missing rows of n2'
 }
