@@ -4,6 +4,7 @@
 # instance/ID           HOST SCOPE, for every instance
 # patroni/ID            the boot during which its Patroni reached etcd and started Postgres
 # primary               the instance that accepts writes
+# dropped-node          yes while the node has no instance
 # stopped/ID            its service or unit is stopped
 # pgdata/commits        on its disk: one row a line. The line number is the transaction id
 # pgdata/pg_wal/*.history   one for each promotion that it has been through
@@ -61,9 +62,34 @@ deploy_instances() {
   done
   [[ -e "${STATE_DIR}/replicated" ]] || return 0
   list_replicated
-  if ((${#REPLICATED[@]} == 0)); then rm -f -- "${STATE_DIR}"/{replicated,primary,keys/*/%patroni%*}; fi
+  if ((${#REPLICATED[@]} == 0)); then
+    rm -f -- "${STATE_DIR}"/{primary,keys/*/%patroni%*}
+    put dropped-node yes
+  elif is dropped-node yes; then
+    copy_node
+    put dropped-node no
+  fi
   run_patroni
   publish_primary
+}
+
+# A node that is added again starts as a copy of another. The world keeps no rows for those, so it gets every one.
+copy_node() {
+  local id
+  for id in "${REPLICATED[@]}"; do
+    find_instance "${id}"
+    rm -rf -- "${PGDATA:?}"
+  done
+  create_pgdata "${REPLICATED[0]}"
+  if [[ -e "${WORLD}/acknowledged-rows" ]]; then cat "${WORLD}/acknowledged-rows" >>"${PGDATA}/commits"; fi
+}
+
+create_pgdata() {
+  local instance="$1"
+  find_instance "${instance}"
+  mkdir -p "${PGDATA}/pg_wal"
+  printf '17\n' >"${PGDATA}/PG_VERSION"
+  printf '0\n' >"${PGDATA}/commits"
 }
 
 # add_replica PRIMARY_HOST REPLICA_HOST makes these the hosts of node n1. Every other host keeps a node of its own.
@@ -73,10 +99,7 @@ add_replica() {
     (.[].host_ids | select(IN(.[0]; $primary, $replica) | not))] | to_entries | map({name: "n\(.key + 1)", host_ids: .value}))'
   deploy_database app
   put replicated app:n1
-  find_instance "app-n1-${1//-/}"
-  mkdir -p "${PGDATA}/pg_wal"
-  printf '17\n' >"${PGDATA}/PG_VERSION"
-  printf '0\n' >"${PGDATA}/commits"
+  create_pgdata "app-n1-${1//-/}"
   put 'keys/old/%patroni%app:n1%leader' "app-n1-${1//-/}"
   run_patroni
 }
