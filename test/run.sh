@@ -17,6 +17,7 @@ case "${scope}" in
   --all)
     units=() scripts=() installs=(--all) checks+=(bash)
     export PLAN_FUZZ="${PLAN_FUZZ:-150}"
+    rm -f .cache/matched-changes # or an earlier run would vouch for a change that no test makes now
     ;;
   *)
     echo 'usage: npm test [-- --ci | --all]' >&2
