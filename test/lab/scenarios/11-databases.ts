@@ -249,10 +249,14 @@ async function forceNewLogin(cluster: Cluster, host: Host): Promise<void> {
 }
 
 /** Id of the one running container of a host's Control Plane. */
-async function containerOf(host: Host): Promise<string> {
+async function listContainers(host: Host): Promise<readonly string[]> {
   const service = `label=com.docker.swarm.service.name=${host.service}`;
   const answer = await run(host.machine, ['docker', 'ps', '--quiet', '--filter', service]);
-  const ids = answer.stdout.trim().split('\n').filter(Boolean);
+  return answer.stdout.trim().split('\n').filter(Boolean);
+}
+
+async function containerOf(host: Host): Promise<string> {
+  const ids = await listContainers(host);
   if (ids.length !== 1) throw new Error(`${host.id} runs ${ids.length} Control Planes`);
   return ids[0] ?? '';
 }
@@ -270,8 +274,8 @@ async function verifyClientsUntouched(incident: Incident): Promise<string> {
   let kept = 0;
   for (const [id, container] of incident.containers) {
     // Phase 4 does not wait for the clients that it restarts, so one may be between two containers.
-    const now = await containerOf(hostOf(cluster, id)).catch(() => undefined);
-    if (now === container) kept += 1;
+    const now = await listContainers(hostOf(cluster, id));
+    if (now.includes(container)) kept += 1;
   }
   return (
     `${ids.join(', ')} fresh ${seconds} s after phase 4, ` +
