@@ -59,11 +59,11 @@ assess_hold() {
 # Prints each instance of a node with its state, which is null unless it has answered and has applied all its WAL.
 survey_instances() {
   local node="$1"
-  local database id host is_registered state directory is_expected
+  local database id host has_member_key state directory is_expected
   jq -r '"\(.database) " + (.instances[] | "\(.id) \(.host) \(.is_registered)")' <<<"${node}" \
-    | while read -r database id host is_registered; do
-      state='null' is_expected="${is_registered}"
-      if [[ "${is_registered}" == 'true' ]]; then
+    | while read -r database id host has_member_key; do
+      state='null' is_expected="${has_member_key}"
+      if [[ "${has_member_key}" == 'true' ]]; then
         state=$(get_instance_state "${database}" "${id}" postgres)
       elif [[ "${host}" == "${HOST}" ]]; then
         directory=$(get_instance_directory "${database}" "${id}" </dev/null) || directory='/nonexistent'

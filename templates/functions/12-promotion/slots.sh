@@ -14,11 +14,13 @@
 # Prepares an instance of a replicated database for its promotion. Fails if the instance does not answer.
 park_slots() {
   local scope="$1" instance="$2" may_lag="$3"
-  local database="${scope%%:*}" name sql peers progress record
+  local database="${scope%%:*}" name sql is_synced peers progress record
   name=$(get_database "${database}" | jq -r '.spec | select(.nodes[1]).database_name') || return
   if [[ -z "${name}" ]]; then return 0; fi
   sql=$(sql_has_synced_slots)
-  if [[ "$(ask_instance "${database}" "${instance}" "${name}" "${sql}")" == 'true' ]]; then
+  is_synced=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
+  [[ "${is_synced}" != 'null' ]] || return
+  if [[ "${is_synced}" == 'true' ]]; then
     warn "Postgres synchronizes the slots of ${instance}, as it does with Spock 6, and these scripts cannot check those"
     return 1
   fi
