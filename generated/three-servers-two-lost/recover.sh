@@ -352,8 +352,6 @@ observe_cluster() {
   if may_lack_instances; then LACKS_INSTANCES='maybe'; fi
 }
 
-list_registered_hosts() { jq -r '.[].id' <<<"${HOST_ENTRIES}"; }
-
 list_down_hosts() { jq -r '.[] | select(.status.state | IN("unreachable", "unknown")).id' <<<"${HOST_ENTRIES}"; }
 
 # Until phase 4 there is nothing to observe: without quorum the API does not fail, but hangs.
@@ -1509,6 +1507,8 @@ probe_api() {
 # Prints the host entries as a JSON array, or fails.
 get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
 
+list_registered_hosts() { jq -r '.[].id' <<<"${HOST_ENTRIES}"; }
+
 is_registered() {
   local host="$1"
   is_listed "${host}" "${REGISTERED_HOSTS}"
@@ -2062,12 +2062,15 @@ load_answers() {
 
 # Advice often has an option for one host, and would otherwise drop what the operator has said about another.
 warn_of_unused_answers() {
-  local named="${OPTIONS[--replace]:-},${OPTIONS[--retire]:-},${OPTIONS[--reattach]:-}" file kind host
+  local named="${OPTIONS[--replace]:-},${OPTIONS[--retire]:-},${OPTIONS[--reattach]:-}" file silent kind host
   file=$(get_answers_file)
   if [[ ! -f "${file}" ]]; then return 0; fi
+  silent=$(list_silent_hosts)
   while read -r kind host; do
     if ! is_one_of "${kind}" replace retire reattach || is_listed "${host}" "${named}"; then continue; fi
-    warn "options that name hosts take the place of your earlier answers. If that about ${host} is still true, add --${kind} ${host}"
+    if is_listed "${host}" "${silent}"; then
+      warn "options that name hosts override your earlier answers. If you still want to ${kind} ${host}, add --${kind} ${host}"
+    fi
   done <"${file}"
 }
 

@@ -65,8 +65,11 @@ list_answers() {
   refute_output --regexp 'earlier answers|--also'
   type_on host-1 "${bundle}/recover.sh --fenced host-2"
   refute_output --regexp 'Your earlier answers|--also'
-  assert_output --partial 'If that about host-3 is still true, add --retire host-3'
+  assert_output --partial 'If you still want to retire host-3, add --retire host-3'
   type_on host-1 "${bundle}/recover.sh --replace host-3 --status"
+  refute_output --partial 'earlier answers'
+  recovered host-3 'Log in to host-'
+  type_on host-1 "${bundle}/recover.sh --fenced host-2"
   refute_output --partial 'earlier answers'
 }
 

@@ -43,10 +43,12 @@ load_host_entries() {
     die 75 "the API at ${RECOVERY_API} does not list the hosts" \
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
-  REGISTERED_HOSTS=$(jq -r '.[].id' <<<"${HOST_ENTRIES}")
+  REGISTERED_HOSTS=$(list_registered_hosts)
   learn_new_addresses "${HOST_ENTRIES}"
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
 }
+
+list_registered_hosts() { jq -r '.[].id' <<<"${HOST_ENTRIES}"; }
 
 is_registered() {
   local host="$1"

@@ -46,12 +46,15 @@ load_answers() {
 
 # Advice often has an option for one host, and would otherwise drop what the operator has said about another.
 warn_of_unused_answers() {
-  local named="${OPTIONS[--replace]:-},${OPTIONS[--retire]:-},${OPTIONS[--reattach]:-}" file kind host
+  local named="${OPTIONS[--replace]:-},${OPTIONS[--retire]:-},${OPTIONS[--reattach]:-}" file silent kind host
   file=$(get_answers_file)
   if [[ ! -f "${file}" ]]; then return 0; fi
+  silent=$(list_silent_hosts)
   while read -r kind host; do
     if ! is_one_of "${kind}" replace retire reattach || is_listed "${host}" "${named}"; then continue; fi
-    warn "options that name hosts take the place of your earlier answers. If that about ${host} is still true, add --${kind} ${host}"
+    if is_listed "${host}" "${silent}"; then
+      warn "options that name hosts override your earlier answers. If you still want to ${kind} ${host}, add --${kind} ${host}"
+    fi
   done <"${file}"
 }
 
