@@ -2868,7 +2868,11 @@ SQL
 # Reads an observation (see observe_rows), and prints each reason why the rows of the nodes may differ.
 jq_list_reasons() {
   jq '
-    (.losses | map(select(.before == null or .after < .before) | "\(.node) may have missed commits of \(.origin)") | unique[]),
+    def describe_loss:
+      if .node == .origin then "\(.node) may have lost commits of its old primary"
+      else "\(.node) may have missed commits of \(.origin)" end;
+
+    (.losses | map(select(.before == null or .after < .before) | describe_loss) | unique[]),
     (.nodes[] | select(.has_discards) | "\(.node) has discarded transactions"),
     (.nodes[] | select(.replayed) | "\(.node) may have applied transactions twice"),
     (select(.notes != "" and .notes != .verdict.notes) | "a repair note says that rows may be missing"),

@@ -341,7 +341,14 @@ test('a loss that a promotion has recorded is repaired by verification, and then
   }
   const loss = { node: 'n2', origin: 'n2', after: 2, before: 5 };
   cluster.etcd.set('plan-recovery/losses/db1/n2', JSON.stringify(loss));
-  expectExit(await verify(), 0, 'on n2 (1 insert)', /db1 +REPAIR .* 1 row of public.orders/u);
+  const reason = 'because n2 may have lost commits of its old primary';
+  expectExit(
+    await verify(),
+    0,
+    reason,
+    'on n2 (1 insert)',
+    /db1 +REPAIR .* 1 row of public.orders/u,
+  );
   expect(rowsOf('n2', 'orders')).toBe('(2,lost)');
   expect([...cluster.etcd.keys()].join()).not.toContain('losses');
 });
