@@ -50,6 +50,16 @@ back_up_and_lose_quorum() {
   assert_voters host-1 host-2
 }
 
+@test "a rollback leaves a new machine without the backup's credentials, so that it is not reattached" {
+  replace_machine host-1
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --from root/host-1.tar
+  applied "${three}/undo/undo-on-host-1.sh" --drop-writes-since-restore
+  assert [ -s "$(run_dir host-1)/undone/installed-generated.config.json" ]
+  refute [ -e "$(here certificates)" ]
+  refused 78 'holds no Control Plane data' "${prepare}" "${fenced[@]}"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --from root/host-1.tar
+}
+
 @test "a new machine is sent to a running server before it is offered a backup" {
   replace_machine host-1
   set_control_plane host-2 stuck
