@@ -58,7 +58,7 @@
 #       docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-1  @set_service_address:10
 #   install_credentials:  [rarely, if this host has lost its credentials]
 #       mv {certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:12
-#       write {certificates,generated.config.json}  (from the backup)  @install_credentials:9
+#       write {certificates,generated.config.json}  (from the backup)  @install_credentials:10
 #       write <path>  (each other file of the backup that is missing here)  @install_archived_files:8
 #   finish_preparation:
 #       docker node update --availability active --label-add plan.recovery=<recovery> <node>  @set_recovery_mark:6
@@ -3578,7 +3578,7 @@ jq_swarm_settings() {
 #
 # Sets: BACKUP_FILE, BACKUP_REVISION, BACKUP_VOTERS, COPIED_DIGEST, CREDENTIALS_DIR, ETCD_PID, EXIT_HOOKS,
 #   IS_SNAPSHOT_VERIFIED, SOURCE
-# State in $RUN_DIR: copy, etcd.log, half, id, new, revision, saving.db, snapshot.db, source
+# State in $RUN_DIR: copy, etcd.log, half, id, new, new-machine, revision, saving.db, snapshot.db, source
 # State in plan-recovery/, on disk or in etcd: seal
 
 # == restore.sh
@@ -3970,6 +3970,7 @@ remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/half" 
 install_credentials() {
   local name archived installed
   record_machine_id
+  if [[ ! -e generated.config.json ]]; then set_marker new-machine; fi
   for name in certificates generated.config.json; do
     archived=$(cd -- "${CREDENTIALS_DIR}" && get_checksums "${name}")
     if installed=$(get_checksums "${name}") && [[ "${installed}" == "${archived}" ]]; then continue; fi

@@ -131,6 +131,7 @@ preflight() {
   require_own_host
   require_restored_cluster
   load_host_entries
+  learn_client_addresses "${HOST_ENTRIES}"
   load_voters
   load_key_root
   require_valid_repair_options
@@ -871,6 +872,18 @@ learn_new_addresses() {
     known="${ADDRESSES_OF["${host}"]}"
     if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
   done <<<"${entries}"
+}
+
+# A client host may always have reported another address than the inventory's, so its API must have moved too.
+learn_client_addresses() {
+  local host_entries="$1"
+  local host addresses known url
+  for host in "${CLIENTS[@]}"; do
+    addresses=$(jq -r --arg host "${host}" '.[] | select(.id == $host) | .peer_addresses // [] | join(" ")' <<<"${host_entries}")
+    known="${ADDRESSES_OF["${host}"]}" url="${API_URL_OF["${host}"]}"
+    if ! are_new_addresses "${addresses}" "${known}" || is_listening "${url}"; then continue; fi
+    if is_listening "${url/"${known%% *}"/${addresses%% *}}"; then move_host "${host}" "${addresses%% *}"; fi
+  done
 }
 
 # A host name follows its host by itself.

@@ -52,9 +52,10 @@ assert_repointed() {
   recovered host-2 'Log in to' "${at_host_1[@]}" --host host-2 --address 192.168.204.2
   recovered host-4 'Log in to' "${at_host_1[@]}" --host host-4 --address 192.168.204.4
   assert_file_contains "$(data_path host-4 generated.config.json)" https://192.168.204.2:2379
-  recovered host-1 'Log in to host-3' --moved host-4=192.168.204.4
+  recovered host-1 'Log in to host-3'
   recovered host-3 'Log in to host-1' "${at_host_1[@]}" --host host-3 --address 192.168.204.3
   recovered host-1 'The recovery is finished' --writes-paused
+  assert_file_contains "$(data_path host-1 plan-recovery/inventory.json)" '"192.168.204.4"'
   assert_repointed host-2
   assert_file_contains "$(data_path host-2 instances/db-1/configs/patroni.yaml)" 'patroni_replicator all cert'
   run openssl verify -verify_ip 192.168.204.2 -CAfile "${WORLD_SUITE}/ca/ca.crt" \

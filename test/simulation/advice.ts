@@ -64,8 +64,12 @@ function fateOf({ notes }: Context, host: string) {
 }
 
 function hasLostDisk(situation: Context, host: string): boolean {
-  const isNew = fateOf(situation, host) === 'replaced' && readHost(host, 'joined') === '';
-  return isNew || fateOf(situation, host) === 'gone';
+  const { scenario, recoveryHost } = situation.notes;
+  const wasRolledBack = host === scenario.firstHost && host !== recoveryHost;
+  const isNew =
+    fateOf(situation, host) === 'replaced' ||
+    (wasRolledBack && scenario.condition === 'new machine');
+  return (isNew && readHost(host, 'joined') === '') || fateOf(situation, host) === 'gone';
 }
 
 function removeHosts(situation: Context, hosts: readonly string[], flag = '--replace'): Step {
@@ -214,6 +218,14 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     (situation, host) => [removeHosts(situation, [host]), recoverOn(host)],
   ],
   [
+    /Fix: on (\S+), run bash recover\.sh; if that has nothing to do, restart/u,
+    (situation, host) => {
+      if (hasLostDisk(situation, host)) return [removeHosts(situation, [host])];
+      changeWorld(`rebooted ${host}; switched_on ${host}; tick 60`);
+      return [recoverOn(host), situation.step];
+    },
+  ],
+  [
     /Fix: (?:finish phases 1 to 4 first: )?on (\S+), run bash recover\.sh/u,
     (situation, host) => [goTo(situation, host)],
   ],
@@ -228,14 +240,6 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
   [
     /running on (\S+).*\nFix: run bash recover\.sh there/u,
     (situation, host) => [goTo(situation, host)],
-  ],
-  [
-    /Fix: restart \S+ on (\S+), then/u,
-    (situation, host) => {
-      if (hasLostDisk(situation, host)) return [removeHosts(situation, [host])];
-      changeWorld(`rebooted ${host}; switched_on ${host}`);
-      return waitAndRetry();
-    },
   ],
   [
     /If no manager is left: (docker swarm leave --force)/u,

@@ -79,6 +79,18 @@ learn_new_addresses() {
   done <<<"${entries}"
 }
 
+# A client host may always have reported another address than the inventory's, so its API must have moved too.
+learn_client_addresses() {
+  local host_entries="$1"
+  local host addresses known url
+  for host in "${CLIENTS[@]}"; do
+    addresses=$(jq -r --arg host "${host}" '.[] | select(.id == $host) | .peer_addresses // [] | join(" ")' <<<"${host_entries}")
+    known="${ADDRESSES_OF["${host}"]}" url="${API_URL_OF["${host}"]}"
+    if ! are_new_addresses "${addresses}" "${known}" || is_listening "${url}"; then continue; fi
+    if is_listening "${url/"${known%% *}"/${addresses%% *}}"; then move_host "${host}" "${addresses%% *}"; fi
+  done
+}
+
 # A host name follows its host by itself.
 are_new_addresses() {
   local addresses="$1" known="$2"
