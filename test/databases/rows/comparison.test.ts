@@ -259,9 +259,12 @@ test('a schema change that reached one survivor is named, until it is made or ap
   expectExit(await verify(), 0, /db1 +ok/u);
 });
 
-test.runIf(hasSpock)(
-  'after a crash of both ends, a single commit that was applied twice is found',
-  async () => {
+test.runIf(hasSpock).each([
+  ['is idle', 'SELECT 1'],
+  ['writes before the others are back', 'INSERT INTO orders VALUES (1)'],
+])(
+  'after a crash of both ends, a single commit that was applied twice is found if its origin %s',
+  async (_, meanwhile) => {
     const { sql, commit, stop, start, verify, rowsOf } = await startSurvivors(
       `${orders}; CREATE TABLE log (line text)`,
     );
@@ -272,8 +275,12 @@ test.runIf(hasSpock)(
     await commit('n1', 'SELECT 1');
     for (const node of nodes) sql(node, 'CHECKPOINT');
     await commit('n1', "INSERT INTO log VALUES ('once')");
+    sql('n2', 'SELECT pg_switch_wal()'); // Spock does not wait for the disk
     for (const node of nodes) stop(node, 'immediate');
-    for (const node of nodes) start(node);
+    start('n1');
+    sql('n1', meanwhile);
+    start('n2');
+    start('n3');
     await commit('n1', 'SELECT 1');
     expect(rowsOf('n2', 'log')).toBe('(once) (once)');
     expectExit(await verify(), 0, 'applied twice', /db1 +ok/u);

@@ -38,21 +38,22 @@ BEGIN
   RETURN false;
 END $$;
 
--- Fills `commits` with those of other nodes in a range of transactions.
+-- Fills `commits` with the transactions in a range that repeat the origin and time of an earlier one.
 CREATE FUNCTION pg_temp.find_replays(first bigint, last bigint) RETURNS boolean LANGUAGE sql AS $$
-  INSERT INTO commits SELECT xid, timestamp
+  INSERT INTO commits SELECT unnest((array_agg(xid ORDER BY id))[2:]), timestamp
   FROM generate_series(first, last) AS id, CAST(id::text::xid8 AS xid) AS xid, pg_xact_commit_timestamp_origin(xid)
-  WHERE roident <> 0;
+  WHERE roident <> 0 GROUP BY roident, timestamp;
   SELECT true $$;
 
 -- Fills `records` with those of the `commits`, and returns whether that is all of them. It starts at about the
--- right segment, and reads outward until it has every commit record, and a record from before the first transaction
--- began.
+-- right segment, and reads outward until it has a commit record for every time, a record from before the first
+-- transaction began, and one of the last. Several may share a time, and a subtransaction has no commit record.
 CREATE FUNCTION pg_temp.find_records(origin oid) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
   first_age int := max(age(xid)) FROM commits;
+  last_age int := min(age(xid)) FROM commits;
   deadline timestamptz := clock_timestamp() + interval '2 min';
-  near pg_lsn; segment segments; has_start boolean := false;
+  near pg_lsn; segment segments; has_start boolean := false; has_end boolean := false;
 BEGIN
   FOR segment IN SELECT * FROM segments ORDER BY first LOOP
     EXIT WHEN near IS NOT NULL AND EXISTS (
@@ -69,8 +70,8 @@ BEGIN
       WHEN 'RUNNING_XACTS' THEN age(substring(description FROM 'nextXid ([0-9]+)')::xid) >= first_age
       -- Spock applies one origin's transactions one after the other.
       WHEN 'COMMIT' THEN origin <> 0 AND age(xid) > first_age AND (pg_xact_commit_timestamp_origin(xid)).roident = origin
-    END) INTO has_start;
-    IF has_start AND NOT EXISTS (
+    END), has_end OR EXISTS (SELECT FROM all_records WHERE age(xid) <= last_age) INTO has_start, has_end;
+    IF has_start AND has_end AND NOT EXISTS (
       SELECT at FROM commits EXCEPT SELECT at FROM records WHERE record_type IN ('COMMIT', 'COMMIT_PREPARED')
     ) THEN RETURN true; END IF;
     EXIT WHEN clock_timestamp() > deadline;
