@@ -248,13 +248,13 @@ async function forceNewLogin(cluster: Cluster, host: Host): Promise<void> {
   await waitHealthy(cluster, host);
 }
 
-/** Id of the one running container of a host's Control Plane. */
 async function listContainers(host: Host): Promise<readonly string[]> {
   const service = `label=com.docker.swarm.service.name=${host.service}`;
   const answer = await run(host.machine, ['docker', 'ps', '--quiet', '--filter', service]);
   return answer.stdout.trim().split('\n').filter(Boolean);
 }
 
+/** Id of the one running container of a host's Control Plane. */
 async function containerOf(host: Host): Promise<string> {
   const ids = await listContainers(host);
   if (ids.length !== 1) throw new Error(`${host.id} runs ${ids.length} Control Planes`);
