@@ -16,12 +16,13 @@ save_verdict() {
 # its `node`, its `instance`, and the result of sql_find_irregularities.
 observe_rows() {
   local database="$1" database_name="$2" primaries="$3"
-  local verdict losses notes='' nodes node instance checked sql
+  local verdict losses notes='' nodes node instance checked age sql
   verdict=$(get_verdict "${database}") && losses=$(get_losses "${database}") || return
   if [[ -e "plan-recovery/repairs/${database}" ]]; then notes=$(sort -u -- "plan-recovery/repairs/${database}"); fi
   nodes=$(jq -r 'to_entries[] | "\(.key) \(.value)"' <<<"${primaries}" | while read -r node instance; do
     checked=$(jq -r --arg node "${node}" '.checked[$node] // ""' <<<"${verdict}")
-    sql=$(sql_find_irregularities checked="${checked}")
+    age=$(get_incident_age)
+    sql=$(sql_find_irregularities checked="${checked}" incident_age="${age}")
     ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
       | jq -ce --arg node "${node}" --arg instance "${instance}" 'values | {$node, $instance} + .' || exit
   done) || return

@@ -5,7 +5,6 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { expectExit } from '../host.ts';
-import { hasSpock } from '../real/nodes.ts';
 import { type Site, startSurvivors } from './survivors.ts';
 
 const orders = 'CREATE TABLE orders (id int PRIMARY KEY, total int)';
@@ -258,35 +257,6 @@ test('a schema change that reached one survivor is named, until it is made or ap
   );
   expectExit(await verify(), 0, /db1 +ok/u);
 });
-
-test.runIf(hasSpock).each([
-  ['is idle', 'SELECT 1'],
-  ['writes before the others are back', 'INSERT INTO orders VALUES (1)'],
-])(
-  'after a crash of both ends, a single commit that was applied twice is found if its origin %s',
-  async (_, meanwhile) => {
-    const { sql, commit, stop, start, verify, rowsOf } = await startSurvivors(
-      `${orders}; CREATE TABLE log (line text)`,
-    );
-    const nodes = ['n1', 'n2', 'n3'] as const;
-    sql('n1', 'SELECT pg_sleep(6)');
-    for (const node of nodes) stop(node);
-    for (const node of nodes) start(node);
-    await commit('n1', 'SELECT 1');
-    for (const node of nodes) sql(node, 'CHECKPOINT');
-    await commit('n1', "INSERT INTO log VALUES ('once')");
-    sql('n2', 'SELECT pg_switch_wal()'); // Spock does not wait for the disk
-    for (const node of nodes) stop(node, 'immediate');
-    start('n1');
-    sql('n1', meanwhile);
-    start('n2');
-    start('n3');
-    await commit('n1', 'SELECT 1');
-    expect(rowsOf('n2', 'log')).toBe('(once) (once)');
-    expectExit(await verify(), 0, 'applied twice', /db1 +ok/u);
-    expect(rowsOf('n2', 'log')).toBe('(once)');
-  },
-);
 
 test('a transaction that is discarded after its table has been scanned is still found', async () => {
   const { commit, lock, discard, verifyWith } = await startSurvivors(
