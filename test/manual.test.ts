@@ -46,6 +46,15 @@ test('the README and the manual link only to pages that are installed', () => {
   expect(findBrokenLinks([readme, ...pages])).toEqual([]);
 });
 
+test("the README's figures are those that were measured with destroyed hosts", () => {
+  const { text } = read('templates/manual/measurements.md');
+  const measured = [...text.matchAll(/^(?:\|[^|\n]+){3}\| ([\d.]+) s +\|[^|\n]+\|$/gmu)];
+  const repeated = [...readme.text.matchAll(/\| (\d+) s +\|$/gmu)];
+  const toSeconds = ([, figure]: RegExpExecArray) => Math.round(Number(figure));
+  expect(repeated.map(toSeconds)).toEqual(measured.slice(0, 4).map(toSeconds));
+  expect(repeated).toHaveLength(4);
+});
+
 test('the index lists every page', () => {
   const { text } = read('templates/manual/README.md');
   const unlisted = pages.filter(({ path }) => !text.includes(`(${posix.basename(path)})`));
