@@ -24,6 +24,8 @@ export interface Notes {
   recoveryHost: string;
   /** The value of --moved that recover.sh has said to add on any other host. */
   moved?: string;
+  /** The unreachable client host on which the operator has last tried recover.sh. */
+  triedClient?: string;
 }
 
 type Context = Situation & { readonly notes: Notes };
@@ -221,7 +223,9 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     /Fix: on (\S+), run bash recover\.sh; if that has nothing to do, restart/u,
     (situation, host) => {
       if (hasLostDisk(situation, host)) return [removeHosts(situation, [host])];
-      changeWorld(`rebooted ${host}; switched_on ${host}; tick 60`);
+      if (situation.notes.triedClient === host) changeWorld(`rebooted ${host}`);
+      situation.notes.triedClient = host;
+      changeWorld(`switched_on ${host}; tick 60`);
       return [recoverOn(host), situation.step];
     },
   ],
