@@ -3970,7 +3970,7 @@ remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/half" 
 install_credentials() {
   local name archived installed
   record_machine_id
-  if [[ ! -e generated.config.json ]]; then set_marker new-machine; fi
+  if [[ ! -e generated.config.json && ! -d etcd/member ]]; then set_marker new-machine; fi
   for name in certificates generated.config.json; do
     archived=$(cd -- "${CREDENTIALS_DIR}" && get_checksums "${name}")
     if installed=$(get_checksums "${name}") && [[ "${installed}" == "${archived}" ]]; then continue; fi

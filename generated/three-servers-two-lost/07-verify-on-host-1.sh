@@ -1572,6 +1572,24 @@ wait_for_service() {
 # own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
 # Sets: ETCDCTL_ENDPOINTS, RECOVERY_ID, RUN_DIR
+# State in $RUN_DIR: id
+
+# == progress.sh
+# Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
+# so a file that someone has deleted does not turn the recovery back. The files of earlier releases count too.
+
+# Prints how many seconds ago the recovery in RUN_DIR began, or the first one of the day before that.
+get_incident_age() {
+  local now current first file began
+  now=$(date +%s)
+  current=$(stat -c %Y -- "${RUN_DIR}/id" 2>/dev/null) || current="${now}"
+  first="${current}"
+  for file in plan-recovery/*-[0-9]*/id; do # not snapshots/, which may hang
+    began=$(stat -c %Y -- "${file}" 2>/dev/null) || continue
+    if ((began < first && began > current - 86400)); then first="${began}"; fi
+  done
+  echo "$((now > first ? now - first : 0))"
+}
 
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
@@ -2734,12 +2752,13 @@ get_verdict() {
 # its `node`, its `instance`, and the result of sql_find_irregularities.
 observe_rows() {
   local database="$1" database_name="$2" primaries="$3"
-  local verdict losses notes='' nodes node instance checked sql
+  local verdict losses notes='' nodes node instance checked age sql
   verdict=$(get_verdict "${database}") && losses=$(get_losses "${database}") || return
   if [[ -e "plan-recovery/repairs/${database}" ]]; then notes=$(sort -u -- "plan-recovery/repairs/${database}"); fi
   nodes=$(jq -r 'to_entries[] | "\(.key) \(.value)"' <<<"${primaries}" | while read -r node instance; do
     checked=$(jq -r --arg node "${node}" '.checked[$node] // ""' <<<"${verdict}")
-    sql=$(sql_find_irregularities checked="${checked}")
+    age=$(get_incident_age)
+    sql=$(sql_find_irregularities checked="${checked}" incident_age="${age}")
     ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
       | jq -ce --arg node "${node}" --arg instance "${instance}" 'values | {$node, $instance} + .' || exit
   done) || return
@@ -2845,36 +2864,42 @@ SQL
 # What has gone wrong with this node's replication since its rows were last compared. It reads no application table.
 #   has_discards   Spock has discarded transactions
 #   replayed       after a crash or a promotion, the range of transactions in which commits may have been applied
-#                  twice, or null. It is empty if the crash is recent, but too far back to tell
+#                  twice, or null. It is empty if the crash belongs to this incident, but is too far back to tell
 #
 # A commit's time then appears again after later ones. Spock also repeats the latest time whenever it saves its progress,
-# so for the last commit before the crash, only the WAL can tell. Which one that was is unknown, because its origin may
-# have gone on writing. But it is repeated after this node's own last commit.
+# so for the last commit before a crash, only the WAL can tell. Postgres remembers only its latest crash, so every repeat
+# since the incident began is suspect. The node's own commits say when that was: the others carry another clock's time.
 sql_find_irregularities() {
   fill_sql "$@" <<'SQL'
     WITH since AS (SELECT coalesce(nullif(:'checked', '')::timestamptz, '-infinity') AS at),
+      incident AS (SELECT now() - :'incident_age'::bigint * interval '1 s' AS began),
       crash AS ( -- it resets the statistics
-        SELECT ended AS at, ended > now() - interval '1 day' AS is_recent
-        FROM pg_stat_bgwriter, greatest(stats_reset, pg_last_xact_replay_timestamp()) AS ended, since
+        SELECT ended AS at, least(ended, greatest(began, since.at)) AS earliest,
+          ended > began - interval '1 day' AS is_recent
+        FROM pg_stat_bgwriter, greatest(stats_reset, pg_last_xact_replay_timestamp()) AS ended, since, incident
         WHERE ended > since.at),
       commits AS (
         SELECT id, roident, timestamp, row_number() OVER (PARTITION BY roident ORDER BY id) AS place
         FROM crash, CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
           generate_series(greatest(next - 1000000, 3), next) AS id,
           pg_xact_commit_timestamp_origin(id::text::xid8::xid)),
-      last_own AS (SELECT coalesce(max(id), 0) AS id FROM commits, crash WHERE roident = 0 AND timestamp <= at),
+      own AS (
+        SELECT max(id) FILTER (WHERE timestamp <= earliest) AS last_before,
+          min(id) FILTER (WHERE timestamp > at) AS first_after
+        FROM commits, crash WHERE roident = 0),
       repeated AS (
-        SELECT min(id) AS first, max(id) AS last, max(place) - min(place) >= count(*) AS has_come_back,
-          is_recent AND timestamp <= at AND max(id) > (SELECT id FROM last_own) AS may_span_crash
-        FROM commits, crash WHERE roident IN (SELECT node_id FROM spock.node)
-        GROUP BY roident, timestamp, at, is_recent HAVING count(*) > 1)
+        SELECT timestamp, min(id) AS first, max(id) AS last, max(place) - min(place) >= count(*) AS has_come_back
+        FROM commits WHERE roident IN (SELECT node_id FROM spock.node) GROUP BY roident, timestamp HAVING count(*) > 1),
+      suspects AS (
+        SELECT first, last FROM repeated, crash, own
+        WHERE has_come_back OR (is_recent AND last > coalesce(last_before, 0)
+          AND (timestamp <= at OR first < first_after OR first_after IS NULL)))
     SELECT jsonb_build_object(
       'has_discards', EXISTS (SELECT FROM spock.exception_log, since WHERE retry_errored_at > at),
       'replayed', CASE
-        WHEN (SELECT count(*) > 1000000 AND every(roident <> 0 OR timestamp > at)
-          FROM commits, crash WHERE is_recent) THEN '{}'
-        ELSE (SELECT ARRAY[min(first), max(last)] FROM repeated
-          WHERE has_come_back OR may_span_crash HAVING count(*) > 0) END)
+        WHEN (SELECT is_recent AND last_before IS NULL FROM crash, own)
+          AND (SELECT count(*) > 1000000 FROM commits) THEN '{}'
+        ELSE (SELECT ARRAY[min(first), max(last)] FROM suspects HAVING count(*) > 0) END)
 SQL
 }
 

@@ -382,6 +382,41 @@ promote_replica() {
 }
 
 # bats test_tags=exhaustive
+@test "after a rollback on a new machine, a server of the old cluster starts the stopped instances" {
+  local rows archive="${BATS_TEST_TMPDIR}/backup.tar"
+  compile_variant three-on-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
+  compile_variant host-2-on-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)
+    | .hosts[0].state = "returning" | .hosts[1].state = "alive" | .recovery.host = "host-2"'
+  with_replica three-on-systemd host-3 host-2
+  applied "${bundle}/before/snapshot-on-host-1.sh"
+  cp -- "$(data_path host-1 plan-recovery/snapshots)"/*.tar "${archive}"
+  in_world fail_over
+  lose_quorum
+  replace_machine host-1
+  cp -- "${archive}" "${WORLD}/disk/host-1/root/"
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --from /root/backup.tar
+  switch_on host-2
+  applied "${bundle}/if-needed/promote-on-host-1.sh" --promote app
+  in_world commit_row
+  rows=$(get_rows host-2)
+  set_state stopped/app-n1-host3 ''
+  applied "${bundle}/undo/undo-on-host-1.sh" --drop-writes-since-restore --stopped app-n1-host3
+  assert_line --partial 'copy holds/ and stopped/ from'
+
+  mkdir -p -- "$(data_path host-2 plan-recovery)"
+  cp -R -- "$(data_path host-1 plan-recovery)"/{holds,stopped} "$(data_path host-2 plan-recovery)"
+  switch_on host-3
+  pass_time 60
+  bundle='host-2-on-systemd'
+  recover host-2 --yes --replace host-1
+  assert_line --partial 'Now run on host-3: systemctl enable --now patroni-app-n1-host3'
+  run on_machine host-3 -c 'systemctl enable --now patroni-app-n1-host3'
+  recovered host-2 'Log in to host-1' --replace host-1
+  assert_primary host-2 "${rows}"
+  assert_equal "$(get_rows host-3)" "${rows}"
+}
+
+# bats test_tags=exhaustive
 @test "on systemd, a rollback stops an outdated instance on its own host, and the next recovery starts it" {
   compile_variant three-on-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
   with_replica three-on-systemd host-1 host-2

@@ -54,10 +54,22 @@ back_up_and_lose_quorum() {
   replace_machine host-1
   recovered host-1 'Log in to host-2' "${fenced[@]}" --from root/host-1.tar
   applied "${three}/undo/undo-on-host-1.sh" --drop-writes-since-restore
+  assert_line --partial 'This machine has no data of the old cluster'
+  refute_line --partial 'For this one'
   assert [ -s "$(run_dir host-1)/undone/installed-generated.config.json" ]
   refute [ -e "$(here certificates)" ]
   refused 78 'holds no Control Plane data' "${prepare}" "${fenced[@]}"
   recovered host-1 'Log in to host-2' "${fenced[@]}" --from root/host-1.tar
+}
+
+@test "a host that had lost only its configuration keeps its credentials after a rollback" {
+  save_data_tree host-1
+  rm -- "$(here generated.config.json)"
+  applied "${prepare}" "${fenced[@]}" --from /root/host-1.tar
+  applied "${restore}"
+  applied "${undo}"
+  assert_line --partial 'For this one'
+  assert_same_data_tree host-1
 }
 
 @test "a new machine is sent to a running server before it is offered a backup" {
