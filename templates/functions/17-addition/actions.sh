@@ -214,6 +214,7 @@ open_nodes() {
 }
 
 # A node needs a restart to get its port back. On systemd, Patroni denies the Control Plane that unless localhost is ::1.
+# The restart is also missed if Patroni reads the new port only after the Control Plane has looked.
 advise_on_failed_opening() {
   local database="$1"
   local directory instance host restart
@@ -222,7 +223,7 @@ advise_on_failed_opening() {
   jq -nr 'input.closed as $nodes | input.instances[]? | select(IN(.node_name; $nodes[]?)) | "\(.id) \(.host_id)"' \
     "${directory}"/{record,database}.json | while read -r instance host; do
     restart=$(describe_restarting_instance "${instance}")
-    warn "if the error below is that ${instance} on ${host} could not be restarted, ${restart}"
+    warn "if the error below is that ${instance} on ${host} refuses connections or could not be restarted, ${restart}"
   done
 }
 
