@@ -206,6 +206,8 @@ open_nodes() {
   save_record "${database}" record_before
   # Change: POST ${RECOVERY_API}/v1/databases/${database} (opens the new nodes, and adds their replicas and services)
   attempt_update "${database}" opening ''
+  # When: the Control Plane does not restart an opened node
+  retry_opening_after_restart "${database}"
   advise_on_failed_opening "${database}"
   require_completed_task "the update of ${database}"
   extend_own_addresses "${database}"
@@ -213,8 +215,7 @@ open_nodes() {
   forget_closed_nodes "${database}"
 }
 
-# A node needs a restart to get its port back. On systemd, Patroni denies the Control Plane that unless localhost is ::1.
-# The restart is also missed if Patroni reads the new port only after the Control Plane has looked.
+# A node needs a restart to get its port back, and a firewall may keep this host from requesting it.
 advise_on_failed_opening() {
   local database="$1"
   local directory instance host restart
