@@ -35,6 +35,7 @@ const rules: readonly Rule[] = [
   [/^DELETE \S+\/databases\//u, 'data', /Deletes a database/u],
   [/remove_host=|deletes the half-added/u, 'data', /Drops a/u],
   [/\/v1\/databases/u, 'data', /\bnodes?\b/u],
+  [/<Patroni>\/restart/u, 'hosts', /through Patroni/u],
   [/pg_dump/u, 'data', /Drops a/u],
   [/^psql .*application rows|disables its triggers/u, 'data', /Inserts, updates and deletes rows/u],
   [
