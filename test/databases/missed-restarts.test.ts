@@ -61,7 +61,13 @@ test('leaves the restart to the operator if Patroni refuses it', async () => {
   const { cluster, reportPendingRestart, open } = await failOpening();
   reportPendingRestart('n2', 'port');
   cluster.overrides.set(restartOf('n2'), [403, 'Access is denied']);
-  expectExit(await open(), 1, 'systemctl restart patroni-db1-n2');
+  expectExit(
+    await open(),
+    1,
+    'could not restart db1-n2',
+    'error: 403',
+    'systemctl restart patroni-db1-n2',
+  );
   expect(cluster.changes).toEqual([opening, restartOf('n2')]);
 });
 

@@ -1,6 +1,5 @@
 # Requires that this machine is in the recovery host's Swarm, or has a token to join it.
-# Finds out whether this machine is in the recovery host's Swarm, and sets SWARM_MEMBERSHIP to member, foreign or
-# none. If it has to join, this also reads the join token for the given role.
+# Sets SWARM_MEMBERSHIP to member, foreign or none. If it has to join, this reads the token for the given role.
 assess_swarm_membership() {
   local role="$1"
   poll_until "${DEADLINE_SWARM}" "Docker to reconnect to ${RECOVERY_HOST}" 'member .*|foreign|none|locked|error' \

@@ -24,7 +24,10 @@ restart_closed_instances() {
   while read -r instance url; do
     info "Restarting ${instance}, which is not listening on its own port yet"
     # Change: POST <Patroni>/restart (of a closed node whose port has changed)
-    run http_request "${DEADLINE_API}" --fail --show-error --data '{"restart_pending": true}' "${url}/restart" || return
+    if ! run http_request "${DEADLINE_API}" -fS --data '{"restart_pending": true}' "${url}/restart"; then
+      warn "could not restart ${instance} through Patroni at ${url}: $(<"${SCRATCH}/output")"
+      return 1
+    fi
   done <"${SCRATCH}/missed-restarts"
 }
 
