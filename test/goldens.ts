@@ -43,8 +43,9 @@ const readable = 'three-servers-two-lost';
 /** What every example keeps. A pre-incident bundle has its documents for each server. */
 const keptDocuments = /^(?:inventory\.json|plan\.json|README\.md|RUNBOOK\.md)$/u;
 
-/** The usual recovery. Its checksums stand in for the files that are left out. */
-const keptInReadable = /^(?:\d\d-.*\.sh|recover\.sh|REVIEW\.md|SHA256SUMS|before\/alerts\.yml)$/u;
+/** The usual recovery, and monitoring. The checksums stand in for the files that are left out. */
+const keptInReadable =
+  /^(?:\d\d-.*\.sh|recover\.sh|REVIEW\.md|SHA256SUMS|before\/(?:alerts\.yml|watch\.sh))$/u;
 
 /**
  * Each example keeps its documents, and the main section (as NAME.excerpt) of each kind of script

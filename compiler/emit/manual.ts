@@ -12,7 +12,6 @@ import type { Templates } from './templates.ts';
 const workstationPages = [
   'README.md',
   'set-up.md',
-  'changing-a-cluster.md',
   'review.md',
   'inventory.md',
   'measurements.md',

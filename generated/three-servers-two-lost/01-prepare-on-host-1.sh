@@ -29,7 +29,7 @@
 #       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]  @salvage_snapshot:7
 #   stage_restored_data:
 #       etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted  @stage_restored_data:6
-#       {chown,chmod,chcon} ... $RUN_DIR/half  @set_owner:6
+#       {chown,chmod,chcon} ... $RUN_DIR/half  (gives the restored data its owner and permissions)  @set_owner:6
 #   revive_swarm:  [if the Swarm has no leader]
 #       ss --kill --tcp state established ...  (connections to the Swarm's manager port)  @close_manager_connections:8
 #     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @revive_swarm:17
@@ -2065,7 +2065,7 @@ set_owner() {
   local directory="$1"
   local original
   original=$(get_original_data_dir)
-  # Change: {chown,chmod,chcon} ... ${directory}
+  # Change: {chown,chmod,chcon} ... ${directory} (gives the restored data its owner and permissions)
   if [[ "${OWNER}" != 'reference' ]]; then
     run chown -R "${OWNER}" -- "${directory}"
   elif [[ -e "${original}" ]]; then

@@ -21,7 +21,7 @@
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   stage_restored_data:  [rarely, if phase 1 has not restored it yet]
 #       etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted  @stage_restored_data:6
-#       {chown,chmod,chcon} ... $RUN_DIR/half  @set_owner:6
+#       {chown,chmod,chcon} ... $RUN_DIR/half  (gives the restored data its owner and permissions)  @set_owner:6
 #   swap_data:
 #       mv etcd $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:12
 #       mv $RUN_DIR/new etcd  @swap_data:7
@@ -1441,7 +1441,7 @@ set_owner() {
   local directory="$1"
   local original
   original=$(get_original_data_dir)
-  # Change: {chown,chmod,chcon} ... ${directory}
+  # Change: {chown,chmod,chcon} ... ${directory} (gives the restored data its owner and permissions)
   if [[ "${OWNER}" != 'reference' ]]; then
     run chown -R "${OWNER}" -- "${directory}"
   elif [[ -e "${original}" ]]; then

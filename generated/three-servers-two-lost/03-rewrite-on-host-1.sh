@@ -37,7 +37,7 @@
 #   invalidate_auth_tokens:  [if a database has kept running]
 #       etcd --data-dir etcd ... --auth-token ...  (temporary, with clients on all interfaces)  @invalidate_auth_tokens:7
 #   stop_restored_etcd:
-#       {chown,chmod,chcon} ... etcd  @set_owner:6
+#       {chown,chmod,chcon} ... etcd  (gives the restored data its owner and permissions)  @set_owner:6
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -1658,7 +1658,7 @@ set_owner() {
   local directory="$1"
   local original
   original=$(get_original_data_dir)
-  # Change: {chown,chmod,chcon} ... ${directory}
+  # Change: {chown,chmod,chcon} ... ${directory} (gives the restored data its owner and permissions)
   if [[ "${OWNER}" != 'reference' ]]; then
     run chown -R "${OWNER}" -- "${directory}"
   elif [[ -e "${original}" ]]; then

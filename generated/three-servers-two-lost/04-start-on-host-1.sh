@@ -5,7 +5,7 @@
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 #
 # If a database node is held, its last step starts if-needed/promote-on-host-1.sh.
-# Cannot be undone: the restored cluster accepts writes from here on, and a rollback would lose them. Nor can a promotion.
+# Cannot be undone: any promotion, and starting the restored cluster: it accepts writes, which a rollback would lose.
 #
 # Options:
 #   --apply   make the changes
@@ -107,7 +107,7 @@ readonly -A OPTION_SYNTAX=(
   ['--verbose']=''
   ['--also']='HOST,HOST'
 )
-declare IRREVERSIBLE='the restored cluster accepts writes from here on, and a rollback would lose them. Nor can a promotion.'
+declare IRREVERSIBLE='any promotion, and starting the restored cluster: it accepts writes, which a rollback would lose.'
 
 # ---- main: the preflight checks, then the steps.
 

@@ -8,7 +8,7 @@
 # it makes each primary send a Spock sync event and close a WAL segment, even in a dry run. It compares the nodes' schemas,
 # and reads no application table. If a promotion is unfinished, it starts if-needed/promote-on-host-1.sh.
 # If a node may have missed something, it starts if-needed/repair-on-host-1.sh.
-# Cannot be undone: setting where nodes resume after a promotion.
+# Cannot be undone: only after a promotion, setting the position from which replication resumes.
 #
 # Options:
 #   --apply   make the changes
@@ -123,7 +123,7 @@ readonly -A OPTION_SYNTAX=(
   ['--compare']='DB,DB'
   ['--skip-verification']='DB,DB'
 )
-declare IRREVERSIBLE='setting where nodes resume after a promotion.'
+declare IRREVERSIBLE='only after a promotion, setting the position from which replication resumes.'
 
 # ---- main: the preflight checks, then the steps.
 

@@ -33,7 +33,7 @@
 #   --replace HOST,HOST   on the recovery host: remove hosts whose disks are lost for good, for new machines to take their names. This cannot be undone
 #   --retire HOST,HOST   like --replace, for hosts that no machine will replace
 #   --reattach HOST,HOST   on the recovery host: drop the etcd membership of servers whose etcd data alone is bad
-#   --join HOST,HOST   on the recovery host: join client hosts that have been cleared
+#   --join HOST,HOST   on the recovery host: join client hosts that have set their old credentials aside
 #   --also HOST,HOST   other hosts that are permanently lost
 #   --swarm-token-file FILE   the join token, if this machine is not in the recovery host's Swarm; - to paste it
 #
@@ -57,7 +57,7 @@
 #   --writes-paused   applications have stopped writing, so do not close the new nodes
 #   --skip-verification DB,DB   list these databases as NOT VERIFIED, and open their new nodes without completing them
 #   --database DB,DB   add hosts to these databases only
-#   --source-node NODE   copy or restore this node instead
+#   --source-node NODE   copy or restore this node, instead of the one that the script would choose
 #   --compare DB,DB   compare all tables of these databases, even if no node has missed anything
 #   --promote NAME,NAME   promote these databases without waiting for absent instances, or promote these instances
 #
@@ -175,6 +175,7 @@ main() {
   trap 'finish_interrupted 130' INT
   trap 'finish_interrupted 143' TERM
   observe_this_host
+  warn_of_late_hold
   run_pending_promotions
   while true; do
     observe_cluster
@@ -207,6 +208,14 @@ require_valid_host_options() {
   # A database has to drop all of its lost hosts in one update.
   if [[ -n "${OPTIONS[--replace]:-}" ]]; then
     OPTIONS[--also]="${OPTIONS[--replace]}${OPTIONS[--also]:+,${OPTIONS[--also]}}"
+  fi
+}
+
+# Phase 1 decides whether every node is held, and notes that in the preflight record.
+warn_of_late_hold() {
+  if [[ -z "${OPTIONS['--hold-promotions']:-}" || -z "${FINISHED_PHASES}" ]]; then return; fi
+  if grep -qsx 'current yes' "${DATA_DIR_OF["${HOST}"]}/plan-recovery/seal"; then
+    warn '--hold-promotions has no effect, because quorum has been restored without it. If an instance returns with newer commits, see Commits that were set aside in no-primary.md'
   fi
 }
 
@@ -2206,7 +2215,7 @@ ask_about_hosts() {
   done
   if ((${#open[@]} == 0)); then return 0; fi
   info "Not answering: ${open[*]}. Say what will happen to each. Nothing changes before you confirm a dry run."
-  info '  return     it has its disk, and is off or only its Control Plane is. If unsure, choose this: you can change it later'
+  info '  return     the machine or its Control Plane is down, but its disk is intact. If unsure, choose this: you can change it later'
   info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
   info '  retire     it stays off for good, and no machine replaces it'
   if [[ -n "${reattachable}" ]]; then info '  reattach   a server whose etcd data alone is damaged'; fi

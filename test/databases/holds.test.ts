@@ -62,6 +62,13 @@ test('a paused node names its remedy', async () => {
   );
 });
 
+test('the advice names every instance that is away', async () => {
+  const verdict = await assess({}, 'b', 'host-b');
+  const options = ['-r', '--arg', 'host', 'host-d', '--arg', 'recovery_host', 'host-d'];
+  const advice = await jq('12-promotion/describe-hold', options, verdict).text();
+  expect(advice).toContain('until a on host-a, c on host-c are back, because they may');
+});
+
 test('the advice never sends the operator to a destroyed host', async () => {
   const verdict = await assess({}, 'b', 'host-b,host-c');
   const options = ['-r', '--arg', 'host', 'host-d', '--arg', 'recovery_host', 'host-d'];

@@ -110,6 +110,15 @@ finish_recovery() {
   lose_quorum
   recovered host-1 'Log in to host-2' "${fenced[@]}" --hold-promotions
   assert_held
+  recover host-1 --status --hold-promotions
+  assert_output --partial 'the API is up'
+  refute_output --partial 'has no effect'
+}
+
+@test "--hold-promotions warns if quorum was restored without it" {
+  promote_replica "${three}"
+  recover host-1 --status --hold-promotions
+  assert_output --partial 'WARNING: --hold-promotions has no effect'
 }
 
 @test "a survivor that was cut off unnoticed: the replica that took over is set aside, not rewound" {
@@ -361,11 +370,10 @@ promote_replica() {
   mv -- "${BATS_TEST_TMPDIR}/nodes" "$(run_dir host-1)/"
   applied "${undo}" --drop-writes-since-restore
   assert_output --partial 'the original etcd data could promote app-n1-host2'
+  local start_command
+  start_command=$(grep -o 'docker service scale --detach .*=1$' <<<"${output}")
   switch_on host-2
-  for host in host-1 host-2; do
-    run on_machine host-1 -c "DOCKER_HOST=unix:///run/docker.sock DOCKER_CONFIG=/nonexistent \
-      docker service scale --detach control-plane_${host}=1"
-  done
+  run -0 on_machine host-1 -c "DOCKER_HOST=unix:///run/docker.sock DOCKER_CONFIG=/nonexistent ${start_command}"
   settle
   recovered host-1 'The rollback is finished'
   assert_primary host-1 '0 1 2'

@@ -55,7 +55,7 @@ back_up_and_lose_quorum() {
   recovered host-1 'Log in to host-2' "${fenced[@]}" --from root/host-1.tar
   applied "${three}/undo/undo-on-host-1.sh" --drop-writes-since-restore
   assert_line --partial 'This machine has no data of the old cluster'
-  refute_line --partial 'For this one'
+  refute_line --partial 'Then start its servers'
   assert [ -s "$(run_dir host-1)/undone/installed-generated.config.json" ]
   refute [ -e "$(here certificates)" ]
   refused 78 'holds no Control Plane data' "${prepare}" "${fenced[@]}"
@@ -68,7 +68,7 @@ back_up_and_lose_quorum() {
   applied "${prepare}" "${fenced[@]}" --from /root/host-1.tar
   applied "${restore}"
   applied "${undo}"
-  assert_line --partial 'For this one'
+  assert_line --partial 'Then start its servers'
   assert_same_data_tree host-1
 }
 

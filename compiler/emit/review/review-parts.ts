@@ -77,7 +77,7 @@ export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[
       title: partTitles.hosts,
       etcd: "Removes and adds members, and deletes logins and leader keys. Edits the Control Plane's internal keys, and its own keys.",
       hosts: `Kills and starts the Control Plane, edits configuration files, and sets old data aside. Has Postgres run df.${onSwarm(' Edits Swarm nodes. Runs short-lived containers.')}`,
-      data: "**Drops a lost host's database nodes**, with any rows that only they had. **Deletes a database** if you name it. May repair rows, pause writes and rename slots.",
+      data: "**Drops a destroyed host's database nodes**, with any rows that only they had. **Deletes a database** if you name it. May repair rows, pause writes and rename slots.",
       irreversible: `Removed hosts, logins${onSwarm(', Swarm nodes')}, database nodes, databases and slots. A cancelled task.`,
     },
     {

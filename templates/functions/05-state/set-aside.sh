@@ -51,7 +51,7 @@ set_owner() {
   local directory="$1"
   local original
   original=$(get_original_data_dir)
-  # Change: {chown,chmod,chcon} ... ${directory}
+  # Change: {chown,chmod,chcon} ... ${directory} (gives the restored data its owner and permissions)
   if [[ "${OWNER}" != 'reference' ]]; then
     run chown -R "${OWNER}" -- "${directory}"
   elif [[ -e "${original}" ]]; then

@@ -29,8 +29,13 @@ elif .outcome == "starting" then
 elif .answered == [] and all(.missing[]; .host == $host) then
   "WARNING: \(.scope) has no data on \($host). If its disk is only unmounted, mount it and run bash recover.sh again"
 else
-  "WARNING: \(.scope) stays read-only until \(.missing | names) is back, because it may have newer commits",
-  "  Start it, and run bash recover.sh on its host",
+  if .missing[1] then
+    "WARNING: \(.scope) stays read-only until \(.missing | names) are back, because they may have newer commits",
+    "  Start their hosts, and run bash recover.sh on each"
+  else
+    "WARNING: \(.scope) stays read-only until \(.missing | names) is back, because it may have newer commits",
+    "  Start it, and run bash recover.sh on its host"
+  end,
   (.missing | map(select(.host != $recovery_host)) | select(. != [])
     | "  If its disk is lost for good, run on \($recovery_host): bash recover.sh --replace \(hosts)"),
   (select(.missing != .returning or .answered != [])

@@ -70,7 +70,7 @@ ask_about_hosts() {
   done
   if ((${#open[@]} == 0)); then return 0; fi
   info "Not answering: ${open[*]}. Say what will happen to each. Nothing changes before you confirm a dry run."
-  info '  return     it has its disk, and is off or only its Control Plane is. If unsure, choose this: you can change it later'
+  info '  return     the machine or its Control Plane is down, but its disk is intact. If unsure, choose this: you can change it later'
   info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
   info '  retire     it stays off for good, and no machine replaces it'
   if [[ -n "${reattachable}" ]]; then info '  reattach   a server whose etcd data alone is damaged'; fi

@@ -122,9 +122,9 @@ async function rollbackFollowsPromotion(incident: Incident): Promise<void> {
     'host-1',
     'bash undo/undo-on-host-1.sh --apply --drop-writes-since-restore',
   );
-  const start = /For this one: (.*)/u.exec(output)?.[1] ?? assert.fail(output);
+  const start = /Then start its servers: (.*)/u.exec(output)?.[1] ?? assert.fail(output);
   await returnHosts(stage, cluster, twoOfThree);
-  for (const host of cluster.hosts) await type('host-1', start.replaceAll('host-1', host.id));
+  await type('host-1', start);
   await waitHealthy(cluster, hostOf(cluster, 'host-1'));
   assert.match(await type('host-1', recover), /The rollback is finished/u);
   await verifyBulkRows(incident);

@@ -1,0 +1,710 @@
+#!/usr/bin/env bash
+# before/watch.sh: warn when quorum is at risk, or when a recovery would not be possible
+#
+# Cluster acme. Read-only. Run it every minute, as root, on every server. RUNBOOK.md has a cron line.
+#
+#   bash watch.sh             print one status line with performance data, as a Nagios plugin
+#   bash watch.sh --metrics   print Prometheus metrics, for the rules in alerts.yml
+#
+# Exit status (with --metrics, 0 whenever metrics were printed):
+#   0 OK
+#   1 WARNING   one more failure would lose quorum; etcd uses 80% of its quota, or has a member that this bundle does
+#               not know; a certificate expires within 30 days; no backup or off-host copy for 48 hours; no successful
+#               rehearsal for 14 days; a database has one copy and no repository, or no recent backup in its repository;
+#               a recovery is unfinished, or keeps a new database node closed;
+#               the stack file pins a node that no longer exists
+#   2 CRITICAL  etcd has no leader or has raised an alarm; a recovery keeps a database node read-only;
+#               a certificate expires within 7 days
+#   3 UNKNOWN   a check was inconclusive
+
+# Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
+# A copy with Windows line endings, or one piped into bash, exits here.
+awk '/\r$/ { exit 1 }' "$0" || { echo 'Copy this file again unchanged, and run: bash FILE'; exit 64; } #
+if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with sh
+  POSIXLY_CORRECT=1 # keeps a function from overriding exec
+  exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
+    PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_LOCK_FD="${PLAN_LOCK_FD:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
+    DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
+    PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
+fi
+
+readonly CLUSTER='acme'
+readonly -a ENDPOINTS=( # host, mode, service, address, API URL, etcd client URL, etcd peer URL, data directory
+  'host-1 server control-plane_host-1 192.168.104.1 http://192.168.104.1:3000 https://192.168.104.1:2379 https://192.168.104.1:2380 /data/pgedge/control-plane'
+  'host-2 server control-plane_host-2 192.168.104.2 http://192.168.104.2:3000 https://192.168.104.2:2379 https://192.168.104.2:2380 /data/pgedge/control-plane'
+  'host-3 server control-plane_host-3 192.168.104.3 http://192.168.104.3:3000 https://192.168.104.3:2379 https://192.168.104.3:2380 /data/pgedge/control-plane'
+)
+readonly HOUR=3600 DAY=86400
+readonly BACKUP_MAX_AGE=$((48 * HOUR))
+readonly OK=0 WARNING=1 CRITICAL=2 UNKNOWN=3
+
+# This runs every minute, so it avoids jq and the etcd tools: bundled ones would have to be checksummed each time.
+main() {
+  case "$*" in
+    '' | --watch-line | --metrics) ;;
+    --help)
+      sed -n '2,/^$/s/^# \{0,1\}//p' -- "$0"
+      exit
+      ;;
+    *) exit_unknown "unknown argument $*. See watch.sh --help" ;;
+  esac
+  enter_own_data_dir
+  load_cluster_state
+  check_quorum
+  check_membership
+  check_storage
+  check_recovery
+  check_holds
+  check_closed_nodes
+  check_etcd_certificates
+  check_backup
+  check_off_host_copy
+  check_rehearsal
+  check_exposure
+  check_obstacles
+  check_node_pins 'plan-recovery/stack.yaml'
+  if [[ "$*" == '--metrics' ]]; then
+    print_metrics
+  else
+    print_status_line
+  fi
+}
+
+# ---- functions
+
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+
+# == data-directory.sh
+
+# Succeeds if one of the paths exists. They may come from patterns that have matched nothing.
+has_any_file() {
+  local path
+  for path in "$@"; do
+    if [[ -e "${path}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# == lists.sh
+
+# Succeeds if the first argument equals one of the others.
+is_one_of() {
+  local wanted="$1"
+  local candidate
+  for candidate in "${@:2}"; do
+    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
+
+# == progress.sh
+# Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
+# so a file that someone has deleted does not turn the recovery back. The files of earlier releases count too.
+
+# Prints the state of the recovery in a directory: how it was given up, or else its stage.
+#   quorum-intact   it replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local directory="$1"
+  if [[ -e "${directory}/quorum-intact" ]]; then
+    echo quorum-intact
+  elif [[ -e "${directory}/superseded" ]]; then
+    echo superseded
+  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${directory}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${directory}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was given up later.
+#   on the recovery host   none, begun, restored, started (it may have accepted writes), finished
+#   on any other host      none, begun, cleared (it has given up its old membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
+    echo finished
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+    echo started
+  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Only the recovery host has the file `source`.
+has_opened_own_gate() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Prints the directory of the recovery that began last in a plan-recovery directory, under any plan, or nothing.
+# Numbers start again on a rebuilt recovery host, so the highest is not always the latest.
+get_current_run() {
+  local parent="$1"
+  local directory current=''
+  for directory in "${parent}"/*-[0-9]*; do # not snapshots/, which may hang
+    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
+    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
+  done
+  printf '%s\n' "${current}"
+}
+
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+
+# == share.sh
+# Backups may be on a network share, which the outage that took the servers can take too.
+
+# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
+# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
+is_responding() {
+  local path="$1"
+  local status=0 killed=137
+  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
+  ((status != killed))
+} >/dev/null 2>&1
+
+# ==== 21. Monitoring ==================================================================================================
+# Observes the hosts and the cluster, and changes neither. triage.sh reports what an incident has left, and watch.sh
+# warns before one.
+#
+# Sets: HEALTH, HEALTHY_URL, HOST, MESSAGES, METRIC_NAMES, PERFORMANCE_DATA, SAMPLES_OF, UNKNOWN_MEMBERS, VOTERS
+# State in plan-recovery/, on disk or in etcd: closed, exposure, holds, log, obstacles, snapshots
+
+# == watch/etcd.sh
+# The etcd checks of watch.sh.
+
+# Needs only the client certificate, not a login, so it works without quorum.
+fetch_from_member() {
+  curl -q -s --globoff --noproxy '*' --http1.1 --max-time 2 --cacert certificates/ca.crt \
+    --cert certificates/etcd-user.crt --key certificates/etcd-user.key "$@"
+}
+
+# Prints healthy, no-leader, down (no TLS handshake) or unknown.
+probe_health() {
+  local url="$1" response
+  response=$(fetch_from_member -w ' %{time_appconnect}' "${url}/health?exclude=NOSPACE&exclude=CORRUPT")
+  case "${response}" in
+    '{"health":"true"'*) echo healthy ;;
+    *'"reason":"RAFT NO LEADER"'*) echo no-leader ;;
+    ' 0.000000') echo down ;;
+    *) echo unknown ;;
+  esac
+}
+
+# Prints the host, health, client URL and peer URL of every server address. Each member is probed directly, because
+# its peers count it as active for minutes after a power cut.
+probe_all_members() (
+  local row host mode client_url peer_url state
+  for row in "${ENDPOINTS[@]}"; do
+    read -r host mode _ _ _ client_url peer_url _ <<<"${row}"
+    if [[ "${mode}" == 'client' ]]; then continue; fi
+    state=$(probe_health "${client_url}") && echo "${host} ${state} ${client_url} ${peer_url}" &
+  done
+  wait
+)
+
+# Sets HEALTH for each server, HEALTHY_URL (the local member, if it is healthy), VOTERS and UNKNOWN_MEMBERS.
+load_cluster_state() {
+  local results host state client_url peer_url members
+  local -a healthy_peers=() other_peers=()
+  local -A rank=([down]=0 [unknown]=1 ['no-leader']=2 [healthy]=3)
+  results=$(probe_all_members)
+  while read -r host state client_url peer_url; do
+    if ((${rank["${state}"]} >= ${rank["${HEALTH["${host}"]:-down}"]})); then
+      HEALTH["${host}"]="${state}"
+    fi
+    if [[ "${state}" == 'healthy' ]]; then
+      healthy_peers+=("${peer_url}")
+      if [[ -z "${HEALTHY_URL}" || "${host}" == "${HOST}" ]]; then HEALTHY_URL="${client_url}"; fi
+    else
+      other_peers+=("${peer_url}")
+    fi
+  done <<<"${results}"
+  for peer_url in "${healthy_peers[@]}" "${other_peers[@]}"; do
+    if members=$(fetch_from_member "${peer_url}/members") && [[ "${members}" == '[{'*'}]' ]]; then
+      load_member_list "${members}"
+      return
+    fi
+  done
+}
+
+# Reads etcd's member list, a JSON array of flat objects, and probes the members that the inventory lacks.
+load_member_list() {
+  local list="$1" member name
+  local -a members
+  IFS='}' read -ra members <<<"${list%]}"
+  for member in "${members[@]}"; do
+    name='(unstarted)'
+    if [[ "${member}" =~ \"name\":\"([^\"]+)\" ]]; then
+      name="${BASH_REMATCH[1]}"
+    fi
+    if [[ "${member}" != *'"isLearner":true'* ]]; then
+      VOTERS+=("${name}")
+    fi
+    if [[ -z "${HEALTH["${name}"]:-}" ]]; then
+      UNKNOWN_MEMBERS+=("${name}")
+      if [[ "${member}" =~ \"clientURLs\":\[\"(https://[^\"]+)\" ]]; then
+        HEALTH["${name}"]=$(probe_health "${BASH_REMATCH[1]}")
+      fi
+    fi
+  done
+}
+
+# Prints 1 if etcd has a leader, 0 if it has none, or unknown.
+probe_has_leader() {
+  local quorum="$1" state row host mode peer_url
+  local -A states=() running=()
+  for state in "${HEALTH[@]}"; do
+    states["${state}"]='yes'
+  done
+  if [[ -n "${states[healthy]:-}" ]]; then
+    echo 1
+  elif [[ -n "${states['no-leader']:-}" ]]; then
+    echo 0
+  elif [[ -n "${states[unknown]:-}" ]] || ((${#VOTERS[@]} == 0)); then
+    echo unknown
+  else
+    # A member that restarted without a leader responds only on its peer port.
+    for row in "${ENDPOINTS[@]}"; do
+      read -r host mode _ _ _ _ peer_url _ <<<"${row}"
+      if [[ "${mode}" == 'server' ]] && fetch_from_member "${peer_url}/members" >/dev/null; then
+        running["${host}"]='yes'
+      fi
+    done
+    if ((${#running[@]} < quorum)); then echo 0; else echo unknown; fi
+  fi
+}
+
+check_quorum() {
+  local voters="${#VOTERS[@]}" quorum leader name healthy=0 tolerated
+  quorum=$((voters / 2 + 1))
+  leader=$(probe_has_leader "${quorum}")
+  if [[ "${leader}" != 'unknown' ]]; then
+    add_metric etcd_has_leader "${leader}" 'Whether etcd has a leader.'
+  fi
+  if ((voters > 0)); then
+    add_metric etcd_voters "${voters}" 'Number of voting members.'
+    add_metric etcd_voters_needed "${quorum}" 'Number of voting members required for quorum.'
+    PERFORMANCE_DATA+=" voters=${voters} needed=${quorum}"
+  fi
+  if [[ "${leader}" == 0 ]]; then
+    add_result "${CRITICAL}" 'etcd has no leader: run triage.sh'
+    return
+  elif [[ "${leader}" == 'unknown' ]] || ((voters == 0)); then
+    add_result "${UNKNOWN}" 'could not determine the state of etcd: run triage.sh'
+    return
+  fi
+  for name in "${VOTERS[@]}"; do
+    if [[ "${HEALTH["${name}"]:-}" == 'healthy' ]]; then
+      healthy=$((healthy + 1))
+    fi
+  done
+  tolerated=$((healthy > quorum ? healthy - quorum : 0))
+  add_metric etcd_losses_tolerated "${tolerated}" 'Number of further member failures that quorum would survive.'
+  PERFORMANCE_DATA+=" tolerated=${tolerated}"
+  if ((tolerated > 0)); then
+    add_result "${OK}" "${healthy} of ${voters} voters healthy"
+  else
+    add_result "${WARNING}" "${healthy} of ${voters} voters healthy, one more failure would lose quorum"
+  fi
+}
+
+check_membership() {
+  if ((${#VOTERS[@]} == 0)); then return 0; fi # check_quorum has reported it
+  add_metric etcd_unknown_members "${#UNKNOWN_MEMBERS[@]}" 'Number of members that are not servers in this bundle.'
+  if ((${#UNKNOWN_MEMBERS[@]} > 0)); then
+    add_result "${WARNING}" "etcd members unknown to this bundle (${UNKNOWN_MEMBERS[*]}): update the inventory and recompile"
+  fi
+}
+
+# With an alarm, etcd keeps its leader but rejects writes.
+check_storage() {
+  local response alarm_help='Whether etcd has raised an alarm.' size quota percent
+  if [[ -z "${HEALTHY_URL}" ]]; then return 0; fi # check_quorum has reported it
+  response=$(fetch_from_member "${HEALTHY_URL}/health?serializable=true")
+  if [[ "${response}" =~ \"reason\":\"ALARM\ ([A-Z]+) ]]; then
+    add_result "${CRITICAL}" "etcd has raised the ${BASH_REMATCH[1]} alarm and rejects writes"
+    add_metric etcd_alarm_active 1 "${alarm_help}"
+  elif [[ "${response}" == '{"health":"true"'* ]]; then
+    add_metric etcd_alarm_active 0 "${alarm_help}"
+  else
+    add_result "${UNKNOWN}" 'could not read the etcd alarms'
+  fi
+
+  response=$(fetch_from_member "${HEALTHY_URL}/metrics" | awk '
+    $1 == "etcd_mvcc_db_total_size_in_bytes" { size = $2 }
+    $1 == "etcd_server_quota_backend_bytes" { quota = $2 }
+    END { if (size > 0 && quota > 0) printf "%.0f %.0f", size, quota }')
+  if [[ -z "${response}" ]]; then
+    add_result "${UNKNOWN}" 'could not read the etcd quota'
+    return
+  fi
+  read -r size quota <<<"${response}"
+  percent=$((size * 100 / quota))
+  add_metric etcd_database_bytes "${size}" 'Size of the etcd database.'
+  add_metric etcd_quota_bytes "${quota}" 'Size at which etcd stops accepting writes.'
+  PERFORMANCE_DATA+=" quota_used=${percent}%"
+  if ((percent >= 80)); then
+    add_result "${WARNING}" "etcd uses ${percent}% of its quota: compact and defragment it"
+  fi
+}
+
+# == watch/exposure.sh
+# The figures of the last rehearsal's table: what the loss of how many hosts would cost.
+
+check_exposure() {
+  local kind name read_only last_copy off_host age
+  if [[ ! -r plan-recovery/exposure ]]; then return 0; fi # check_rehearsal reports it
+  while read -r kind name read_only last_copy off_host age; do
+    if [[ "${kind}" == 'database' ]]; then
+      check_database_exposure "${name}" "${read_only}" "${last_copy}" "${off_host}" "${age}"
+    else
+      add_metric losses_to_lose_quorum "${read_only}" 'Fewest hosts whose loss ends the quorum.' "quorum=\"${name,,}\""
+    fi
+  done <plan-recovery/exposure
+}
+
+check_database_exposure() {
+  local database="$1" read_only="$2" last_copy="$3" off_host="$4" age="$5"
+  local label="database=\"${database}\"" help='Whether a repository is off the hosts of the database.'
+  add_metric database_losses_to_read_only "${read_only}" 'Fewest hosts whose loss stops all writes.' "${label}"
+  add_metric database_losses_to_last_copy "${last_copy}" 'Fewest hosts whose loss takes every instance.' "${label}"
+  if [[ "${off_host}" == 'no' ]]; then
+    add_metric database_off_host_repository 0 "${help}" "${label}"
+    if ((last_copy <= 1)); then add_result "${WARNING}" "database ${database} has one copy and no off-host repository"; fi
+    return
+  elif [[ "${off_host}" == 'yes' ]]; then
+    add_metric database_off_host_repository 1 "${help}" "${label}"
+  fi
+  if [[ "${age}" =~ ^[0-9]+$ ]]; then
+    add_metric database_backup_age_seconds "${age}" 'Age of the newest backup, at the last rehearsal.' "${label}"
+  fi
+  if [[ "${off_host}" == 'yes' ]] && { [[ ! "${age}" =~ ^[0-9]+$ ]] || ((age > 8 * DAY)); }; then
+    add_result "${WARNING}" "the last rehearsal found no backup of database ${database} from the 8 days before it"
+  fi
+}
+
+check_obstacles() {
+  local database blocking all
+  if [[ ! -r plan-recovery/obstacles ]]; then return 0; fi
+  while read -r database blocking all; do
+    add_metric database_rebuild_obstacles "${blocking}" 'What keeps a lost node from being rebuilt.' "database=\"${database}\""
+    add_metric database_rebuild_risks "$((all - blocking))" 'What may make a rebuild fail.' "database=\"${database}\""
+    if ((blocking > 0)); then
+      add_result "${WARNING}" "a lost node of database ${database} could not be rebuilt: the rehearsal says why"
+    fi
+  done <plan-recovery/obstacles
+}
+
+# == watch/host.sh
+# The checks of watch.sh on the local host: certificates, backups and service configuration.
+
+# Sets HOST from the etcd user in the data directory, and changes to that directory.
+enter_own_data_dir() {
+  local row host data_dir config
+  for row in "${ENDPOINTS[@]}"; do
+    read -r host _ _ _ _ _ _ data_dir <<<"${row}"
+    if [[ ! -r "${data_dir}/generated.config.json" ]]; then continue; fi
+    read -rd '' config <"${data_dir}/generated.config.json"
+    if [[ "${config}" == *"\"host-${host}\""* ]] && cd -- "${data_dir}"; then
+      HOST="${host}"
+      return
+    fi
+  done
+  exit_unknown "cannot read a data directory of cluster ${CLUSTER}. Run this as root on one of its servers"
+}
+
+# Prints the earliest expiry of the given certificates, in epoch seconds. Fails if any is unreadable.
+get_earliest_expiry() {
+  local file not_after month day clock year timestamp expiry earliest=''
+  local -A months=([Jan]=1 [Feb]=2 [Mar]=3 [Apr]=4 [May]=5 [Jun]=6 [Jul]=7 [Aug]=8 [Sep]=9 [Oct]=10 [Nov]=11 [Dec]=12)
+  for file in "$@"; do
+    not_after=$(openssl x509 -noout -enddate -in "${file}" 2>/dev/null) || return
+    # Converted to ISO 8601, because the date of uutils does not read openssl's format.
+    read -r month day clock year _ <<<"${not_after#notAfter=}"
+    printf -v timestamp '%s-%02d-%02dT%sZ' "${year}" "${months["${month}"]}" "${day#0}" "${clock}"
+    expiry=$(date -u -d "${timestamp}" +%s) || return
+    if [[ -z "${earliest}" ]] || ((expiry < earliest)); then
+      earliest="${expiry}"
+    fi
+  done
+  echo "${earliest}"
+}
+
+check_expiry() {
+  local kind="$1" metric="$2" expiry days remaining
+  shift 2
+  if ! expiry=$(get_earliest_expiry "$@"); then
+    add_result "${UNKNOWN}" "could not read an ${kind} certificate"
+    return
+  fi
+  days=$(((expiry - NOW) / DAY))
+  add_metric "${metric}_expiry_timestamp_seconds" "${expiry}" "When the first ${kind} certificate on this host expires."
+  PERFORMANCE_DATA+=" ${metric}_days=${days}"
+  if ((expiry <= NOW)); then
+    add_result "${CRITICAL}" "an ${kind} certificate has expired"
+  else
+    remaining=$(format_count "${days}" day)
+    add_result "$((days < 7 ? CRITICAL : days < 30 ? WARNING : OK))" "an ${kind} certificate expires in ${remaining}"
+  fi
+}
+
+check_etcd_certificates() {
+  check_expiry etcd certificate certificates/*.crt
+}
+
+# Prints a field of a status file that a backup or a rehearsal has written.
+get_status_field() {
+  local file="plan-recovery/$1" field="$2" key value
+  if [[ ! -r "${file}" ]]; then return 1; fi
+  while read -r key value; do
+    if [[ "${key}" == "${field}" ]]; then
+      printf '%s\n' "${value}"
+      return
+    fi
+  done <"${file}"
+  return 1
+}
+
+# A timestamp in the future would look recent indefinitely, so it counts as missing.
+check_age() {
+  local subject="$1" metric="$2" timestamp="$3" max_age="$4" age elapsed
+  if [[ ! "${timestamp}" =~ ^[1-9][0-9]*$ ]]; then
+    add_result "${WARNING}" "no ${subject} found"
+    return
+  elif ((timestamp > NOW + 300)); then
+    add_result "${WARNING}" "the last ${subject} is dated in the future: check the clock"
+    return
+  fi
+  age=$((NOW - timestamp))
+  if ((age < 2 * DAY)); then
+    elapsed=$(format_count "$((age / HOUR))" hour)
+  else
+    elapsed="$((age / DAY)) days"
+  fi
+  add_metric "${metric}_timestamp_seconds" "${timestamp}" "Time of the last ${subject} on this host."
+  PERFORMANCE_DATA+=" ${metric}_age=${age}s"
+  add_result "$((age >= max_age ? WARNING : OK))" "last ${subject} ${elapsed} ago"
+}
+
+check_backup() {
+  local file candidate timestamp='' completeness='no' problem='the last backup is incomplete: see plan-recovery/log'
+  if ! is_responding plan-recovery/snapshots; then
+    add_result "${UNKNOWN}" "the file system of ${PWD}/plan-recovery/snapshots does not respond"
+    return
+  elif file=$(get_status_field backup file); then
+    if [[ -f "${file}" ]]; then
+      timestamp=$(get_status_field backup time)
+    fi
+    completeness=$(get_status_field backup complete)
+  else
+    # Earlier releases saved bare snapshots and no status file.
+    for candidate in plan-recovery/snapshots/*.db; do
+      if [[ "${candidate}" -nt "${file}" ]]; then
+        file="${candidate}"
+      fi
+    done
+    timestamp=$(stat -c %Y -- "${file}" 2>/dev/null)
+    problem="a bare etcd snapshot cannot restore a new machine: run install-timer-on-${HOST}.sh"
+  fi
+  if [[ -n "${file}" ]]; then
+    add_flag backup_complete "${completeness}" yes 'Whether the last backup holds everything that a restore needs.' \
+      "${problem}"
+  fi
+  check_age backup snapshot "${timestamp}" "${BACKUP_MAX_AGE}"
+}
+
+# Without a target in the inventory, other backup software can write the status file.
+check_off_host_copy() {
+  local timestamp
+  if timestamp=$(get_status_field off-host-copy time); then
+    check_age 'off-host copy' off_host_copy "${timestamp}" "${BACKUP_MAX_AGE}"
+  else
+    add_result "${WARNING}" 'no off-host copy found, so losing every server loses everything'
+  fi
+}
+
+# Prints DATABASE:NODE for each promotion hold that a recovery on this host has not lifted.
+list_hold_files() {
+  local file
+  for file in plan-recovery/holds/*:*; do
+    if [[ -e "${file}" && "${file}" != *.new ]]; then printf '%s\n' "${file##*/}"; fi
+  done
+}
+
+check_holds() {
+  local listing
+  local -a holds
+  listing=$(list_hold_files)
+  mapfile -t holds < <(printf '%s' "${listing}")
+  add_metric promotion_holds "${#holds[@]}" 'Number of database nodes that a recovery on this host keeps read-only.'
+  if ((${#holds[@]} > 0)); then
+    add_result "${CRITICAL}" "a recovery keeps database nodes read-only (${holds[*]}): run sudo bash recover.sh on ${HOST}"
+  fi
+}
+
+# Until a recovery is finished, servers may be missing or depend on their gates.
+check_recovery() {
+  local directory state='none' unfinished=0
+  directory=$(get_current_run plan-recovery)
+  if [[ -n "${directory}" ]]; then state=$(get_recovery_state "${directory}"); fi
+  if is_one_of "${state}" begun restored started cleared rolling-back; then
+    unfinished=1
+    add_result "${WARNING}" "recovery ${directory##*/} is unfinished (${state}): run bash recover.sh --status on ${HOST}"
+  fi
+  add_metric recovery_unfinished "${unfinished}" 'Whether a recovery or its rollback is unfinished on this host.'
+}
+
+# Prints DATABASE:NODE for each new node that the scripts on this host have not opened to clients yet.
+list_closed_nodes() {
+  local file node
+  for file in plan-recovery/closed/*; do
+    if [[ ! -r "${file}" ]]; then continue; fi
+    while read -r node; do echo "${file##*/}:${node}"; done <"${file}"
+  done
+}
+
+check_closed_nodes() {
+  local listing
+  local -a nodes
+  listing=$(list_closed_nodes)
+  mapfile -t nodes < <(printf '%s' "${listing}")
+  add_metric closed_nodes "${#nodes[@]}" 'Number of new database nodes that a recovery on this host keeps closed to clients.'
+  if ((${#nodes[@]} > 0)); then
+    add_result "${WARNING}" "new database nodes are closed to clients (${nodes[*]}): unless it is running, run bash recover.sh on ${HOST}"
+  fi
+}
+
+check_rehearsal() {
+  local timestamp result
+  timestamp=$(get_status_field rehearsal time)
+  check_age rehearsal rehearsal "${timestamp}" "$((14 * DAY))"
+  if [[ -z "${timestamp}" ]]; then return 0; fi
+  result=$(get_status_field rehearsal result)
+  add_flag rehearsal_success "${result}" passed 'Whether the last rehearsal on this host passed.' 'the last rehearsal failed'
+  if [[ "${result}" == 'passed' ]]; then
+    PERFORMANCE_DATA+=' rehearsal_passed=1'
+  else
+    PERFORMANCE_DATA+=' rehearsal_passed=0'
+  fi
+}
+
+# Deploying a stack file that pins a replaced node stops that host's Control Plane, which can lose quorum.
+check_node_pins() {
+  local stack_file="$1" pins nodes swarm_info id fix='correct it'
+  local -a stale=()
+  if [[ ! -f "${stack_file}" ]]; then return 0; fi # usually only one manager has it
+  stack_file=$(realpath -s -- "${stack_file}")
+  pins=$(sed -E 's/(^|[[:space:]])#.*//' -- "${stack_file}" | grep -oE 'node\.id *== *[[:alnum:]-]+' | sed 's/.*[= ]//' | sort -u)
+  if ! nodes=$(timeout -k 1 3 'docker' node ls --quiet 2>/dev/null); then
+    # A worker cannot list nodes, and cannot deploy a stack either.
+    swarm_info=$(timeout -k 1 3 'docker' 'info' --format '{{json .}}' 2>/dev/null)
+    if [[ "${swarm_info}" != *'"LocalNodeState":"active"'* || "${swarm_info}" != *'"ControlAvailable":false'* ]]; then
+      add_result "${UNKNOWN}" "could not list the Swarm nodes to check ${stack_file}"
+    fi
+    return
+  fi
+  for id in ${pins}; do
+    grep -qxF -- "${id}" <<<"${nodes}" || stale+=("${id}")
+  done
+  add_metric stack_stale_nodes "${#stale[@]}" 'Number of node IDs in the stack file that are not in the Swarm.'
+  if ((${#stale[@]} > 0)); then
+    if [[ -f "${stack_file}.corrected" ]]; then fix="replace it with ${stack_file}.corrected"; fi
+    add_result "${WARNING}" "${stack_file} pins nodes that no longer exist (${stale[*]}): ${fix} before the next deploy"
+  fi
+}
+
+# == watch/report.sh
+# Collecting and printing the results of watch.sh.
+
+exit_unknown() {
+  local message="$1"
+  echo "UNKNOWN: ${message}"
+  exit "${UNKNOWN}"
+}
+
+add_result() {
+  local status="$1" message="$2"
+  MESSAGES[status]+="${message}; "
+}
+
+# A value that could not be determined is never added, so it cannot be mistaken for 0. Samples are collected by
+# metric, because Prometheus requires those of one metric to stand together.
+add_metric() {
+  local name="plan_$1" value="$2" help="$3" labels="${4:-}"
+  if [[ -z "${SAMPLES_OF["${name}"]:-}" ]]; then
+    METRIC_NAMES+=("${name}")
+    SAMPLES_OF["${name}"]="# HELP ${name} ${help}"$'\n'"# TYPE ${name} gauge"
+  fi
+  SAMPLES_OF["${name}"]+=$'\n'"${name}{cluster=\"${CLUSTER}\",host=\"${HOST}\"${labels:+,${labels}}} ${value}"
+}
+
+# Adds a metric that is 1 if a value is the expected one, and otherwise 0 with a warning.
+add_flag() {
+  local metric="$1" value="$2" expected="$3" help="$4" warning="$5"
+  if [[ "${value}" == "${expected}" ]]; then
+    add_metric "${metric}" 1 "${help}"
+  else
+    add_metric "${metric}" 0 "${help}"
+    add_result "${WARNING}" "${warning}"
+  fi
+}
+
+print_metrics() {
+  local name
+  add_metric watch_timestamp_seconds "${NOW}" 'When watch.sh last ran.'
+  add_metric watch_success "$((${#MESSAGES[UNKNOWN]} == 0))" 'Whether every check was conclusive.'
+  for name in "${METRIC_NAMES[@]}"; do printf '%s\n' "${SAMPLES_OF["${name}"]}"; done
+}
+
+# Prints the results, worst first, and exits with the worst status.
+print_status_line() {
+  local status worst='' summary=''
+  local -a names=(OK WARNING CRITICAL UNKNOWN)
+  for status in "${CRITICAL}" "${UNKNOWN}" "${WARNING}" "${OK}"; do
+    if [[ -n "${MESSAGES[status]}" ]]; then
+      worst="${worst:-${status}}"
+      summary+="${MESSAGES[status]}"
+    fi
+  done
+  summary="${summary//|/?}" # a pipe would start the performance data
+  echo "${names[worst]}: ${summary%; } |${PERFORMANCE_DATA}"
+  exit "${worst}"
+}
+
+format_count() {
+  local count="$1" noun="$2"
+  if ((count == 1)); then
+    echo "1 ${noun}"
+  else
+    echo "${count} ${noun}s"
+  fi
+}
+
+# Without errexit, so that one failed check does not hide the others.
+set -uo pipefail
+printf -v NOW '%(%s)T' -1
+HOST='' PERFORMANCE_DATA='' HEALTHY_URL=''
+declare -a MESSAGES=('' '' '' '') METRIC_NAMES=() VOTERS=() UNKNOWN_MEMBERS=()
+declare -A SAMPLES_OF=() HEALTH=()
+main "$@"
