@@ -16,7 +16,7 @@ case "${scope}" in
   --ci) units=(--tagsFilter '!exhaustive') scripts=(--filter-tags '!exhaustive') installs=() checks+=(bash) ;;
   --all)
     units=() scripts=() installs=(--all) checks+=(bash)
-    export PLAN_FUZZ="${PLAN_FUZZ:-150}"
+    export PLAN_FUZZ="${PLAN_FUZZ:-150}" PLAN_SEEDS="${PLAN_SEEDS:-1-3}"
     rm -f .cache/matched-changes # or an earlier run would vouch for a change that no test makes now
     ;;
   *)

@@ -63,6 +63,7 @@ load case
   diff "${FIXTURES}/stack.expected" "${DATA}/plan-recovery/stack.yaml.old"
 }
 
+# bats test_tags=exhaustive
 @test "the container's configuration and TLS files are found through its mounts" {
   echo key >"${WORK}/site/my api.key"
   echo certificate >"${WORK}/site/api.crt"
@@ -105,6 +106,7 @@ load case
   assert [ -f "$(newest)" ]
 }
 
+# bats test_tags=exhaustive
 @test "a Swarm worker is backed up, and passes its rehearsal once it has a stack file" {
   echo worker >"${WORK}/swarm/role"
   back_up 0 'WARNING: this backup has no stack file'

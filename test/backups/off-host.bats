@@ -2,6 +2,7 @@
 # Encryption, rsync and rclone.
 load case
 
+# bats test_tags=exhaustive
 @test "each recipient can decrypt the copies, which accumulate in a target without a trailing slash" {
   BUNDLE=encrypted
   back_up

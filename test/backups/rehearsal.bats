@@ -96,6 +96,7 @@ fails() {
   rehearse
 }
 
+# bats test_tags=exhaustive
 @test "a new Swarm gets the ports, the address pool and the settings that the backup has recorded" {
   local options='--advertise-addr 192.168.104.1 --listen-addr 0.0.0.0:12377 --data-path-port 14789'
   options+=' --default-addr-pool 172.20.0.0/16 --default-addr-pool 172.22.0.0/16 --default-addr-pool-mask-length 26'

@@ -142,7 +142,9 @@ describe.each(releases)('of %s', (commit) => {
     }
   });
 
-  test('plan compile --out: the old bundle is renamed unchanged', async () => {
+  test('plan compile --out: the old bundle is renamed unchanged', {
+    tags: ['exhaustive'],
+  }, async () => {
     for (const name of ['lost', 'before-the-incident']) {
       const target = join(place, `${commit}-${name}`);
       cpSync(bundle(name), target, { recursive: true });
@@ -160,7 +162,7 @@ describe.each(releases)('of %s', (commit) => {
     }
   });
 
-  test('plan compile --check: one line, or up to date', async () => {
+  test('plan compile --check: one line, or up to date', { tags: ['exhaustive'] }, async () => {
     for (const [name, lost] of [
       ['lost', declared.lost],
       ['lost', []],
@@ -236,13 +238,17 @@ describe.each(['53a20cd', '2a02352', 'ddcce66', 'cb1fd744', 'ce12268c'])(
       /^# -+ (functions|what the page).*\n/mu,
       /^main\(\) \{.*\n/mu,
       /$/u,
-    ])('--known notices a command inserted after %s', async (position) => {
-      const { result } = await reviewBundle(
-        editCopy((text) => text.replace(position, '$&reboot\n')),
-        digests,
-      );
-      expect(result?.fresh?.map(({ scripts }) => scripts)).toEqual([[script]]);
-    });
+    ])(
+      '--known notices a command inserted after %s',
+      { tags: ['exhaustive'] },
+      async (position) => {
+        const { result } = await reviewBundle(
+          editCopy((text) => text.replace(position, '$&reboot\n')),
+          digests,
+        );
+        expect(result?.fresh?.map(({ scripts }) => scripts)).toEqual([[script]]);
+      },
+    );
 
     test('--json lists conditional commands', async () => {
       const { result } = await reviewBundle(original, null);

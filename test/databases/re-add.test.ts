@@ -217,7 +217,9 @@ test('a node that somebody has repaired after a failed update is not taken out',
   expect(cluster.bodies[1]?.spec.nodes).toHaveLength(3);
 });
 
-test('a node gets a backup repository of its own, and a first backup even if that needs a rerun', async () => {
+test('a node gets a backup repository of its own, and a first backup even if that needs a rerun', {
+  tags: ['exhaustive'],
+}, async () => {
   const database = readRecording('healthy-three-nodes');
   const repository = { id: 'main', type: 's3', s3_key_secret: 'secret-8' };
   database.spec.backup_config = { repositories: [repository], schedules: [{ id: 'daily' }] };
@@ -241,7 +243,9 @@ test('a node gets a backup repository of its own, and a first backup even if tha
   expect(cluster.changes).toEqual([update, backup, backup]);
 });
 
-test('--all adds two hosts in one update, and says what their services have lost', async () => {
+test('--all adds two hosts in one update, and says what their services have lost', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, run } = await startHost();
   const { hosts, database } = cluster;
   const { instances } = database;
@@ -304,7 +308,9 @@ test('a copy is waited for while it grows, and reported when it stalls', async (
   );
 });
 
-test('the copy of a replica is waited for while it grows, too', async () => {
+test('the copy of a replica is waited for while it grows, too', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, call, read } = await startHost();
   const path = '/v1/databases/db1/tasks/t';
   const primary = 'db1-n2-9ptayhma';
@@ -321,7 +327,7 @@ test('the copy of a replica is waited for while it grows, too', async () => {
   expect(cluster.commands.find((command) => command.includes('CHECKPOINT'))).toContain(primary);
 });
 
-test('a backup is waited for while it grows, too', async () => {
+test('a backup is waited for while it grows, too', { tags: ['exhaustive'] }, async () => {
   const { cluster, call, read } = await startHost();
   const path = '/v1/databases/db1/tasks/t';
   const primary = 'db1-n2-9ptayhma';
@@ -438,7 +444,7 @@ test.each(['swarm.patroni_config', 'systemd.patroni_config'])(
 test.each<[string, (cluster: Cluster) => void]>([
   ['a task may overwrite the marks', ({ database }) => (database.state = 'modifying')],
   ['etcd rejects the marks', (cluster) => (cluster.failingCommand = 'put /resource_state/')],
-])('forces the update if %s', async (_, arrange) => {
+])('forces the update if %s', { tags: ['exhaustive'] }, async (_, arrange) => {
   const { cluster, reAdd } = await replaceHost2();
   const readState = storePatroniConfig(cluster, 'swarm.patroni_config');
   const before = readState();
@@ -451,7 +457,7 @@ test.each<[string, (cluster: Cluster) => void]>([
 test.each([
   ['host-3', 'which has kept an instance', update],
   ['host-2', 'which has been replaced', 'POST /v1/databases/db1'],
-])('after a move of %s, %s, sends %s', async (host, _, request) => {
+])('after a move of %s, %s, sends %s', { tags: ['exhaustive'] }, async (host, _, request) => {
   const { cluster, reAdd, write } = await replaceHost2();
   storePatroniConfig(cluster, 'swarm.patroni_config');
   write('plan-recovery/addresses', `${host} 127.0.0.${host.at(-1)} 127.0.0.9\n`);
@@ -513,7 +519,9 @@ test('does not rebuild the recovery host from survivors that still differ, or fr
   expect(cluster.changes).toEqual([]);
 });
 
-test('warns if a survivor may not have room for the WAL that it retains', async () => {
+test('warns if a survivor may not have room for the WAL that it retains', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, run } = await replaceHost2();
   expect((await run('re-add-host-2')).output).not.toContain('Make room');
   cluster.postgres['db1-n1-689qacsi'] = { disk: { size: 2 ** 33, wal_rate: 2 ** 20 } };

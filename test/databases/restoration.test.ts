@@ -158,7 +158,9 @@ test('a database that somebody has created again meanwhile is left alone', async
   expect(cluster.changes).toEqual([]);
 });
 
-test('tries each repository in reach, and stops backing up to those that are lost', async () => {
+test('tries each repository in reach, and stops backing up to those that are lost', {
+  tags: ['exhaustive'],
+}, async () => {
   const unmounted = { id: 'disk', type: 'posix', base_path: '/not/mounted' };
   const buckets = ['onsite', 'offsite'].map((id) => ({ id, type: 's3', s3_bucket: id }));
   const { cluster, reAdd } = await loseSite({
@@ -207,7 +209,9 @@ test('restores with the nearest later minor version, and never with an earlier o
   expect(JSON.stringify(cluster.bodies[0])).not.toContain('output_plugin_libraries');
 });
 
-test('a later minor version that restricts output plugins is told to allow that of Spock', async () => {
+test('a later minor version that restricts output plugins is told to allow that of Spock', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, reAdd } = await loseSite({ postgres_version: '18.4' });
   const supported_pgedge_versions = [{ postgres_version: '18.6', spock_version: '5' }];
   cluster.hosts = cluster.hosts.map((host) => ({ ...host, supported_pgedge_versions }));

@@ -193,7 +193,7 @@ test('a stopped instance is not verified, and passes only while the last word in
   expectExit(await verify(), 75, 'db2-n1-ant97dj4 is stopped');
 });
 
-test('an earlier failure excuses exactly that database', async () => {
+test('an earlier failure excuses exactly that database', { tags: ['exhaustive'] }, async () => {
   const { cluster, verify, call, write } = await startWith('healthy-three-nodes');
   cluster.database.state = 'failed';
   expectExit(await call('start', 'record_database_state'), 0);
@@ -203,7 +203,9 @@ test('an earlier failure excuses exactly that database', async () => {
   expectExit(await verify(), 75, 'the database is failed');
 });
 
-test('a recovery host without its instance data is told how to rebuild it', async () => {
+test('a recovery host without its instance data is told how to rebuild it', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, verify, loseInstanceData } = await startWith('healthy-three-nodes');
   const stopped = readRecording<{ databases: [Database] }>('new-swarm-list').databases[0].instances;
   cluster.database.instances.splice(0, 1, ...stopped.slice(0, 1));
@@ -252,7 +254,9 @@ test('a table that could not be compared after a loss is noted', async () => {
   expect(cluster.etcd.has('plan-recovery/losses/db1/n1')).toBe(true);
 });
 
-test('an instance that a paused Patroni has not started is named as that', async () => {
+test('an instance that a paused Patroni has not started is named as that', {
+  tags: ['exhaustive'],
+}, async () => {
   const { cluster, call } = await startHost();
   cluster.postgres['db1-n2-9ptayhma'] = null;
   cluster.etcd.set('/patroni/db1:n2/config', JSON.stringify({ pause: true }));

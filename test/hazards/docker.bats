@@ -34,6 +34,7 @@ CASES
   assert_ran 'swarm init --force-new-cluster --advertise-addr 192.168.104.77 --data-path-addr 192.168.105.1 --data-path-port 4790'
 }
 
+# bats test_tags=exhaustive
 @test "a busy Docker is retried until the deadline, and the next run continues" {
   build_world "${three}"
   fault 'docker service scale*' fail '1 Error response from daemon: rpc error: code = DeadlineExceeded' 2
@@ -133,6 +134,7 @@ done
   done
 }
 
+# bats test_tags=exhaustive
 @test "a hold lifts the limits under which Swarm would give up, and the verify script puts them back" {
   local service=service/control-plane_host-2
   get_limits() { (cd "${WORLD}/state/${service}" && cat restart-{condition,max-attempts} update-failure-action | xargs); }

@@ -7,6 +7,7 @@ assert_sent() {
   assert_equal "$(changes | grep -cE -- "$2")" "$1"
 }
 
+# bats test_tags=exhaustive
 @test "a restart and the removal of the mark are not repeated" {
   world_before "${verify}"
   fault 'docker service update --force*host-2' late '' 1

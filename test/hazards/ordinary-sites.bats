@@ -10,6 +10,7 @@ setup_file() {
     | .hosts[] |= (.addresses = ["\(.id).example.test"] | .dataDirectory = "/srv/o\u0027brien, $site/control plane")'
 }
 
+# bats test_tags=exhaustive
 @test "a recovery works with host names, an awkward path, a separate Swarm network, a key root and Docker from snap" {
   local number settings
   build_world site
@@ -80,6 +81,7 @@ put_behind_nat() {
   set_state host/host-1/node-address 192.168.104.1
 }
 
+# bats test_tags=exhaustive
 @test "a host behind NAT is told how to declare its address, and then recovers" {
   build_world "${three}"
   put_behind_nat

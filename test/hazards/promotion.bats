@@ -72,6 +72,7 @@ finish_recovery() {
   assert_primary host-2 '0 1 2 3 4'
 }
 
+# bats test_tags=exhaustive
 @test "a stale backup: the old primary on the recovery host is held before the token window opens" {
   compile_variant three-on-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
   with_replica three-on-systemd host-1 host-2
@@ -94,6 +95,7 @@ finish_recovery() {
   assert_output --partial 'app-n2-new on host-2 is not in the backup'
 }
 
+# bats test_tags=exhaustive
 @test "a survivor that was off during a failover holds its old primary" {
   with_replica "${three}" host-1 host-2
   switch_off host-1
@@ -158,6 +160,7 @@ finish_recovery() {
   assert_equal "$(get_rows host-2)" '0 1 2'
 }
 
+# bats test_tags=exhaustive
 @test "run by hand, phase 4 and the reattachment start the promote script" {
   with_replica "${three}" host-2 host-1
   lose_quorum
@@ -173,6 +176,7 @@ finish_recovery() {
   assert_output --regexp 'promote-on-host-2\.sh.*app-n1-host2 may rejoin'
 }
 
+# bats test_tags=exhaustive
 @test "a held node stays held if the promote script is missing, and the operator is told" {
   cp -r -- "${GENERATED}/${three}" "${GENERATED}/without-promote"
   rm -- "${GENERATED}"/without-promote/if-needed/promote-*
@@ -201,6 +205,7 @@ finish_recovery() {
   finish_recovery
 }
 
+# bats test_tags=exhaustive
 @test "a fenced primary whose unsent commits all came from other nodes is set aside without an alarm" {
   with_replica "${three}" host-2 host-1
   in_world commit_row unsent
@@ -259,6 +264,7 @@ finish_recovery() {
   assert_equal "$(get_rows host-2)" '0 1'
 }
 
+# bats test_tags=exhaustive
 @test "after --promote, the recovery goes on where a server is down" {
   with_replica "${three}" host-1 host-2
   restore_stale_backup
@@ -266,6 +272,7 @@ finish_recovery() {
   assert_primary host-1 '0 1'
 }
 
+# bats test_tags=exhaustive
 @test "--promote fails for a node whose instances are all away, and says where to continue" {
   with_replica "${three}" host-2 host-3
   restore_stale_backup
@@ -285,6 +292,7 @@ finish_recovery() {
   assert_primary host-1 '0 1'
 }
 
+# bats test_tags=exhaustive
 @test "a removal does not wait for the primary of a held node" {
   with_replica "${three}" host-1 host-3
   restore_stale_backup
@@ -308,6 +316,7 @@ diverge() {
   assert_held
 }
 
+# bats test_tags=exhaustive
 @test "instances that both have commits of their own stay held until the operator names one" {
   diverge "${three}"
   recovered host-3 'Log in to host-1'
@@ -323,6 +332,7 @@ diverge() {
   assert_equal "$(get_rows host-1 'pgdata.set-aside-*')" '0 1 2'
 }
 
+# bats test_tags=exhaustive
 @test "on systemd, the instance that loses is stopped from its own host" {
   compile_variant three-on-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
   diverge three-on-systemd

@@ -54,6 +54,7 @@ setup_file() {
   done
 }
 
+# bats test_tags=exhaustive
 @test "ddcce66 brought one server back: the current scripts finish the recovery" {
   world_after "ddcce66/${reattach}"
   bundle="${three}"
@@ -107,6 +108,7 @@ finish_after() {
   assert [ ! -e "$(run_dir host-1 2)" ]
 }
 
+# bats test_tags=exhaustive
 @test "cb1fd744 stopped after phase 2: the current scripts finish the same recovery" {
   finish_after "cb1fd744/${restore}" host-1 host-2 host-3
 }

@@ -37,6 +37,7 @@ CASES
   refused 69 'etcdutl is not installed' "${prepare_total}"
 }
 
+# bats test_tags=exhaustive
 @test "source saved: a survivor accepts an older snapshot at the first attempt, and states the loss" {
   compile_variant saved "${three}" '.recovery.snapshot = {source: "saved", path: "/var/backups/a.db"}'
   build_world saved

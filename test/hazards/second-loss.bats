@@ -41,6 +41,7 @@ load ../scripts/case
   allowed "${reattach}" --incident 1
 }
 
+# bats test_tags=exhaustive
 @test "a recovery number that repeats is not taken for the earlier recovery" {
   world_after "${reattach}"
   lose_hosts host-2

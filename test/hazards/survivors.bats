@@ -66,6 +66,7 @@ setup() {
   assert_voters host-1 host-2
 }
 
+# bats test_tags=exhaustive
 @test "a rerun of phase 1 does not ask to power off the survivors that it has stopped" {
   applied "${prepare}" "${fenced[@]}"
   applied "${prepare}" "${fenced[@]}"

@@ -50,6 +50,7 @@ back_up_and_lose_quorum() {
   assert_voters host-1 host-2
 }
 
+# bats test_tags=exhaustive
 @test "a rollback leaves a new machine without the backup's credentials, so that it is not reattached" {
   replace_machine host-1
   recovered host-1 'Log in to host-2' "${fenced[@]}" --from root/host-1.tar
@@ -104,6 +105,7 @@ back_up_and_lose_quorum() {
   assert_same_data_tree host-1
 }
 
+# bats test_tags=exhaustive
 @test "the chosen backup is remembered across a reboot, and cannot be changed after phase 2" {
   applied "${prepare}" "${fenced[@]}" --from /root/host-1.tar
   reboot_host host-1

@@ -12,6 +12,7 @@ setup() {
 
 units() { find "${WORLD}/disk/host-1/etc/systemd/system" -type f -printf '%f %m\n' | sort; }
 
+# bats test_tags=exhaustive
 @test "the installed scripts run without the bundle, and installing and removing can be repeated" {
   allowed "${install}"
   assert_equal "$(units)" ''

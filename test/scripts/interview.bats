@@ -51,6 +51,7 @@ list_answers() {
   assert_equal "$(changes)" ''
 }
 
+# bats test_tags=exhaustive
 @test "unattended runs and options ignore the answers, and --status asks nothing" {
   open_bundle
   answer return retire host-2 host-3 yes
@@ -73,6 +74,7 @@ list_answers() {
   refute_output --partial 'earlier answers'
 }
 
+# bats test_tags=exhaustive
 @test "--status and --json forget no answer, even one that has expired" {
   open_bundle
   answer return replace host-2 host-3 no
@@ -84,6 +86,7 @@ list_answers() {
   assert_equal "$(list_answers)" "$(<"${WORLD}/tmp/answers")"
 }
 
+# bats test_tags=exhaustive
 @test "a new machine is asked for a backup and its key, which is neither shown nor saved" {
   local home="${WORLD}/disk/host-1/root" key
   WORLD_INTACT=yes open_bundle

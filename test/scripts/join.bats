@@ -47,6 +47,7 @@ load case
   already_done "${clients}"
 }
 
+# bats test_tags=exhaustive
 @test "systemd: a removed host disables its old Patroni units before it joins" {
   local script unit="${WORLD}/disk/host-2/etc/systemd/system/patroni-app-n2.service"
   script=$(cd "${GENERATED}" && echo systemd/if-needed/*-join-on-host-2.sh)

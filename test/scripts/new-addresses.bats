@@ -78,6 +78,7 @@ assert_repointed() {
     --moved client-1=192.168.204.11 --host client-2 --address 192.168.204.12 --swarm-token-file /root/worker-token
 }
 
+# bats test_tags=exhaustive
 @test "one disk returns at a new address to a Swarm that has stayed" {
   world_after "${start}"
   move_machine host-2
@@ -158,6 +159,7 @@ assert_repointed() {
   assert_output --partial '! docker swarm leave --force'
 }
 
+# bats test_tags=exhaustive
 @test "an API certificate for the former address stops phase 1" {
   compile_variant movable-tls "${three}" '.swarm.stackFile = "/root/stack.yaml"
     | .api = {scheme: "https", caCert: "/etc/api/ca.crt", clientCert: "/etc/api/api.crt", clientKey: "/etc/api/api.key"}'

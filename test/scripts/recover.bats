@@ -78,6 +78,7 @@ load case
   recovered host-1 'The recovery is finished'
 }
 
+# bats test_tags=exhaustive
 @test "a host that returns does not send the operator to one that is gone" {
   build_world "${three}"
   recovered host-1 'Log in to host-2 (192.168.104.2) and run: bash recover.sh --also host-3' "${fenced[@]}" --replace host-3
@@ -127,6 +128,7 @@ load case
   assert [ -e "$(run_dir host-1 2)/started" ]
 }
 
+# bats test_tags=exhaustive
 @test "--reattach gives a server new etcd data, and keeps its database node" {
   WORLD_INTACT=yes build_world before-the-incident/host-1
   bundle='before-the-incident'
@@ -241,6 +243,7 @@ load case
   recovered host-2 'Log in to host-3' --recovery-host host-1
 }
 
+# bats test_tags=exhaustive
 @test "a recovery host that stalls after the others have rejoined is told to wait" {
   world_before "${verify}"
   set_state host/host-1/mute yes

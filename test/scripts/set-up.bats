@@ -31,6 +31,7 @@ use_bundle() {
   assert_equal "$(changes)" ''
 }
 
+# bats test_tags=exhaustive
 @test "a failed rehearsal fails the set-up" {
   use_bundle "${three}"
   fault 'etcdutl snapshot restore*' fail '1 disk error'
@@ -46,6 +47,7 @@ use_bundle() {
   assert_line --partial 'install-timer-on-host-2.sh: dry run'
 }
 
+# bats test_tags=exhaustive
 @test "the timers of a bundle with another cluster name are pointed out" {
   local disk="${WORLD}/disk/host-1"
   use_bundle "${three}"

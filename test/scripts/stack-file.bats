@@ -5,6 +5,7 @@ load case
 finish='total-loss/09-verify-on-node-1.sh'
 stack_file="${WORLD}/disk/node-1/root/control-plane.yaml"
 
+# bats test_tags=exhaustive
 @test "the verify script writes a corrected stack file next to the original, and warns until that is replaced" {
   local host
   world_after "${finish}"

@@ -103,6 +103,7 @@ roll_back_after() {
   refused 78 'host-2 is a voting member' "${undo_host_2}"
 }
 
+# bats test_tags=exhaustive
 @test "a client host's new credentials are replaced only with consent, and only once it is stopped" {
   local script='guide-rejoin/undo/undo-on-host-4.sh'
   build_world guide-rejoin

@@ -12,6 +12,7 @@ load case
   assert_file_contains "$(here plan-recovery/log)" '3 of 3 servers are voting members; the cluster tolerates the loss of 1'
 }
 
+# bats test_tags=exhaustive
 @test "a service gets its own restart delay and etcd mode back, even if it was gated twice" {
   local settings
   world_before "${start}"

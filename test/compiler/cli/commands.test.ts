@@ -37,7 +37,9 @@ beforeAll(() => {
 afterAll(() => rmSync(place, { recursive: true }));
 
 describe('plan compile', () => {
-  test('without --out, writes a directory named after the cluster next to the inventory', () => {
+  test('without --out, writes a directory named after the cluster next to the inventory', {
+    tags: ['exhaustive'],
+  }, () => {
     const folder = join(place, 'some where');
     mkdirSync(folder);
     writeFileSync(join(folder, 'inventory.json'), undeclared);

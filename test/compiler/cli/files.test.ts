@@ -230,7 +230,7 @@ describe('operating system errors', () => {
     expect(refused('"$@" schema | true', /^$/u).status).toBe(0);
   });
 
-  test('TMPDIR does not exist', () => {
+  test('TMPDIR does not exist', { tags: ['exhaustive'] }, () => {
     const ran = shell('TMPDIR=/nowhere "$@" compile inventory.json --out tmpless');
     expect(ran.stderr).not.toMatch(stackTrace);
     expect(ran.status).toBe(0);
@@ -378,7 +378,9 @@ describe('signals', () => {
     expect(hidden()).toEqual([]);
   });
 
-  test('boxes ticked and a note added while the linter runs are not lost', async () => {
+  test('boxes ticked and a note added while the linter runs are not lost', {
+    tags: ['exhaustive'],
+  }, async () => {
     plan(['compile', 'open.json', '--lost', 's-1,s-2', '--out', 'ticked', '--no-lint']);
     const slow = join(place, 'slower');
     writeFileSync(

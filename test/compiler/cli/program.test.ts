@@ -99,7 +99,9 @@ test('the output does not depend on the directory, locale, time zone, umask or h
   expect(modes(join(other, 'there'))).toEqual(modes(join(place, 'here')));
 });
 
-test('--lost declares losses, and the resulting plan can be emitted again', () => {
+test('--lost declares losses, and the resulting plan can be emitted again', {
+  tags: ['exhaustive'],
+}, () => {
   const file = inventory('undeclared', { servers: ['-', '-', '-'] });
   const out = join(place, 'lost');
   const ran = plan(['compile', file, '--lost', 's-2,s-3', '--out', out, '--no-lint']);
@@ -147,7 +149,7 @@ test('a pipe that closes early is not an error', () => {
 });
 
 describe('quorum', () => {
-  test('losing 2 of 4 servers loses quorum', () => {
+  test('losing 2 of 4 servers loses quorum', { tags: ['exhaustive'] }, () => {
     const file = inventory('four', { servers: ['alive', 'alive', 'lost', 'lost'] });
     const ran = plan(['compile', file, '--out', join(place, 'four'), '--no-lint']);
     expect(ran.stdout).toContain('Quorum lost: 2 of 4 servers are up, 3 are required');
@@ -231,7 +233,9 @@ describe('ShellCheck', () => {
     };
   };
 
-  test('without it, the compile succeeds and says so in text and JSON', () => {
+  test('without it, the compile succeeds and says so in text and JSON', {
+    tags: ['exhaustive'],
+  }, () => {
     const file = inventory('unlinted', lost);
     const args = ['compile', file, '--out', join(place, 'unlinted')];
     const ran = plan(args, { env: bare() });
@@ -379,7 +383,9 @@ describe('an occupied destination', () => {
     expect(readdirSync(out)).toEqual(['thesis.txt']);
   });
 
-  test('--check lists the differences, exits with 1 and writes nothing', () => {
+  test('--check lists the differences, exits with 1 and writes nothing', {
+    tags: ['exhaustive'],
+  }, () => {
     const out = join(place, 'stale');
     plan(['compile', inventory('stale', lost), '--out', out, '--no-lint']);
     const before = contents(out);

@@ -145,7 +145,9 @@ describe('the archives', () => {
     );
   });
 
-  test('before an incident, a client host gets no copies of the documents for each recovery host', async () => {
+  test('before an incident, a client host gets no copies of the documents for each recovery host', {
+    tags: ['exhaustive'],
+  }, async () => {
     const { archives } = await packed(await made('with-client', { ...before, clients: ['-'] }));
     const [server = [], , , client = [], all = []] = archives.map(({ file }) => listed(file));
     expect(client.filter((path) => /^s-1\/(?!.*-on-c-1\.sh|manual\/|set-up)/u.test(path))).toEqual(

@@ -264,7 +264,9 @@ test.each<readonly [string, unknown, unknown, readonly string[]]>([
   expect(found.map((each) => `${each.name} ${each.before} > ${each.after}`)).toEqual(want);
 });
 
-test('before an incident, a changed host is reported once for all candidates', async () => {
+test('before an incident, a changed host is reported once for all candidates', {
+  tags: ['exhaustive'],
+}, async () => {
   const world = { servers: ['-', '-'] } as const;
   const before = place(filesOf(world));
   const after = place(filesOf({ ...world, recovery: { restart: 'none' } }));

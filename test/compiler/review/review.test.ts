@@ -104,7 +104,9 @@ test('a recovery script without the expected structure counts as new', async () 
   expect(result?.fresh?.map(({ name }) => name)).toEqual([`file ${script}`]);
 });
 
-test('with the digests of an older release, only the unlisted files are new', async () => {
+test('with the digests of an older release, only the unlisted files are new', {
+  tags: ['exhaustive'],
+}, async () => {
   const { result } = await pristineReview;
   const old = result?.digests.filter(({ name }) => !name.startsWith('file ')) ?? [];
   const file = join(place, 'old.txt');
@@ -152,7 +154,7 @@ describe.each([
     { servers: ['-', '-'], clients: ['-'], orchestrator: 'systemd' },
     { servers: ['-', '-'], clients: ['-', '-'], orchestrator: 'systemd' },
   ],
-] as const)('after adding a client host to %s', (_, before, after) => {
+] as const)('after adding a client host to %s', { tags: ['exhaustive'] }, (_, before, after) => {
   const digests = join(mkdtempSync(join(place, 'client ')), 'reviewed.txt');
   const [old, grown] = [written(filesOf(before)), written(filesOf(after))];
   afterAll(() => {
@@ -213,6 +215,7 @@ test('--json follows the steps into their functions', async () => {
 
 test.each([lost, { servers: ['-', '-'] }] as const)(
   'the reading list matches REVIEW.md: %j',
+  { tags: ['exhaustive'] },
   async (world) => {
     const emitted = filesOf(world);
     const directory = written(emitted);

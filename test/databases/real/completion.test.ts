@@ -142,6 +142,7 @@ test.runIf(hasSpock)('the position of a node that has been replaced is no alarm'
 
 test.skipIf(hasSpock)(
   'a run that finds a table still being copied commits on the source, and says where to look',
+  { tags: ['exhaustive'] },
   async () => {
     const { sql, rebuild, call } = await startDatabase('n1', 'n2');
     await rebuild('n2');
@@ -243,7 +244,9 @@ test('a copy gets its settings and grants back, and what else only the lost node
   expectExit(await verify(), 0, /db1 +REPAIR/u);
 });
 
-test('a table that is created after a node has been completed is no alarm', async () => {
+test('a table that is created after a node has been completed is no alarm', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, replicate, rebuild, call, verify } = await startNodes('n1', 'n2');
   await replicate('n1', 'CREATE TABLE t (id int PRIMARY KEY)');
   await rebuild('n2');

@@ -101,7 +101,9 @@ test('a copy that Spock has given up shows its cause', async () => {
     .toMatch(/"errors":\[.*"the cause".*"has_failed":true/u);
 });
 
-test('a slot without a subscriber is reported, and dropped if the Control Plane has left it', async () => {
+test('a slot without a subscriber is reported, and dropped if the Control Plane has left it', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, loseN3, removeN3, verify, call, followAdvice, cluster } =
     await startSurvivors(films);
   await loseN3();

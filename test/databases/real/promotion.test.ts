@@ -75,7 +75,9 @@ test.each(hasSpock ? (['with slots', 'without slots'] as const) : (['without slo
   },
 );
 
-test('a replica that has everything but its slots is promoted without an alarm', async () => {
+test('a replica that has everything but its slots is promoted without an alarm', {
+  tags: ['exhaustive'],
+}, async () => {
   const { sql, promote, finish, verify, cluster, waitUntil } =
     await startWithLaggingReplica('without slots');
   await promote();
@@ -133,6 +135,7 @@ test.runIf(hasSpock)(
 
 test.skipIf(hasSpock)(
   'rows of a new primary that its slot has not delivered are copied again',
+  { tags: ['exhaustive'] },
   async () => {
     const { start, stop, promote, finish, verify, sql, call } =
       await startWithLaggingReplica('without slots');
@@ -175,7 +178,9 @@ test('the slot for a node that has been removed is dropped, so that it keeps no 
   expect(sql('n1b', 'SELECT slot_name FROM pg_replication_slots')).toBe('');
 });
 
-test('an idle replica is ok after its primary has restarted, and one with commits of its own is not', async () => {
+test('an idle replica is ok after its primary has restarted, and one with commits of its own is not', {
+  tags: ['exhaustive'],
+}, async () => {
   const {
     sql,
     run,

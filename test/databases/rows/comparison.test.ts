@@ -50,7 +50,7 @@ test('verification reads no table unless a node has missed something, and says s
   );
 });
 
-test('a gap reads only the tables that its commits have touched', async () => {
+test('a gap reads only the tables that its commits have touched', exhaustive, async () => {
   const site = await startSurvivors(orders);
   fill(site, 10);
   await site.loseN3('INSERT INTO heartbeat VALUES (1)');
@@ -98,7 +98,7 @@ test('a primary can be vacuumed while the comparison waits, and a dropped partit
   expect(result.output).not.toContain('Undecided');
 });
 
-test('a table that is rewritten meanwhile is repaired by key', async () => {
+test('a table that is rewritten meanwhile is repaired by key', exhaustive, async () => {
   const { sql, commit, loseN3, lock, removeN3, expectEqual } = await startSurvivors(
     `${orders}; CREATE TABLE visits (id int PRIMARY KEY)`,
   );
@@ -139,7 +139,7 @@ test('an interruption stops the repair on the server too, and rolls it back', as
   expectExit(await removeN3(), 0, 'on n2 (1 insert, 1 delete)');
 });
 
-test('many differences take little memory, and few scans', async () => {
+test('many differences take little memory, and few scans', exhaustive, async () => {
   const site = await startSurvivors(orders);
   fill(site, 100_000);
   site.onlyOn('n1', 'UPDATE orders SET total = 0 WHERE id % 4 = 0');
@@ -194,27 +194,31 @@ test('the comparison writes no copy of a table to disk', exhaustive, async () =>
   expectExit(await verifyWith('--compare db1'), 0, /db1 +ok/u);
 });
 
-test("neither the user's event triggers nor their settings get in the way", async () => {
-  const { sql, loseN3, removeN3, verifyWith, onlyOn } = await startSurvivors(
-    `${orders}; CREATE TABLE ddl_history (id uuid DEFAULT gen_random_uuid() PRIMARY KEY, tag text);
+test(
+  "neither the user's event triggers nor their settings get in the way",
+  exhaustive,
+  async () => {
+    const { sql, loseN3, removeN3, verifyWith, onlyOn } = await startSurvivors(
+      `${orders}; CREATE TABLE ddl_history (id uuid DEFAULT gen_random_uuid() PRIMARY KEY, tag text);
     CREATE FUNCTION public.log_ddl() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
       INSERT INTO ddl_history (tag) VALUES (tg_tag); END $$`,
-  );
-  await loseN3('INSERT INTO orders VALUES (1)');
-  for (const node of ['n1', 'n2'] as const) {
-    onlyOn(node, 'CREATE EVENT TRIGGER log_ddl ON ddl_command_end EXECUTE FUNCTION log_ddl()');
-    const settings = [
-      "DateStyle = 'SQL, DMY'",
-      "default_transaction_isolation = 'serializable'",
-      "idle_in_transaction_session_timeout = '50ms'",
-    ];
-    for (const setting of settings)
-      sql(node, `ALTER SYSTEM SET ${setting}; SELECT pg_reload_conf()`);
-  }
-  expectExit(await removeN3(), 0, 'on n2 (1 insert)');
-  expectExit(await verifyWith('--compare db1'), 0, /db1 +ok/u);
-  for (const node of ['n1', 'n2'] as const) expect(sql(node, 'TABLE ddl_history')).toBe('');
-});
+    );
+    await loseN3('INSERT INTO orders VALUES (1)');
+    for (const node of ['n1', 'n2'] as const) {
+      onlyOn(node, 'CREATE EVENT TRIGGER log_ddl ON ddl_command_end EXECUTE FUNCTION log_ddl()');
+      const settings = [
+        "DateStyle = 'SQL, DMY'",
+        "default_transaction_isolation = 'serializable'",
+        "idle_in_transaction_session_timeout = '50ms'",
+      ];
+      for (const setting of settings)
+        sql(node, `ALTER SYSTEM SET ${setting}; SELECT pg_reload_conf()`);
+    }
+    expectExit(await removeN3(), 0, 'on n2 (1 insert)');
+    expectExit(await verifyWith('--compare db1'), 0, /db1 +ok/u);
+    for (const node of ['n1', 'n2'] as const) expect(sql(node, 'TABLE ddl_history')).toBe('');
+  },
+);
 
 test('a schema change that reached one survivor is named, until it is made or approved', async () => {
   const { loseN3, removeN3, verify, verifyWith, onlyOn, directory } = await startSurvivors(

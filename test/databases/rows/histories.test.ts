@@ -1,5 +1,5 @@
 // @module-tag slow
-// Repairs histories that nobody chose. PLAN_SEEDS=1-300 runs those seeds instead of the usual few.
+// Repairs histories that nobody chose. PLAN_SEEDS=1-300 runs those seeds instead of only the first.
 
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
@@ -19,7 +19,7 @@ import {
 } from './history.ts';
 import { type Site, type Survivor, startSurvivors } from './survivors.ts';
 
-const [first = 1, last = first] = (process.env.PLAN_SEEDS ?? '1-3').split('-').map(Number);
+const [first = 1, last = first] = (process.env.PLAN_SEEDS ?? '1').split('-').map(Number);
 const seeds = Array.from({ length: last - first + 1 }, (_, index) => first + index);
 
 const toSql = (writes: Transaction) => writes.map(({ sql }) => sql).join('; ');

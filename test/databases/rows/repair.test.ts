@@ -117,7 +117,9 @@ test('the WAL names each missed delete, so older rows that only the lagging node
   expectExit(await verify(), 0, /db1 +ok/u, 'no rows were compared');
 });
 
-test('an accepted difference stays accepted, and is still named', async () => {
+test('an accepted difference stays accepted, and is still named', {
+  tags: ['exhaustive'],
+}, async () => {
   const { onlyOn, verifyWith, sql } = await startSurvivors(orders);
   onlyOn('n2', 'INSERT INTO orders VALUES (1), (2)');
   const choice = findChoice((await verifyWith('--compare db1')).output, 'leave it as it is');
@@ -152,7 +154,9 @@ test('a missed TRUNCATE is named, also in a table without a key', async () => {
   expect(rowsOf('n2', 'log')).toBe('(old)');
 });
 
-test('a missed migration holds the rows that came with it, until the schemas are equal', async () => {
+test('a missed migration holds the rows that came with it, until the schemas are equal', {
+  tags: ['exhaustive'],
+}, async () => {
   const { onlyOn, loseN3, removeN3, rowsOf, expectEqual } = await startSurvivors(orders);
   await loseN3(
     'ALTER TABLE orders ADD total int; INSERT INTO heartbeat VALUES (1); INSERT INTO orders VALUES (1, NULL, 5)',
@@ -169,7 +173,7 @@ test('a missed migration holds the rows that came with it, until the schemas are
   expectEqual('heartbeat', 'orders');
 });
 
-test('a commit that swaps unique values is applied whole', async () => {
+test('a commit that swaps unique values is applied whole', { tags: ['exhaustive'] }, async () => {
   const { commit, loseN3, removeN3, repair, rowsOf, expectEqual } = await startSurvivors(
     `${orders}; CREATE TABLE queue (id int PRIMARY KEY, place int UNIQUE)`,
   );
@@ -211,7 +215,9 @@ test('a row that is deleted while it is being copied does not come back', async 
   expect(rowsOf('n2', 'orders')).toBe('');
 });
 
-test('--source-of-truth approves every table of its database, after the missed rows have arrived', async () => {
+test('--source-of-truth approves every table of its database, after the missed rows have arrived', {
+  tags: ['exhaustive'],
+}, async () => {
   const { commit, onlyOn, loseN3, removeN3, verifyWith, rowsOf } = await startSurvivors(orders);
   await commit('n3', "INSERT INTO orders VALUES (1, 'same')");
   onlyOn('n1', "UPDATE orders SET note = 'drift'; INSERT INTO orders VALUES (2, 'only on n1')");
@@ -487,7 +493,9 @@ test.runIf(hasSpock)(
   },
 );
 
-test("keys of an extension's type, or of a domain, are found without the search path", async () => {
+test("keys of an extension's type, or of a domain, are found without the search path", {
+  tags: ['exhaustive'],
+}, async () => {
   const { commit, loseN3, removeN3, expectEqual } = await startSurvivors(
     `CREATE EXTENSION citext; CREATE TYPE public.mood AS ENUM ('calm', 'tense'); CREATE DOMAIN public.state AS mood;
     CREATE TABLE moods (id state PRIMARY KEY, note text); CREATE TABLE users (name citext, id int, note text, PRIMARY KEY (name, id));
