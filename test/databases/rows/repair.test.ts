@@ -398,6 +398,25 @@ test('a discard from before any loss proves nothing', async () => {
   expect(sql('n2', 'SELECT count(*) FROM orders')).toBe('1001');
 });
 
+test('a discarded row without a key is not taken for an intended difference', async () => {
+  const { onlyOn, discardChange, verify, verifyWith, rowsOf } = await startSurvivors(
+    'CREATE TABLE audit (id int); CREATE TABLE purged (id int)',
+  );
+  onlyOn('n1', 'INSERT INTO purged VALUES (1)');
+  await discardChange('n1', 'n2', 'INSERT', 'audit', 7);
+  const finding = /db1 +REPAIR .* 1 row of public.audit/u;
+  expectExit(await verify(), 0, finding);
+  const again = await verifyWith('--compare db1');
+  expectExit(again, 0, finding, '1 row of public.purged, which may be intended');
+  expect(rowsOf('n2', 'audit')).toBe('');
+  expectExit(
+    await verifyWith(`--approve ${findChoice(again.output, 'n1 is right')}`),
+    0,
+    /db1 +ok/u,
+  );
+  expect(rowsOf('n2', 'audit')).toBe('(7)');
+});
+
 test('a delete that was discarded after the loss is repaired by its key', async () => {
   const { commit, onlyOn, loseN3, discard, removeN3, rowsOf } = await startSurvivors(orders);
   await commit('n1', 'INSERT INTO orders VALUES (1)');

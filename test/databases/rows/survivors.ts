@@ -76,16 +76,33 @@ export async function startSurvivors(schema: string) {
   }
 
   /** Deletes an order in a transaction that the receiver discards, because it also updates a row that is missing there. */
-  async function discard(origin: Survivor, receiver: Survivor, id: number) {
+  const discard = (origin: Survivor, receiver: Survivor, id: number) =>
+    discardChange(origin, receiver, 'DELETE', 'orders', id);
+
+  async function discardChange(
+    origin: Survivor,
+    receiver: Survivor,
+    operation: 'INSERT' | 'DELETE',
+    table: string,
+    id: number,
+  ) {
+    const [statement, tuple] =
+      operation === 'INSERT'
+        ? [`INSERT INTO ${table} VALUES (${id})`, 'remote_new_tup']
+        : [`DELETE FROM ${table} WHERE id = ${id}`, 'remote_old_tup'];
     onlyOn(origin, 'INSERT INTO heartbeat VALUES (-1)');
-    const transaction = `DELETE FROM orders WHERE id = ${id}; UPDATE heartbeat SET id = id WHERE id = -1`;
+    const transaction = `${statement}; UPDATE heartbeat SET id = id WHERE id = -1`;
     await commit(origin, transaction, hasSpock ? others(origin) : []);
+    const committedAt = sql(
+      origin,
+      'SELECT pg_xact_commit_timestamp(xmin) FROM heartbeat WHERE id = -1',
+    );
     onlyOn(origin, 'DELETE FROM heartbeat WHERE id = -1');
     if (hasSpock) return;
     sql(
       receiver,
-      `INSERT INTO exception_log (remote_origin, remote_commit_ts, table_schema, table_name, operation, remote_old_tup)
-      SELECT node_id, now(), 'public', 'orders', 'DELETE', '[{"attname": "id", "value": ${id}}]' FROM node WHERE node_name = '${origin}'`,
+      `INSERT INTO exception_log (remote_origin, remote_commit_ts, table_schema, table_name, operation, ${tuple})
+      SELECT node_id, '${committedAt}', 'public', '${table}', '${operation}', '[{"attname": "id", "value": ${id}}]' FROM node WHERE node_name = '${origin}'`,
     );
   }
 
@@ -145,6 +162,7 @@ export async function startSurvivors(schema: string) {
     removeN3,
     forgetN3,
     discard,
+    discardChange,
     readLog: (node: Survivor) => readFileSync(join(nodes.postgresDirectory, `${node}.log`), 'utf8'),
     lock,
     measureMemory: () => measureMemory(nodes.postgresDirectory),

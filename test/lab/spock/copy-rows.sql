@@ -8,6 +8,7 @@ SELECT format(
   oid::regclass, CASE relname WHEN 'contacts' THEN 'shared' ELSE 'true' END)
 FROM pg_class
 WHERE relkind = 'r' AND relname NOT IN ('sessions', 'documents')
-  AND relnamespace IN ('public'::regnamespace, 'shop'::regnamespace, '"Back Office"'::regnamespace) \gexec
+  AND relnamespace IN (
+    SELECT oid FROM pg_namespace WHERE nspname IN ('public', 'shop', 'Back Office') OR nspname ^@ 'pgbench_') \gexec
 
 SELECT 'COMMIT;';

@@ -17,7 +17,8 @@ RETURN jsonb_build_object('inserts', coalesce(inserts, 0), 'deletes', coalesce(d
   'updates', total - coalesce(inserts, 0) - coalesce(deletes, 0));
 
 -- A question `is_blocking` if the missed commits may have touched its rows, because the proved changes are then
--- only a part of those commits. It `is_expected` if replication does not keep these rows equal anyway.
+-- only a part of those commits. It `is_expected` if replication does not keep these rows equal anyway,
+-- unless a node has discarded the commit that wrote one of them.
 CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
   ANALYZE plan_comparison.changes (name, key);
   INSERT INTO unexplained
@@ -32,9 +33,15 @@ CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
     suspects AS (
       SELECT name FROM unexplained WHERE EXISTS (TABLE doubts)
       UNION SELECT name FROM unexplained JOIN states USING (name, key) WHERE name IN (TABLE written)
-      GROUP BY name, key, origin, at HAVING min(hash) <> max(hash))
+      GROUP BY name, key, origin, at HAVING min(hash) <> max(hash)),
+    discarded_commits AS MATERIALIZED (
+      SELECT DISTINCT origin, at
+      FROM nodes, pg_temp.query(node, 'SELECT DISTINCT origin, at FROM discards') AS (origin oid, at timestamptz)),
+    incomplete AS MATERIALIZED (
+      SELECT DISTINCT name FROM unexplained JOIN readings USING (name, key) JOIN discarded_commits USING (origin, at))
   INSERT INTO questions
-  SELECT name, sum(rows), NULL, name IN (TABLE suspects), NOT is_strict AND name NOT IN (TABLE suspects)
+  SELECT name, sum(rows), NULL, name IN (TABLE suspects),
+    NOT is_strict AND name NOT IN (TABLE suspects) AND name NOT IN (TABLE incomplete)
   FROM unexplained JOIN tables USING (name) GROUP BY name, is_strict
   UNION ALL
   SELECT name, 0, format('%s cannot be compared, because %s', name,
