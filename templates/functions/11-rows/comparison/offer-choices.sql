@@ -38,7 +38,8 @@ CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
       SELECT DISTINCT origin, at
       FROM nodes, pg_temp.query(node, 'SELECT DISTINCT origin, at FROM discards') AS (origin oid, at timestamptz)),
     incomplete AS MATERIALIZED (
-      SELECT DISTINCT name FROM unexplained JOIN readings USING (name, key) JOIN discarded_commits USING (origin, at))
+      SELECT DISTINCT name FROM unexplained JOIN readings USING (name, key)
+      JOIN discarded_commits USING (origin, at))
   INSERT INTO questions
   SELECT name, sum(rows), NULL, name IN (TABLE suspects),
     NOT is_strict AND name NOT IN (TABLE suspects) AND name NOT IN (TABLE incomplete)
