@@ -56,7 +56,7 @@ back_up_and_lose_quorum() {
   recovered host-1 'Log in to host-2' "${fenced[@]}" --from root/host-1.tar
   applied "${three}/undo/undo-on-host-1.sh" --drop-writes-since-restore
   assert_line --partial 'This machine has no data of the old cluster'
-  refute_line --partial 'Then start its servers'
+  assert_line --regexp 'Then start its servers: docker service scale --detach [^ ]+host-2=1 [^ ]+host-3=1$'
   assert [ -s "$(run_dir host-1)/undone/installed-generated.config.json" ]
   refute [ -e "$(here certificates)" ]
   refused 78 'holds no Control Plane data' "${prepare}" "${fenced[@]}"

@@ -22,7 +22,8 @@ elif .outcome == "paused" then
   "WARNING: \(.scope) stays read-only, because its Patroni is paused, and so promotes nothing",
   "  Run patronictl resume for \(.scope) on one of its instances, then run bash recover.sh again"
 elif .outcome == "starting" then
-  "WARNING: \(.scope) stays read-only, because \(.missing | names) has not answered. Check its Patroni log",
+  (.missing[] as $silent
+    | "WARNING: \(.scope) stays read-only, because \([$silent] | names) has not answered. Check its Patroni log"),
   "  Once it runs, run bash recover.sh on its host",
   (select(.answered != []) | "  To promote without it: bash recover.sh --promote \(.answered[0].id)",
     "  \(.missing | describe_loss)")
