@@ -2,7 +2,7 @@
 # this script, and no application's VACUUM waits for it. Each call takes seconds, and the next one goes on from there.
 #
 # A database's request, in request.json, has:
-#   nodes                        [{node, instance, id, dsn, replayed, copy_of}]. The first runs the session
+#   nodes                        [{node, instance, id, dsn, replayed, recent_from, copy_of}]. The first runs the session
 #   losses, tables, is_total     what the nodes have missed, further tables to compare, and whether to compare all
 #   checked, accepted            from the last verdict
 #   approved, source, is_accepting   the operator's decisions

@@ -1,5 +1,6 @@
 -- What has gone wrong with this node's replication since its rows were last compared. It reads no application table.
 --   has_discards   Spock has discarded transactions
+--   recent_from    the start of the incident by this node's clock, or the last comparison if that is later
 --   replayed       after a crash or a promotion, the range of transactions in which commits may have been applied
 --                  twice, or null. It is empty if the crash belongs to this incident, but is too far back to tell
 --
@@ -31,6 +32,7 @@ WITH since AS (SELECT coalesce(nullif(:'checked', '')::timestamptz, '-infinity')
       AND (timestamp <= at OR first < first_after OR first_after IS NULL)))
 SELECT jsonb_build_object(
   'has_discards', EXISTS (SELECT FROM spock.exception_log, since WHERE retry_errored_at > at),
+  'recent_from', (SELECT greatest(began, at) FROM incident, since),
   'replayed', CASE
     WHEN (SELECT is_recent AND last_before IS NULL FROM crash, own)
       AND (SELECT count(*) > 1000000 FROM commits) THEN '{}'

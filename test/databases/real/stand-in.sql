@@ -13,7 +13,8 @@ CREATE TABLE replication_set (set_id serial, set_name name UNIQUE, replicate_ins
 CREATE TABLE replication_set_table (set_id oid, set_reloid regclass, set_att_list text[], set_row_filter pg_node_tree,
   PRIMARY KEY (set_id, set_reloid));
 CREATE TABLE exception_log (remote_origin oid, remote_commit_ts timestamptz, table_schema text, table_name text,
-  operation text, retry_errored_at timestamptz DEFAULT clock_timestamp(), remote_old_tup jsonb, remote_new_tup jsonb);
+  operation text, retry_errored_at timestamptz DEFAULT clock_timestamp(), remote_old_tup jsonb, remote_new_tup jsonb,
+  error_message text DEFAULT 'logical replication did not find row to be updated');
 CREATE TABLE queue (message text);
 
 CREATE FUNCTION spock_gen_slot_name(database name, provider name, subscription name) RETURNS name

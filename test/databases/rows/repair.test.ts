@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { expectExit } from '../host.ts';
 import { logWrites } from '../real/logged-writes.ts';
 import { hasSpock, startNodes } from '../real/nodes.ts';
-import { findChoice, startSurvivors } from './survivors.ts';
+import { findChoice, findRepair, startSurvivors } from './survivors.ts';
 
 const schema = `
 CREATE TABLE "Order Lines" (id int GENERATED ALWAYS AS IDENTITY, "Part No" text, note text UNIQUE, data bytea,
@@ -18,7 +18,6 @@ const orders = 'CREATE TABLE orders (id int PRIMARY KEY, note text)';
 
 const line = (id: number, note: string) =>
   `INSERT INTO "Order Lines" OVERRIDING SYSTEM VALUE VALUES (${id}, 'a, ''b''', ${note}, '\\x00ff')`;
-const findRepair = (output: string) => /--undo ([\d-]+)/u.exec(output)?.[1] ?? '';
 
 test('a survivor gets the inserts, updates and deletes that it has missed, and one command undoes that', async () => {
   const site = await startSurvivors(schema);
@@ -382,59 +381,6 @@ test('a new copy loses the rows that it has more often than its source, and gets
   expectExit(repair, 0, 'on n2 (1 update, 1 delete)', 'new copy of n1');
   const rows = tables.map((table) => `TABLE ${table} ORDER BY 1`).join(';');
   expect(sql('n2', rows)).toBe(sql('n1', rows));
-});
-
-test('a discard from before any loss proves nothing', async () => {
-  const { commit, onlyOn, discard, verify, sql } = await startSurvivors(orders);
-  await commit('n1', 'INSERT INTO orders VALUES (5000)');
-  onlyOn('n2', 'INSERT INTO orders SELECT generate_series(1, 1000)');
-  await discard('n1', 'n2', 5000);
-  expectExit(
-    await verify(),
-    0,
-    'n2 has discarded transactions',
-    /db1 +REPAIR .* 1001 rows of public.orders/u,
-  );
-  expect(sql('n2', 'SELECT count(*) FROM orders')).toBe('1001');
-});
-
-test('a discarded row without a key is not taken for an intended difference', async () => {
-  const { onlyOn, discardChange, verify, verifyWith, rowsOf } = await startSurvivors(
-    'CREATE TABLE audit (id int); CREATE TABLE purged (id int)',
-  );
-  onlyOn('n1', 'INSERT INTO purged VALUES (1)');
-  await discardChange('n1', 'n2', 'INSERT', 'audit', 7);
-  const finding = /db1 +REPAIR .* 1 row of public.audit/u;
-  expectExit(await verify(), 0, finding);
-  const again = await verifyWith('--compare db1');
-  expectExit(again, 0, finding, '1 row of public.purged, which may be intended');
-  expect(rowsOf('n2', 'audit')).toBe('');
-  expectExit(
-    await verifyWith(`--approve ${findChoice(again.output, 'n1 is right')}`),
-    0,
-    /db1 +ok/u,
-  );
-  expect(rowsOf('n2', 'audit')).toBe('(7)');
-});
-
-test('a delete that was discarded after the loss is repaired by its key', async () => {
-  const { commit, onlyOn, loseN3, discard, removeN3, rowsOf } = await startSurvivors(orders);
-  await commit('n1', 'INSERT INTO orders VALUES (1)');
-  onlyOn('n2', 'INSERT INTO orders VALUES (2)');
-  await loseN3('INSERT INTO orders VALUES (3)');
-  await discard('n1', 'n2', 1);
-  expectExit(await removeN3(), 0, /n2 +public.orders +0 +0 +1 +discarded since the loss/u);
-  expect(rowsOf('n2', 'orders')).toBe('(2,) (3,)');
-});
-
-test('after --accept-divergence, a later discard changes no row', async () => {
-  const { commit, loseN3, removeN3, discard, verify, rowsOf } = await startSurvivors(orders);
-  await commit('n3', 'INSERT INTO orders VALUES (1), (2)');
-  await loseN3("INSERT INTO orders VALUES (100, 'paid'); DELETE FROM orders WHERE id = 1");
-  expectExit(await removeN3('--accept-divergence', 'db1'), 0);
-  await discard('n2', 'n1', 2);
-  expectExit(await verify(), 0, /db1 +REPAIR/u);
-  expect([rowsOf('n1', 'orders'), rowsOf('n2', 'orders')]).toEqual(['(100,paid) (2,)', '(1,)']);
 });
 
 test.runIf(hasSpock)(

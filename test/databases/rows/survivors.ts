@@ -189,3 +189,5 @@ export function findChoice(output: string, text: string): string {
   if (id === undefined) throw new Error(`no choice "${text}" in:\n${output}`);
   return id;
 }
+
+export const findRepair = (output: string) => /--undo ([\d-]+)/u.exec(output)?.[1] ?? '';

@@ -16,7 +16,8 @@ FROM jsonb_to_record(:'request') AS (database text, nodes jsonb, losses jsonb,
   source text, is_accepting boolean, patience int, seconds int);
 CREATE TEMP TABLE nodes AS
 SELECT node.*
-FROM request, jsonb_to_recordset(nodes) AS node (node text, id oid, dsn text, copy_of text, replayed jsonb);
+FROM request, jsonb_to_recordset(nodes)
+  AS node (node text, id oid, dsn text, copy_of text, replayed jsonb, recent_from timestamptz);
 
 CREATE FUNCTION pg_temp.open_connection(connection text, n nodes) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE reason text;

@@ -16,9 +16,29 @@ CREATE FUNCTION pg_temp.count_changes(inserts numeric, deletes numeric, total nu
 RETURN jsonb_build_object('inserts', coalesce(inserts, 0), 'deletes', coalesce(deletes, 0),
   'updates', total - coalesce(inserts, 0) - coalesce(deletes, 0));
 
+-- Of the tables that may differ on purpose, finds those with a differing row whose write or delete was discarded.
+CREATE FUNCTION pg_temp.list_incomplete_tables() RETURNS SETOF text LANGUAGE plpgsql AS $$
+DECLARE scan scans;
+BEGIN
+  RETURN QUERY WITH commits AS MATERIALIZED (
+      SELECT DISTINCT origin, at
+      FROM nodes, pg_temp.query(node, 'SELECT DISTINCT origin, at FROM discards') AS (origin oid, at timestamptz))
+    SELECT DISTINCT name FROM unexplained JOIN readings USING (name, key) JOIN commits USING (origin, at);
+  FOR scan IN SELECT * FROM scans WHERE has_key AND NOT is_strict AND name IN (SELECT name FROM unexplained) LOOP
+    PERFORM pg_temp.turn_to(scan.name);
+    RETURN QUERY WITH deletes AS MATERIALIZED (
+        SELECT node, key COLLATE "C" FROM nodes, pg_temp.query(node, format(
+          'SELECT key FROM pg_temp.list_discarded_keys(%L, %L) WHERE copies = 0', scan.name, '-infinity'))
+          AS (key text))
+      SELECT DISTINCT name FROM unexplained JOIN readings USING (name, key) JOIN deletes USING (node, key)
+      WHERE name = scan.name;
+  END LOOP;
+  PERFORM pg_temp.turn_to(NULL);
+END $$;
+
 -- A question `is_blocking` if the missed commits may have touched its rows, because the proved changes are then
 -- only a part of those commits. It `is_expected` if replication does not keep these rows equal anyway,
--- unless a node has discarded the commit that wrote one of them.
+-- unless a node has discarded a change to one of them.
 CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
   ANALYZE plan_comparison.changes (name, key);
   INSERT INTO unexplained
@@ -33,16 +53,10 @@ CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
     suspects AS (
       SELECT name FROM unexplained WHERE EXISTS (TABLE doubts)
       UNION SELECT name FROM unexplained JOIN states USING (name, key) WHERE name IN (TABLE written)
-      GROUP BY name, key, origin, at HAVING min(hash) <> max(hash)),
-    discarded_commits AS MATERIALIZED (
-      SELECT DISTINCT origin, at
-      FROM nodes, pg_temp.query(node, 'SELECT DISTINCT origin, at FROM discards') AS (origin oid, at timestamptz)),
-    incomplete AS MATERIALIZED (
-      SELECT DISTINCT name FROM unexplained JOIN readings USING (name, key)
-      JOIN discarded_commits USING (origin, at))
+      GROUP BY name, key, origin, at HAVING min(hash) <> max(hash))
   INSERT INTO questions
   SELECT name, sum(rows), NULL, name IN (TABLE suspects),
-    NOT is_strict AND name NOT IN (TABLE suspects) AND name NOT IN (TABLE incomplete)
+    NOT is_strict AND name NOT IN (TABLE suspects) AND name NOT IN (SELECT pg_temp.list_incomplete_tables())
   FROM unexplained JOIN tables USING (name) GROUP BY name, is_strict
   UNION ALL
   SELECT name, 0, format('%s cannot be compared, because %s', name,

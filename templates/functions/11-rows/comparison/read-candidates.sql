@@ -25,14 +25,23 @@ END $$;
 CREATE FUNCTION pg_temp.is_before_cutoff(origin oid, at timestamptz) RETURNS boolean LANGUAGE sql
 RETURN NOT EXISTS (SELECT FROM cutoffs WHERE id = $1 AND cutoffs.at < $2);
 
+-- The time of the first commit that a node has missed, if any: one of a known loss, or one that a broken connection
+-- has cost it during this incident.
+CREATE FUNCTION pg_temp.find_first_miss() RETURNS timestamptz LANGUAGE sql AS $$
+  SELECT least(
+    (SELECT min(at) FROM plan_comparison.evidence WHERE kind = 'written'),
+    (SELECT min(after) FROM plan_comparison.losses JOIN plan_comparison.evidence USING (node, origin)
+      WHERE kind = 'doubt'),
+    (SELECT min(at) FROM request, nodes,
+      pg_temp.query(node, format('SELECT pg_temp.find_first_interruption(%L)', recent_from)) AS (at timestamptz)
+      WHERE NOT is_accepting)) $$;
+
 -- A node that lacks a row discards every transaction that updates it. So what has been discarded since the first
 -- missed commit is part of the loss. An older entry of the log is not. What has been discarded since the
 -- comparison began proves nothing either, but may concern rows that have been scanned already.
 CREATE FUNCTION pg_temp.read_discards() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-  since timestamptz := least((SELECT min(at) FROM plan_comparison.evidence WHERE kind = 'written'), (
-    SELECT min(after) FROM plan_comparison.losses JOIN plan_comparison.evidence USING (node, origin)
-    WHERE kind = 'doubt'));
+  since timestamptz := pg_temp.find_first_miss();
   condition text := format('greatest(at, discarded_at) >= %L', since);
   place record;
 BEGIN

@@ -7,6 +7,14 @@ SELECT remote_origin AS origin, remote_commit_ts AS at, retry_errored_at AS disc
   remote_old_tup, remote_new_tup
 FROM spock.exception_log;
 
+-- If a connection breaks in the middle of a transaction, Spock takes it for one that has failed, and discards it.
+-- Every entry of such a transaction then blames an error elsewhere, and none has an error of its own.
+CREATE FUNCTION pg_temp.find_first_interruption(since timestamptz) RETURNS timestamptz LANGUAGE sql AS $$
+  SELECT min(retry_errored_at) FROM spock.exception_log GROUP BY remote_origin, remote_commit_ts
+  HAVING min(retry_errored_at) > since
+    AND every(error_message ~ '^transdiscard: [a-z]+ discarded due to exception (at command|[(]root cause)')
+  ORDER BY 1 LIMIT 1 $$;
+
 CREATE FUNCTION pg_temp.pick_key(t tables, tuple jsonb) RETURNS jsonb LANGUAGE sql
 RETURN (SELECT jsonb_object_agg(attname, value) FROM jsonb_to_recordset(tuple) AS (attname text, value jsonb)
   WHERE attname = ANY (t.key_names) HAVING count(value) = cardinality(t.key_names));
