@@ -112,7 +112,7 @@ async function createApplicationDatabase(primary: Instance): Promise<void> {
 }
 
 /** The id of the instance's running container, or an empty string. */
-async function findContainer({ id, host }: Instance): Promise<string> {
+export async function findContainer({ id, host }: Instance): Promise<string> {
   const filter = `label=pgedge.instance.id=${id}`;
   return (await run(host.machine, ['docker', 'ps', '--quiet', '--filter', filter])).stdout.trim();
 }

@@ -1,12 +1,14 @@
-// Scenario 11: databases that survive the loss, written to throughout; with the token window, and
-// without it to show what the window is for.
+// Scenario 11: databases that survive the loss, written to throughout; with the token window,
+// without it to show what the window is for, and with a Swarm worker that is late.
 
+import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Cluster, type Host, hostOf, waitHealthy } from '../cluster.ts';
 import { installDatabases } from '../databases/install.ts';
 import { dynamic } from '../databases/layout.ts';
 import {
   createPair,
+  findContainer,
   loginsOf,
   type Pair,
   readLastLogs,
@@ -35,6 +37,7 @@ import {
   type Stage,
   servers,
 } from '../stage.ts';
+import { delayWorker, pointAtManager } from '../workers.ts';
 
 /** A raft index that the restored etcd cannot reach within a scenario. */
 const oldIndex = 20_000;
@@ -149,6 +152,34 @@ export const databasesWithoutWindow: Scenario = {
   },
 };
 
+export const lateWorker: Scenario = {
+  name: '11-late',
+  title: "the primary's Swarm worker is late: Docker restarts it, and no commit is lost",
+  generation: '0.9',
+  extra: true,
+  run: async (stage) => {
+    const incident = await causeIncident(stage, 'closed');
+    return watched(incident, async () => {
+      const { prepared, pair, watch } = incident;
+      const [primary] = pair.instances;
+      assert(primary);
+      const container = await findContainer(primary);
+      const [outcome] = await Promise.all([
+        recover(stage, prepared, {}),
+        delayWorker(primary.host, hostOf(prepared.cluster, 'host-1')),
+      ]);
+      await waitForSteadyWrites(watch);
+      await watch.stop();
+      assert.notEqual(await findContainer(primary), container, 'Docker has not restarted it');
+      const writable = writableAfter(incident, firstApply(outcome.operator));
+      const failed = watch.samples.filter(({ at, written }) => at > writable && written === null);
+      stage.note(describeFailedWrites(failed, writable));
+      const proofs = [...outcome.proofs, await verifyNothingLost(pair, watch.samples)];
+      return { ...outcome, proofs };
+    });
+  },
+};
+
 /**
  * How connections to the lost machines end. With a power cut they fall silent, and a client of
  * gRPC that has sent a request on one (the Control Plane's has no keepalive) hangs on it for some 15
@@ -181,10 +212,8 @@ async function causeIncident(stage: Stage, loss: Loss): Promise<Incident> {
   for (const { host } of pair.instances) containers.set(host.id, await containerOf(host));
   const logins = await Promise.all(pair.instances.map(loginsOf));
   const watch = await watchDatabase(pair);
-  await until('ten writes in a row', 60, async () => {
-    const last = watch.samples.slice(-10);
-    return last.length === 10 && last.every((sample) => sample.written !== null) ? true : null;
-  });
+  await waitForSteadyWrites(watch);
+  for (const { host } of pair.instances) await pointAtManager(host, hostOf(cluster, 'host-1'));
   const lostAt = Date.now();
   const lost = ['host-2', 'host-3'];
   if (loss === 'closed') {
@@ -199,6 +228,13 @@ async function causeIncident(stage: Stage, loss: Loss): Promise<Incident> {
     stage.note(`read-only ${secondsToReadOnly(incident).toFixed(1)} s after the loss`);
     await sleep(Math.max(0, lostAt + secondsToLogIn * 1000 - Date.now()));
     return incident;
+  });
+}
+
+async function waitForSteadyWrites(watch: Watch): Promise<void> {
+  await until('ten writes in a row', 60, async () => {
+    const last = watch.samples.slice(-10);
+    return last.length === 10 && last.every((sample) => sample.written !== null) ? true : null;
   });
 }
 
@@ -343,16 +379,18 @@ function verifySteady(samples: readonly Sample[], writable: number, outage?: Out
     outage.until - outage.from > secondsOfSafeOutage * 1000;
   const after = samples.filter((sample) => sample.at >= writable);
   const failed = after.filter((sample) => sample.written === null && !excused(sample));
-  if (failed.length > 0) {
-    const seen = failed.map(({ at, states }) => `+${Math.round((at - writable) / 1000)} ${states}`);
-    throw new Error(`not writable again, in seconds after the first write: ${seen.join('; ')}`);
-  }
+  if (failed.length > 0) throw new Error(describeFailedWrites(failed, writable));
   const without = after.filter((sample) => sample.written === null).length;
   if (outage !== undefined && without > 0) {
     const seconds = ((outage.until - outage.from) / 1000).toFixed(0);
     return `read-only again in ${without} of ${after.length} samples: phase 4 came ${seconds} s after phase 3`;
   }
   return `written to in each of the ${after.length} samples from the first write to the end`;
+}
+
+function describeFailedWrites(failed: readonly Sample[], writable: number): string {
+  const seen = failed.map(({ at, states }) => `+${Math.round((at - writable) / 1000)} ${states}`);
+  return `failed writes, in seconds after the first good one: ${seen.join('; ') || 'none'}`;
 }
 
 function readOnlySince(samples: readonly Sample[], lostAt: number): number | null {

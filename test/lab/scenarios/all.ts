@@ -8,7 +8,7 @@ import { majorityReturns } from './07-majority-returns.ts';
 import { beforeTheIncident } from './08-before-the-incident.ts';
 import { guideOrder, guideOrderOlder } from './09-guide-order.ts';
 import { undo } from './10-undo.ts';
-import { databasesSurvive, databasesWithoutWindow } from './11-databases.ts';
+import { databasesSurvive, databasesWithoutWindow, lateWorker } from './11-databases.ts';
 import { killedReattachment } from './12-killed-reattachment.ts';
 import { staleSurvivor } from './14-stale-survivor.ts';
 import { twoOperatorsInTurn, twoOperatorsTogether } from './15-two-operators.ts';
@@ -38,6 +38,7 @@ const all: readonly Scenario[] = [
   undo,
   databasesSurvive,
   databasesWithoutWindow,
+  lateWorker,
   killedReattachment,
   staleSurvivor,
   twoOperatorsInTurn,
