@@ -218,6 +218,7 @@ finish_recovery() {
   assert_equal "$(get_rows host-2 'pgdata.set-aside-*')" '0 1 2'
 }
 
+# bats test_tags=exhaustive
 @test "an empty mount point does not pass for an instance without commits" {
   local directory
   with_replica "${three}" host-2 host-1
@@ -373,6 +374,7 @@ promote_replica() {
   in_world commit_row
 }
 
+# bats test_tags=exhaustive
 @test "after a rollback, the old primary is not promoted over the one that took over" {
   promote_replica "${three}"
   mv -- "$(run_dir host-1)/nodes" "${BATS_TEST_TMPDIR}/"

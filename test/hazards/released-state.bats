@@ -44,6 +44,7 @@ setup_file() {
   done
 }
 
+# bats test_tags=exhaustive
 @test "ddcce66 stopped after phase 1, 2 or 3: the current scripts continue the same recovery" {
   local script
   for script in "${prepare}" "${restore}" "${rewrite}"; do

@@ -2,6 +2,7 @@
 # recover.sh with the real scripts. recover-prompts.bats covers its questions and options.
 load case
 
+# bats test_tags=exhaustive
 @test "recover.sh recovers three servers with four commands, and a fifth changes nothing" {
   build_world "${three}"
   record_changes

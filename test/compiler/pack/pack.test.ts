@@ -306,6 +306,7 @@ describe.each([
   ['for an incident', recovery, lost, ['s-1', 's-3', 'c-1']],
   ['for before one', candidates, before, ['s-1', 's-3']],
 ] as const)('the archive of one host, unpacked, of a bundle %s', (_, directory, world, absent) => {
+  const tags = world === lost ? [] : ['exhaustive'];
   let on = '';
   beforeEach(async () => {
     const { archives } = await packed(directory);
@@ -323,7 +324,9 @@ describe.each([
     return diffBundles(unwrap(before).input, unwrap(after).input);
   };
 
-  test('passes compile --check, review and diff without the scripts of other hosts', async () => {
+  test('passes compile --check, review and diff without the scripts of other hosts', {
+    tags,
+  }, async () => {
     expect(await check()).toMatchObject({ exit: 0, diff: '', result: { absent } });
     expect(await reviewBundle(on, null)).toMatchObject({ exit: 0, result: { absent } });
     for (const other of [directory, on, ...(world === lost ? [join(on, 'plan.json')] : [])]) {
@@ -337,7 +340,7 @@ describe.each([
     }
   });
 
-  test('each command notices if one of its own scripts is missing', async () => {
+  test('each command notices if one of its own scripts is missing', { tags }, async () => {
     const undo = world === lost ? 'undo/undo-on-s-2.sh' : 's-1/undo/undo-on-s-2.sh';
     rmSync(join(on, undo));
     expect((await check()).diagnostics).toContainEqual(expect.objectContaining({ code: 'BUN010' }));

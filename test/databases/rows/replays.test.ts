@@ -68,7 +68,9 @@ test.each([
   await expectRepair(site);
 });
 
-test("a replay is found although its origin's clock is ahead by more than the downtime", async () => {
+test("a replay is found although its origin's clock is ahead by more than the downtime", {
+  tags: ['exhaustive'],
+}, async () => {
   const site = await startSurvivors(schema);
   const second = Date.now() / 1000 + 4;
   const replay = commitOnN3(site, second);
