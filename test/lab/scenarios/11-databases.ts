@@ -170,7 +170,9 @@ export const lateWorker: Scenario = {
       ]);
       await waitForSteadyWrites(watch);
       await watch.stop();
-      assert.notEqual(await findContainer(primary), container, 'Docker has not restarted it');
+      const replacement = await findContainer(primary);
+      assert.notEqual(replacement, '', 'the old primary has no container');
+      assert.notEqual(replacement, container, 'Docker has not restarted the old primary');
       const writable = writableAfter(incident, firstApply(outcome.operator));
       const failed = watch.samples.filter(({ at, written }) => at > writable && written === null);
       stage.note(describeFailedWrites(failed, writable));
