@@ -31,7 +31,10 @@ export function loadTemplates() {
       swarm: subjects.map(({ bash }) => bash.swarm).join('\n'),
       systemd: subjects.map(({ bash }) => bash.systemd).join('\n'),
     },
-    recover: read('recover.sh.hbs'),
+    /** Its parts are inlined here, because a script's functions are linked from the text of one template. */
+    recover: read('recover.sh.hbs').replace(/^\{\{> (\w+)\}\}\n/gmu, (_, part: string) =>
+      read(`recover/${part}.sh.hbs`),
+    ),
     recoverAny: read('recover-any.sh.hbs'),
     setUp: read('set-up.sh.hbs'),
     triage: read('triage.sh.hbs'),

@@ -448,35 +448,67 @@ is_rolled_back() {
 
 # ---- decide: these functions read only variables, so the same observations always lead to the same action.
 
+# The first row whose observation holds is the next step. The stages are in the order of SCRIPTS, and a run never goes
+# back. Every replacement joins before the operator returns to the recovery host, so that each database is updated once.
+#   run ROLE...   this host's next script with one of these roles, if the observation holds for the host that it is about
+#   hand-over     another host has to continue, with the script that the observation has put into ROW
+#   any other     the run ends: see `act`
+readonly TRANSITIONS='
+  STAGE      OBSERVATION                NEXT STEP
+  removal    is_ready_to_reattach       hand-over
+  quorum     needs_quorum               run prepare restore rewrite start
+  return     is_returning               run reattach client-restart
+  removal    is_given_up                run remove
+  join       is_joining                 run join
+  clients    is_client_pending          run client-swarm client-clear client-join clients
+  databases  needs_instances            run re-add
+  verify     true                       run verify
+  end        is_cluster_unreadable      inconclusive
+  end        is_other_host_pending      hand-over
+  end        is_addition_postponed      postponed
+  end        is_replacement_awaited     hand-over
+  end        is_recovery_host_pending   hand-over
+  end        has_other_databases        other-databases
+  end        has_unrestored_databases   unrestored
+  end        true                       finished'
+
 # Sets ACTION, and ROW to the row of SCRIPTS that it is about. The rows before POSITION have been dealt with.
-#   run, skip   this host's next script, which `skip` knows to be done. POSITION moves past it
-#   hand-over   another host has to continue
-#   any other   see `conclude`
 decide() {
-  local index role host subject when next=''
-  if is_ready_to_reattach; then
-    read -r _ _ _ subject _ <<<"${SCRIPTS[POSITION - 1]}"
-    ACTION='hand-over' ROW=$(find_row "${subject}" reattach)
-    return
-  fi
+  local stage observation next_step roles
+  ACTION='' ROW='' ELSEWHERE='' MUST_HAND_OVER='no'
+  while [[ -z "${ACTION}" ]] && read -r stage observation next_step roles; do
+    if is_one_of "${stage}" '' STAGE; then continue; fi
+    if [[ "${next_step}" == 'run' ]]; then
+      select_script "${observation}" "${roles}"
+    elif "${observation}"; then
+      ACTION="${next_step}"
+    fi
+  done <<<"${TRANSITIONS}"
+  if [[ "${stage}" == 'end' && "${ACTION}" != 'inconclusive' ]]; then note_what_is_left; fi
+}
+
+# Sets ACTION to run this host's next script, or to skip one that is known to be done. Otherwise it notes the first
+# script of another host in ELSEWHERE. That host may have done its part already, unless this run has changed something.
+select_script() {
+  local observation="$1" roles="$2"
+  local index row role host subject when
   for ((index = POSITION; index < ${#SCRIPTS[@]}; index++)); do
-    ROW="${SCRIPTS[index]}"
-    read -r _ role host subject when _ <<<"${ROW}"
-    if ! is_needed "${role}" "${subject}" "${when}"; then continue; fi
+    if [[ "${MUST_HAND_OVER}" == 'yes' ]]; then return; fi
+    row="${SCRIPTS[index]}"
+    read -r _ role host subject when _ <<<"${row}"
+    if [[ -n "${OPTIONS['--quorum-intact']:-}" ]]; then when='if-needed'; fi
+    if ! is_listed "${role}" "${roles}" || ! "${observation}" "${subject}" "${when}" "${role}"; then continue; fi
     if [[ "${host}" == "${HOST}" ]]; then
       if is_listed "${role}" "${FINISHED_PHASES}"; then ACTION='skip'; else ACTION='run'; fi
-      POSITION=$((index + 1))
+      ROW="${row}" POSITION=$((index + 1))
       return
-    fi
-    if [[ -z "${next}" ]] || is_left_out "${ROW}"; then next="${ROW}"; fi
-    # Otherwise, the other host may have done its part already.
-    if [[ -n "${LAST_APPLIED}" ]] || is_left_out "${ROW}"; then break; fi
-    if [[ "${role}" == 'remove' && "${subject}" == "${HOST}" ]] && is_new_machine; then
-      ACTION='hand-over'
-      return
+    elif is_left_out "${row}" || { [[ "${role}" == 'remove' ]] && is_replaced_here "${subject}"; }; then
+      ELSEWHERE="${row}" MUST_HAND_OVER='yes'
+    else
+      ELSEWHERE="${ELSEWHERE:-${row}}"
+      if [[ -n "${LAST_APPLIED}" ]]; then MUST_HAND_OVER='yes'; fi
     fi
   done
-  conclude "${next}"
 }
 
 # Succeeds if the last script has dropped the membership of a server that --reattach names.
@@ -484,7 +516,8 @@ is_ready_to_reattach() {
   local role subject
   if ((POSITION == 0)); then return 1; fi
   read -r _ role _ subject _ <<<"${SCRIPTS[POSITION - 1]}"
-  [[ "${role}" == 'remove' ]] && is_listed "${subject}" "${OPTIONS[--reattach]:-}"
+  [[ "${role}" == 'remove' ]] && is_listed "${subject}" "${OPTIONS[--reattach]:-}" \
+    && ROW=$(find_row "${subject}" reattach)
 }
 
 # Succeeds if a row reattaches a server that --promote has not waited for.
@@ -495,81 +528,81 @@ is_left_out() {
   [[ -n "${OPTIONS[--promote]:-}" && "${role}" == 'reattach' ]] && is_listed "${host}" "${DOWN_HOSTS}"
 }
 
-# The plan says which scripts are expected. What the operator and the restored cluster say takes precedence.
-is_needed() {
-  local role="$1" subject="$2" when="$3"
-  if [[ -n "${OPTIONS['--quorum-intact']:-}" ]]; then
-    if is_restore_phase "${role}"; then return 1; fi
-    when='if-needed'
-  fi
-  if [[ "${role}" == 're-add' ]]; then
-    [[ "${LACKS_INSTANCES}" != 'no' ]]
-    return
-  elif [[ "${subject}" == "${RECOVERY_HOST}" ]]; then
-    # Other hosts can tell from the API that phases 1 to 4 are done.
-    if [[ "${HOST}" != "${RECOVERY_HOST}" ]] && is_restore_phase "${role}" && is_cluster_up; then return 1; fi
-    return 0
-  fi
+# Other hosts can tell from the API that phases 1 to 4 are done.
+needs_quorum() {
+  if [[ -n "${OPTIONS['--quorum-intact']:-}" ]]; then return 1; fi
+  [[ "${HOST}" == "${RECOVERY_HOST}" ]] || ! is_cluster_up
+}
+
+# The plan says `always` if it expects a script. What the operator and the restored cluster say takes precedence.
+is_returning() {
+  local host="$1" when="$2"
+  if is_destroyed "${host}" || is_removed "${host}" || is_replaced_here "${host}"; then return 1; fi
+  [[ "${host}" == "${HOST}" || "${when}" == 'always' ]]
+}
+
+is_given_up() {
+  local host="$1" when="$2"
+  [[ "${when}" == 'always' ]] || is_destroyed "${host}" || is_replaced_here "${host}" \
+    || is_listed "${host}" "${OPTIONS[--reattach]:-}"
+}
+
+is_joining() {
+  local host="$1" when="$2"
+  if is_destroyed "${host}" || is_listed "${host}" "${JOINED_HOSTS}"; then return 1; fi
+  if [[ "${when}" == 'always' && "${host}" != "${HOST}" ]] && is_retired "${host}"; then return 1; fi
+  if [[ "${when}" == 'always' ]] || is_listed "${host}" "${OPTIONS[--join]:-}"; then return 0; fi
+  [[ "${host}" == "${HOST}" ]] && is_removed "${HOST}"
+}
+
+is_client_pending() {
+  local host="$1" when="$2" role="$3"
   case "${role}" in
-    remove)
-      if is_listed "${subject}" "${OPTIONS[--reattach]:-}"; then return 0; fi
-      [[ "${when}" == 'always' ]] || is_destroyed "${subject}" || { [[ "${subject}" == "${HOST}" ]] && is_new_machine; }
-      ;;
-    reattach | client-swarm)
-      if is_destroyed "${subject}" || is_removed "${subject}"; then return 1; fi
-      if [[ "${subject}" == "${HOST}" ]] && is_new_machine; then return 1; fi
-      [[ "${subject}" == "${HOST}" || "${when}" == 'always' ]]
-      ;;
-    *) # joining as a new host
-      if is_destroyed "${subject}"; then return 1; fi
-      if is_listed "${subject}" "${JOINED_HOSTS}"; then return 1; fi
-      if [[ "${when}" == 'always' && "${subject}" != "${HOST}" ]] && is_retired "${subject}"; then return 1; fi
-      if [[ "${when}" == 'always' ]] || is_listed "${subject}" "${OPTIONS[--join]:-}"; then return 0; fi
-      [[ "${subject}" == "${HOST}" ]] && is_removed "${HOST}"
-      ;;
+    client-swarm) is_returning "${host}" "${when}" ;;
+    client-clear | client-join) is_joining "${host}" "${when}" ;;
+    *) return 0 ;;
   esac
 }
 
-# Decides how a run ends that has no script left on this host, given the first row for another host, and fills LEFT.
-# Every replacement joins before the operator returns to the recovery host, so that each database is updated once.
-conclude() {
-  local role database
-  ROW="$1"
-  read -r _ role _ <<<"${ROW}"
-  if [[ -z "${ROW}" ]]; then
-    if ! is_cluster_up || [[ "${UNRESTORED}" == '?' ]]; then
-      ACTION='inconclusive'
-      return
-    fi
-    for database in ${UNRESTORED}; do LEFT+=("database ${database} has not been restored"); done
-  fi
-  find_awaited_hosts
-  if ! is_one_of "${role}" '' re-add verify clients; then
-    ACTION='hand-over'
-  elif [[ -n "${POSTPONED}" ]]; then
-    ACTION='postponed'
-  elif ((${#AWAITED[@]} > 0)); then
-    ACTION='hand-over' ROW=$(find_row "${AWAITED[0]}" join client-clear)
-  elif [[ -n "${ROW}" ]]; then
-    ACTION='hand-over'
-  elif [[ -n "${OPTIONS[--database]:-}" ]]; then
-    ACTION='other-databases'
-  elif [[ -n "${UNRESTORED}" ]]; then
-    ACTION='unrestored'
-  else
-    ACTION='finished'
-  fi
+needs_instances() { [[ "${LACKS_INSTANCES}" != 'no' ]]; }
+
+is_cluster_unreadable() { [[ -z "${ELSEWHERE}" ]] && { ! is_cluster_up || [[ "${UNRESTORED}" == '?' ]]; }; }
+
+is_other_host_pending() {
+  local role
+  read -r _ role _ <<<"${ELSEWHERE}"
+  ! is_one_of "${role}" '' re-add verify clients && ROW="${ELSEWHERE}"
 }
 
-# Sets AWAITED to the removed hosts that a machine is expected to replace.
-find_awaited_hosts() {
+is_addition_postponed() { [[ -n "${POSTPONED}" ]]; }
+
+is_replacement_awaited() {
+  local hosts
+  hosts=$(list_awaited_hosts)
+  [[ -n "${hosts}" ]] && ROW=$(find_row "${hosts%%$'\n'*}" join client-clear)
+}
+
+is_recovery_host_pending() { [[ -n "${ELSEWHERE}" ]] && ROW="${ELSEWHERE}"; }
+
+has_other_databases() { [[ -n "${OPTIONS[--database]:-}" ]]; }
+
+has_unrestored_databases() { [[ -n "${UNRESTORED}" ]]; }
+
+note_what_is_left() {
+  local database host
+  if [[ -z "${ELSEWHERE}" ]]; then
+    for database in ${UNRESTORED}; do LEFT+=("database ${database} has not been restored"); done
+  fi
+  for host in $(list_awaited_hosts); do LEFT+=("${host} has not been replaced"); done
+}
+
+# Prints the removed hosts that a machine is expected to replace.
+list_awaited_hosts() {
   local host row
   for host in "${HOSTS[@]}"; do
     if [[ "${host}" == "${HOST}" ]] || ! is_removed "${host}" || is_retired "${host}"; then continue; fi
     row=$(find_row "${host}" join client-clear) # there is none if the inventory says that the host is retired
-    if [[ -z "${row}" ]]; then continue; fi
-    AWAITED+=("${host}")
-    LEFT+=("${host} has not been replaced")
+    if [[ -n "${row}" ]]; then echo "${host}"; fi
   done
 }
 
@@ -610,10 +643,13 @@ is_retired() {
   is_removed "${host}" && is_listed "${host}" "${RETIRED_HOSTS}"
 }
 
-# Succeeds if the cluster has an entry for this host, but this machine does not have the credentials for it.
-is_new_machine() { [[ "${HAS_CREDENTIALS}" == 'no' ]] && is_registered "${HOST}"; }
+# Succeeds if this machine stands in for a host that still has its entry, and so lacks that host's credentials.
+is_replaced_here() {
+  local host="$1"
+  [[ "${host}" == "${HOST}" && "${HAS_CREDENTIALS}" == 'no' ]] && is_registered "${HOST}"
+}
 
-# ---- run: these functions run scripts, ask the operator, and say where to continue.
+# ---- run: these functions run the scripts.
 
 act() {
   case "${ACTION}" in
@@ -711,29 +747,6 @@ start_script() {
   bash "${script}" "${arguments[@]}" "${options[@]}" >&2 9<<<"${IDENTITY}"
 }
 
-record_achievement() {
-  local script="$1"
-  local row path role subject achievement
-  for row in "${SCRIPTS[@]}"; do
-    read -r path role _ subject _ <<<"${row}"
-    if [[ "${path}" == "${script}" ]]; then break; fi
-  done
-  case "${role}" in
-    prepare | restore | rewrite) return ;;
-    start) achievement='restored quorum' ;;
-    remove)
-      achievement="removed ${subject}"
-      if is_listed "${subject}" "${OPTIONS[--reattach]:-}"; then achievement+=' from etcd'; fi
-      ;;
-    re-add) achievement='rebuilt database instances' ;;
-    verify) achievement='verified the cluster' ;;
-    clients) achievement='started the client hosts' ;;
-    client-clear | client-swarm) achievement="prepared ${subject}" ;;
-    *) achievement="brought ${subject} back" ;;
-  esac
-  if ! is_one_of "${achievement}" "${ACHIEVEMENTS[@]}"; then ACHIEVEMENTS+=("${achievement}"); fi
-}
-
 # A node that stays held does not stop the recovery, which may bring back the instance that it is waiting for.
 is_tolerated() {
   local role="$1" status="$2"
@@ -741,6 +754,36 @@ is_tolerated() {
 }
 
 get_log_size() { stat -c %s -- "${DATA_DIR_OF["${HOST}"]}/plan-recovery/log" 2>/dev/null || echo none; }
+
+# If the databases have to wait, typically for a pause in writes, the verify script still runs, so that backups resume.
+handle_failure() {
+  local status="$1" script="$2" role="$3" flags="$4"
+  if ((status == 130 || status == 143)); then finish_interrupted "${status}"; fi
+  if ((status == 78)) && has_request --from --identity; then
+    retry_with_answer "${script}" "${role}" "${flags}"
+    return
+  fi
+  if [[ "${role}" == 're-add' ]] && ((status == 78)); then
+    POSTPONED="${script}"
+    LEFT+=('the databases lack instances')
+    return
+  fi
+  if [[ "${role}" == 'promote' ]] && ((status == 75)) && ! is_status_only; then hand_over_held_nodes; fi
+  if [[ -n "${POSTPONED}" ]]; then info "First follow the advice of ${POSTPONED}, further up."; fi
+  finish "${status}" stopped "${script} stopped. Follow its advice, then run recover.sh again." "${script}" "${HOST}"
+}
+
+# A node whose instances are all away stays held despite --promote, until one of their hosts is back.
+hand_over_held_nodes() {
+  ACTION='skip'
+  while [[ "${ACTION}" == 'skip' ]]; do
+    observe_cluster
+    decide
+  done
+  if [[ "${ACTION}" == 'hand-over' ]] && is_left_out "${ROW}"; then hand_over "${ROW}" 75; fi
+}
+
+# ---- confirm: these functions show what a script would do, and ask whether to apply it.
 
 # Phases 1 to 4 are confirmed together, because databases may be down until phase 4.
 is_confirmed() {
@@ -782,33 +825,7 @@ show_restore_phases() {
   info "  If a database node is held, if-needed/promote-on-${HOST}.sh then promotes its most advanced instance."
 }
 
-# If the databases have to wait, typically for a pause in writes, the verify script still runs, so that backups resume.
-handle_failure() {
-  local status="$1" script="$2" role="$3" flags="$4"
-  if ((status == 130 || status == 143)); then finish_interrupted "${status}"; fi
-  if ((status == 78)) && has_request --from --identity; then
-    retry_with_answer "${script}" "${role}" "${flags}"
-    return
-  fi
-  if [[ "${role}" == 're-add' ]] && ((status == 78)); then
-    POSTPONED="${script}"
-    LEFT+=('the databases lack instances')
-    return
-  fi
-  if [[ "${role}" == 'promote' ]] && ((status == 75)) && ! is_status_only; then hand_over_held_nodes; fi
-  if [[ -n "${POSTPONED}" ]]; then info "First follow the advice of ${POSTPONED}, further up."; fi
-  finish "${status}" stopped "${script} stopped. Follow its advice, then run recover.sh again." "${script}" "${HOST}"
-}
-
-# A node whose instances are all away stays held despite --promote, until one of their hosts is back.
-hand_over_held_nodes() {
-  ACTION='skip'
-  while [[ "${ACTION}" == 'skip' ]]; do
-    observe_cluster
-    decide
-  done
-  if [[ "${ACTION}" == 'hand-over' ]] && is_left_out "${ROW}"; then hand_over "${ROW}" 75; fi
-}
+# ---- report: these functions say what has been done, and where to continue.
 
 # An operator at a terminal is asked on the next host, and needs no options for that.
 hand_over() {
@@ -818,7 +835,7 @@ hand_over() {
   destroyed=$(list_pending_removals)
   machine="${ADDRESSES_OF["${host}"]%% *}"
   if is_one_of "${role}" join client-clear && ! is_attended; then command="${JOIN_COMMAND}"; fi
-  if [[ "${role}" == 'remove' && "${subject}" == "${HOST}" ]] && is_new_machine; then
+  if [[ "${role}" == 'remove' ]] && is_replaced_here "${subject}"; then
     info "${DATA_DIR_OF["${HOST}"]} holds no credentials. If its disk is only unmounted, mount it and run recover.sh again."
     info "If this is a new machine, remove the old ${HOST} as follows. That prints the command to run here."
     destroyed+="${destroyed:+,}${HOST}"
@@ -872,6 +889,29 @@ get_moved_option() {
     fi
   done
   if [[ -n "${moves}" ]]; then echo " --moved ${moves}"; fi
+}
+
+record_achievement() {
+  local script="$1"
+  local row path role subject achievement
+  for row in "${SCRIPTS[@]}"; do
+    read -r path role _ subject _ <<<"${row}"
+    if [[ "${path}" == "${script}" ]]; then break; fi
+  done
+  case "${role}" in
+    prepare | restore | rewrite) return ;;
+    start) achievement='restored quorum' ;;
+    remove)
+      achievement="removed ${subject}"
+      if is_listed "${subject}" "${OPTIONS[--reattach]:-}"; then achievement+=' from etcd'; fi
+      ;;
+    re-add) achievement='rebuilt database instances' ;;
+    verify) achievement='verified the cluster' ;;
+    clients) achievement='started the client hosts' ;;
+    client-clear | client-swarm) achievement="prepared ${subject}" ;;
+    *) achievement="brought ${subject} back" ;;
+  esac
+  if ! is_one_of "${achievement}" "${ACHIEVEMENTS[@]}"; then ACHIEVEMENTS+=("${achievement}"); fi
 }
 
 # Says what this run has done, and the latest that any of its scripts has found out.
@@ -2271,7 +2311,6 @@ IDENTITY='' # the key for a backup, if it is not in a file
 POSITION=0 # the first row of SCRIPTS that this run has not dealt with
 FINISHED=()
 ACHIEVEMENTS=() # in words, for the summary
-AWAITED=()
 LEFT=() # what keeps the cluster from being as redundant as before
 POSTPONED=''
 LAST_APPLIED=''
