@@ -12,8 +12,8 @@ step() {
   # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
-    print_line "  ${title}"
-    for line in "${plan[@]}"; do print_line "    ${line}"; done
+    print_detail "  ${title}"
+    for line in "${plan[@]}"; do print_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
     print_line "${title}"
@@ -110,6 +110,15 @@ start_log() {
   cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
 }
 
+# The header says what a script may be unable to undo. One that recover.sh asks about says what is true of this run.
+assess_consequences() {
+  if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
+  if is_dry_run || is_held_to_confirmation; then
+    IRREVERSIBLE=''
+    describe_consequences
+  fi
+}
+
 main() {
   parse_options "$@"
   if [[ -n "${OPTIONS[--json]:-}" ]]; then exec 3>&2; fi
@@ -133,11 +142,13 @@ main() {
   use_bundled_tools
   load_new_addresses .
   preflight
+  assess_consequences
 
   if is_dry_run; then
-    info 'Preflight checks passed. With --apply, this script will:'
+    print_detail 'Preflight checks passed. With --apply, this script will:'
     apply
-    if [[ -n "${IRREVERSIBLE}" ]]; then info "Cannot be undone: ${IRREVERSIBLE}"; fi
+    if [[ -n "${IRREVERSIBLE}" ]]; then print_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
+    add_to_summary "Irreversible: ${IRREVERSIBLE}"
     exit 3
   fi
   start_log "$*"

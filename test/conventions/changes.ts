@@ -65,6 +65,12 @@ const harmless = [
   /^run_beside_instance: docker(_once|_retry)? service (create|logs|rm) /u,
 ];
 
+/** Functions that only a test in the fake world can judge: hesitation.bats shows that a dry run changes nothing. */
+const exempt = new Set([
+  'read_state_to_restore', // restores and starts a copy below SCRATCH
+  'revoke_data_currency', // returns at once in a dry run
+]);
+
 /** Changes that cannot go through `run`. */
 const unlogged = [
   /^start_log: /u,
@@ -90,13 +96,18 @@ export function unwrap(words: readonly string[]): readonly string[] {
 export function findChanges(functions: Calls, mode: 'dry run' | 'apply'): readonly string[] {
   const skipped = mode === 'dry run' ? 'step' : 'run';
   const excused = mode === 'dry run' ? harmless : [...harmless, ...unlogged];
-  const reached = new Set(['preflight', 'apply', mode === 'apply' ? 'main' : 'use_bundled_tools']);
+  const reached = new Set([
+    'preflight',
+    'apply',
+    'describe_consequences',
+    mode === 'apply' ? 'main' : 'use_bundled_tools',
+  ]);
   const isOwnFunction = (word: string) =>
     functions.has(word) && !wrappers.test(word) && word !== 'run' && word !== '';
   const changes: string[] = [];
   for (const caller of reached) {
     for (const call of functions.get(caller) ?? []) {
-      if (call.words[0] === skipped) continue;
+      if (call.words[0] === skipped || exempt.has(caller)) continue;
       const words = unwrap(call.words.map(unquote));
       const [name = ''] = words;
       // Probes and steps are passed by name.

@@ -18,3 +18,10 @@ test.each(['swarm', 'systemd'] as const)('no subject calls a later one on %s', (
   expect(functions.length).toBeGreaterThan(300);
   expect(backward).toEqual([]);
 });
+
+test.each(['swarm', 'systemd'] as const)('no two functions have one name on %s', (orchestrator) => {
+  const names = subjects
+    .flatMap(({ bash }) => parseFunctions(bash[orchestrator]))
+    .map(({ name }) => name);
+  expect(names.filter((name, index) => names.indexOf(name) !== index)).toEqual([]);
+});

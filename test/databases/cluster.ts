@@ -77,6 +77,8 @@ export function createCluster() {
     postgres: {} as Record<string, Answers | null>,
     /** The instances whose Patroni has lost its member key. */
     disconnected: [] as string[],
+    /** The hosts that have come back without setting their dropped instances aside. */
+    uncleared: [] as string[],
     /** The plans that comparisons of the rows return, one after the other, before the rows are equal. Null fails. */
     plans: [] as (object | null)[],
     /** Answers every query instead, from a real Postgres. */
@@ -178,6 +180,7 @@ function runTool(cluster: Cluster, argv: readonly string[]): string | undefined 
   cluster.commands.push(`${tool} ${command}`);
   if (cluster.failingCommand !== null && command.includes(cluster.failingCommand)) return undefined;
   if (command.includes('--prefix --keys-only /patroni/')) return listMemberKeys(cluster);
+  if (command.endsWith('--keys-only plan-recovery/cleared/')) return listClearedHosts(cluster);
   if (tool === 'etcdctl') return runEtcdctl(cluster, command, args.at(-1) ?? '', argv.at(-1) ?? '');
   const answer = answerQuery(cluster, command);
   if (answer !== undefined) {
@@ -195,6 +198,12 @@ function runTool(cluster: Cluster, argv: readonly string[]): string | undefined 
   const rows = positions.map(([provider, lsn]) => [provider, { lsn, ...times }]);
   cluster.docker['service logs'] = JSON.stringify(Object.fromEntries(rows));
   return cluster.docker['service logs'];
+}
+
+function listClearedHosts({ hosts, uncleared }: Cluster): string {
+  return hosts
+    .flatMap(({ id }) => (uncleared.includes(id) ? [] : `plan-recovery/cleared/${id}`))
+    .join('\n\n');
 }
 
 function listMemberKeys({ database, samples, disconnected }: Cluster): string {

@@ -594,6 +594,27 @@ test('a copy that has failed is cancelled at once, with its cause, and the same 
   expectExit(await reAdd(), 0, 'Delete what the failed attempt has added', 'Opening node n2');
 });
 
+test('a copy that an earlier release has begun on old data is cancelled, and made again on a cleared host', async () => {
+  const { cluster, reAdd } = await replaceHost2();
+  cluster.task = { status: 'running' };
+  expectExit(await reAdd(), 75, 'timed out');
+  cluster.uncleared = ['host-2'];
+  cluster.etcd.set('/patroni/db1:n2/leader', 'db1-n2-9ptayhma');
+  cluster.postgres['db1-n2-9ptayhma'] = { copy: () => ({ initialized_at: 1e9, errors: [] }) };
+  cluster.onRequest = (request) => {
+    if (request.endsWith('/cancel')) cluster.task = { status: 'canceled' };
+  };
+  expectExit(await reAdd(), 1, 'n2 of database db1 has started on its old data on host-2');
+  cluster.postgres = {};
+  cluster.onRequest = (request) => {
+    if (request === withdrawal) cluster.task = { status: 'completed' };
+  };
+  expectExit(await reAdd(), 75, 'Delete what the failed', 'on host-2, run bash recover.sh');
+  expect(cluster.database.spec.nodes).toHaveLength(2);
+  cluster.uncleared = [];
+  expectExit(await reAdd(), 0, 'Opening node n2');
+});
+
 test('a replacement that lacks the version of the database is told which to install', async () => {
   const { cluster, reAdd } = await replaceHost2();
   Object.assign(cluster.database.spec, { postgres_version: '18.4', spock_version: '5' });

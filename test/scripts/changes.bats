@@ -24,11 +24,11 @@ load case
   assert_line --partial 'docker service update --force ... control-plane_host-2'
 }
 
-@test "the single confirmation follows the changes of all four phases" {
+@test "at the single confirmation, show prints the changes of all four phases" {
   build_world "${three}"
   mkdir -p "${WORLD_MEMORY}"
   WORLD_HOST=host-1 run script --quiet --return --command \
-    "'${WORLD_HOME}/enter' bash '${GENERATED}/${three}/recover.sh' ${fenced[*]}" /dev/null <<<'no'
+    "'${WORLD_HOME}/enter' bash '${GENERATED}/${three}/recover.sh' ${fenced[*]}" /dev/null <<<$'show\nno'
   assert_ended 3
   assert_output --regexp 'swarm init --force-new-cluster.*02-restore.* mv etcd .*03-rewrite.* etcd --data-dir etcd '
   assert_output --regexp '04-start.* service update --replicas 1 [.]+ control-plane_host-1.*Type yes'

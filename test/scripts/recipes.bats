@@ -39,10 +39,19 @@ get_token() {
   assert_voters host-1 host-2 host-3
 }
 
+@test "recipe: one server is down" {
+  WORLD_INTACT=yes open_recipe one-server-down
+  switch_off host-3
+  follow 1 return
+  assert_equal "$(changes)" ''
+  switch_on host-3
+  follow 3
+}
+
 # bats test_tags=exhaustive
 @test "recipe: replace destroyed hosts" {
   open_recipe replacing-hosts
-  follow 2 replace replace host-2 host-3
+  follow 2 replace replace host-2 host-3 yes host-2,host-3
   replace_machine host-2
   follow 4 yes "$(get_token host-2)"
   replace_machine host-3
@@ -56,7 +65,7 @@ get_token() {
   open_recipe retiring-a-host
   follow 2 return retire host-2 host-3
   follow 3
-  follow 4
+  follow 4 retire host-3
   assert_voters host-1 host-2
 }
 

@@ -28,7 +28,7 @@ check_rows() {
 print_decision() {
   local last="$2" observations="$3" script
   PATH='/nonexistent' HOST="$1" REGISTERED_HOSTS="${HOSTS[*]}" JOINED_HOSTS='' RETIRED_HOSTS='' UNRESTORED=''
-  HAS_CREDENTIALS='yes' LACKS_INSTANCES='no' FINISHED_PHASES='' DOWN_HOSTS=''
+  HAS_CREDENTIALS='yes' LACKS_INSTANCES='no' FINISHED_PHASES='' DOWN_HOSTS='' NEEDS_REVIVAL='no'
   if [[ -n "${last}" ]]; then
     until [[ "${SCRIPTS[POSITION]%% *}" == *"${last}"* ]]; do POSITION=$((POSITION + 1)); done
     POSITION=$((POSITION + 1))
@@ -62,6 +62,7 @@ ROWS
 # bats test_tags=quick
 @test "decisions about lost hosts" {
   assert_decisions three-servers-two-lost <<'ROWS'
+host-1 |         | ABSENT_VOTERS=host-3                                   | wait
 host-3 |         | HAS_CREDENTIALS=no                                     | hand-over 02-remove-host-3-on-host-1
 host-1 | start   | OPTIONS[--replace]=host-3                                 | run 02-remove-host-3-on-host-1
 host-1 | start   | OPTIONS[--replace]=host-3 LAST_APPLIED=x                  | hand-over 05-reattach-on-host-2

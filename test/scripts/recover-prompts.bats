@@ -100,9 +100,9 @@ type_in_terminal() {
   assert_refuses 3 '01-prepare-on-host-1.sh was not applied'
   refute grep -q -e --apply "${copy}/calls"
   touch "${copy}/ask.01-prepare-on-host-1.sh"
-  type_in_terminal yes yes host-2
+  type_in_terminal return return yes host-2
   assert_ended 0
-  assert_output --partial 'Apply 01-prepare-on-host-1.sh and phases 2 to 4 on host-1 now? Type yes:'
+  assert_output --partial 'Restore quorum on host-1? Type yes:'
   assert_output --partial 'typed host-2'
   assert [ -e "${copy}/done.04-start-on-host-1.sh" ]
 }

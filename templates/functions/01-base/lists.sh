@@ -15,3 +15,22 @@ is_listed() {
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
 }
+
+# Prints its arguments with commas between them, or the first few of many.
+abridge_list() {
+  local shown
+  printf -v shown ', %s' "${@:1:4}"
+  if (($# > 4)); then shown+=" and $(($# - 4)) more"; fi
+  printf '%s\n' "${shown#, }"
+}
+
+# Succeeds if two lists have the same items, in any order.
+has_same_items() {
+  local first="$1" second="$2"
+  local item
+  local -a items
+  read -ra items <<<"${first//,/ } ${second//,/ }"
+  for item in "${items[@]}"; do
+    if ! is_listed "${item}" "${first}" || ! is_listed "${item}" "${second}"; then return 1; fi
+  done
+}

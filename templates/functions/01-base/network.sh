@@ -35,12 +35,22 @@ get_url_at() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
-is_listening() {
+# Opens a TCP connection to a URL or HOST:PORT, and closes it again.
+try_connection() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
   # shellcheck disable=SC2016  # expanded by the inner bash
-  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
+  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}"
+}
+
+# Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
+is_listening() { try_connection "$@" 2>/dev/null; }
+
+# A machine that is off neither accepts a connection nor refuses it. bash has no exit status for a refusal.
+is_machine_answering() {
+  local endpoint="$1"
+  local error
+  error=$(try_connection "${endpoint}" 1.3 2>&1) || [[ "${error}" == *'Connection refused'* ]]
 }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.

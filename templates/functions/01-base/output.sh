@@ -42,7 +42,7 @@ add_to_summary() {
   if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
 
-# Succeeds if recover.sh asks the operator for options that are missing.
+# Succeeds if recover.sh has an operator whom it can ask.
 is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 
 # Has recover.sh ask for an option once this script has exited.

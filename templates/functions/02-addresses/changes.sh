@@ -8,7 +8,7 @@ show_changes() {
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
-    print_line "    ${change}"
+    print_detail "    ${change}"
   done <<<"${listing}"
 }
 

@@ -4,7 +4,7 @@ write_preflight_record() {
   original=$(get_original_data_dir)
   digest=$(get_data_digest "${original}")
   uptime=$(get_uptime)
-  survivors=$(get_other_servers_in running)
+  survivors=$(get_surviving_servers)
   run write_file plan-recovery/seal <<END
 plan ${PLAN}
 run ${RUN_DIR##*/}
@@ -16,15 +16,20 @@ current ${IS_DATA_CURRENT}
 END
 }
 
-# Sets IS_DATA_CURRENT to yes if no failover can be missing from this host's data. That takes a member which has been
-# running since it last had a leader: one that has restarted serves no clients, and may have been away for any time.
-assess_data_currency() {
-  local source="$1"
-  local has_leader
-  IS_DATA_CURRENT='no'
-  if [[ "${source}" != 'local' || -n "${OPTIONS['--hold-promotions']:-}" ]]; then return 0; fi
-  has_leader=$(probe_leader "${CLIENT_URL}")
-  if [[ "${has_leader}" == 'no' ]]; then IS_DATA_CURRENT='yes'; fi
+# Prints the other servers that are running, or that an earlier attempt at phase 1 has stopped.
+get_surviving_servers() {
+  local host state
+  for host in "${OTHER_SERVERS[@]}"; do
+    state="${STATE_OF["${host}"]}"
+    if [[ "${state}" == 'unreachable' ]] && has_marker id; then state=$(probe_remote_service "${host}"); fi
+    if is_one_of "${state}" running stopped; then echo "${host}"; fi
+  done | paste -sd ' '
+}
+
+# Has phase 3 hold every node with replicas, even if it has run before.
+revoke_data_currency() {
+  if is_dry_run || ! has_marker current || has_started; then return 0; fi
+  run rm -f -- "${RUN_DIR}"/*-rewrite-on-*.done "${RUN_DIR}/current"
 }
 
 # Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.

@@ -91,6 +91,7 @@ require_no_leader() {
   fi
   assess_survey
   host="${QUORUM_HOSTS%% *}"
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then revoke_data_currency; fi # that cluster may promote a replica
   if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
     die 78 "${host} has a leader: continuing would cause split brain" \
       "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
@@ -146,6 +147,8 @@ require_fencing() {
   if is_dry_run && is_interviewing; then
     request_option --fenced "${unconfirmed[*]}"
     return
+  elif is_held_to_confirmation; then
+    announce_consequence "${unconfirmed[0]}" 'no longer answers'
   elif is_dry_run; then
     info "You will be asked to confirm that the unreachable servers are off, unless you add --fenced ${unreachable// /,}"
     return
@@ -168,7 +171,7 @@ confirm_fencing() {
   for host in ${servers}; do
     machine="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
     info "Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
-    read -r typed || true
+    read -rt 3600 typed || true
     if [[ "${typed}" != "${host}" ]]; then
       die 78 "${host} is not confirmed as fenced" "power it off or isolate it, then ${retry}"
     fi

@@ -12,7 +12,8 @@ assess_swarm_membership() {
     locked) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
     *)
       die 75 "Docker has not reconnected to the Swarm of ${RECOVERY_HOST}: its state is ${SWARM_MEMBERSHIP}" \
-        'systemctl restart docker, wait a minute, then run this script again. If that does not help: docker swarm leave --force'
+        "systemctl restart docker, wait a minute, then run this script again. If docker node ls fails on ${RECOVERY_HOST}, \
+first run bash recover.sh on ${RECOVERY_HOST}, to revive the Swarm. If that does not help: docker swarm leave --force"
       ;;
   esac
 }
@@ -68,7 +69,7 @@ require_swarm_token() {
     return
   elif [[ "${file}" == '-' ]] || [[ -z "${file}" && -t 0 ]]; then
     info "Paste the line with the Swarm's join token (${how}):"
-    read -rs SWARM_TOKEN || true
+    read -rst 3600 SWARM_TOKEN || true
   elif [[ -r "${file}" ]]; then
     SWARM_TOKEN=$(<"${file}")
   fi
@@ -78,6 +79,31 @@ require_swarm_token() {
   fi
   SWARM_TOKEN="${BASH_REMATCH[1]}"
   SWARM_MANAGER="${BASH_REMATCH[3]}"
+}
+
+announce_swarm_membership() {
+  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
+    announce_consequence "${HOST}" "leaves its Swarm for that of ${RECOVERY_HOST}, which stops its containers"
+    add_irreversible 'leaving that Swarm'
+  elif [[ "${SWARM_MEMBERSHIP}" == 'none' ]]; then
+    announce_consequence "${HOST}" "joins the Swarm of ${RECOVERY_HOST}"
+  fi
+}
+
+announce_node_replacement() {
+  local host="$1"
+  announce_consequence "${host}" 'takes the place of its former node in the Swarm'
+  add_irreversible "removing the former node of ${host} from the Swarm"
+}
+
+# See start_client_service.
+announce_client_node() {
+  local host="$1"
+  local state
+  state=$(probe_service_node "${SERVICE_OF["${host}"]}")
+  if [[ "${state}" == 'ready' ]]; then return 0; fi
+  state=$(probe_client_node "${host}")
+  if [[ "${state}" == 'ready as '* ]]; then announce_node_replacement "${host}"; fi
 }
 
 # This calls Docker's socket, because its CLI takes the token only as an argument, which any user can read.
@@ -103,7 +129,8 @@ join_swarm() {
   poll_until "${DEADLINE_SWARM}" 'Docker to join the Swarm' 'member .*|none|error' probe_swarm_membership || true
   if [[ "${LAST_STATE}" != member* ]]; then
     die 75 "could not join the Swarm at ${SWARM_MANAGER}: ${error}" \
-      "give the whole line with the token and the manager's address, and check ports ${SWARM_MANAGER##*:} and 7946; or run docker swarm join yourself. Then run this script again"
+      "give the whole line with the token and the manager's address, and check ports ${SWARM_MANAGER##*:} and 7946; or run docker swarm join yourself. Then run this script again. \
+If the join has timed out, the manager may be busy: wait a minute, and if it happens again, restart Docker here"
   fi
 }
 
@@ -160,6 +187,12 @@ require_service_image() {
 wait_to_become_manager() {
   wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" ready probe_recovery_node
 }
+
+# Fails on a node that is not a manager yet, because only a manager can tell.
+is_pinned_here() {
+  docker_once service inspect "${SERVICE}" | jq -ne --arg node "${SWARM_NODE}" \
+    'any(input[0].Spec.TaskTemplate.Placement.Constraints[]?; endswith($node))'
+} >/dev/null 2>&1
 
 pin_service_here() {
   local node

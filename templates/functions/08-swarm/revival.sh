@@ -23,11 +23,23 @@ assess_swarm() {
   SWARM_ACTION=$(get_swarm_action)
   if [[ "${SWARM_ACTION}" == 'revive' ]]; then
     require_no_autolock
+    if is_interviewing; then return; fi # the operator's screen says so
     warn "reviving the Swarm restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
   else
     require_no_foreign_mark
     require_own_service
   fi
+}
+
+announce_swarm_action() {
+  case "${SWARM_ACTION}" in
+    revive)
+      announce_consequence Swarm "is revived, which restarts every container on ${HOST}"
+      announce_consequence Swarm 'also restarts the containers of any worker that takes over 30 s to reconnect'
+      ;;
+    keep) announce_consequence Swarm 'has a leader, so no database container restarts' ;;
+    *) announce_consequence Swarm "is created anew on ${HOST}. Every other host has to join it, which restarts its containers" ;;
+  esac
 }
 
 require_swarm_manager() {
@@ -82,6 +94,32 @@ require_swarm_quorum() {
   fi
 }
 
+# Succeeds if this machine is a manager, and most of the others do not answer.
+has_too_few_managers() {
+  local DOCKER_INFO counts
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1
+  jq -ne input.Swarm.ControlAvailable <<<"${DOCKER_INFO}" >/dev/null 2>&1 || return 1
+  counts=$(count_other_managers)
+  ! is_manager_majority "${counts% *}" "${counts#* }"
+}
+
+# A revival restarts containers, so it takes both signs: a manager that is just returning has no open port yet.
+needs_revival() {
+  local leader
+  has_too_few_managers || return 1
+  leader=$(probe_swarm_leader)
+  [[ "${leader}" != 'elected' ]]
+}
+
+# Requires that the Swarm has a leader and a majority of its managers. The Control Plane needs it to update a database.
+require_working_swarm() {
+  if has_started && has_too_few_managers; then
+    die 75 'the Swarm has lost its quorum again' \
+      'start its other managers, or wait a minute and run recover.sh again, which will revive the Swarm'
+  fi
+  require_swarm_leader
+}
+
 # Prints how many of the other managers are reachable, and how many there are. Docker cannot be asked instead: for
 # half a minute after losing quorum, it answers as if it had a leader.
 count_other_managers() {
@@ -100,6 +138,7 @@ is_manager_majority() {
   ((2 * (reachable + 1) > others + 1))
 }
 
+# Requires that a Swarm which has to be revived is not autolocked.
 # Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
 require_no_autolock() {
   local docker_root

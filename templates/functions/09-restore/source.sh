@@ -119,7 +119,7 @@ load_backup() {
   BACKUP_VOTERS=$(jq -r '.voters[]?' "${directory}/manifest.json")
 
   if own_ca=$(get_ca_fingerprint certificates/ca.crt 2>/dev/null) && [[ "${own_ca}" != "${backup_ca}" ]]; then
-    die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" 'use a backup of this cluster'
+    die_of_other_cluster
   fi
   if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
     CREDENTIALS_DIR="${directory}"
@@ -128,6 +128,15 @@ load_backup() {
     die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
       "use a backup archive of ${HOST}${backup_host:+, or restore this one as ${backup_host}}"
   fi
+}
+
+# A new machine that was installed as usual has initialized an empty cluster, with a CA of its own.
+die_of_other_cluster() {
+  local stop_command
+  stop_command=$(get_stop_command)
+  die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" \
+    "use a backup of this cluster. Only if this is a new machine on which an empty cluster was initialized, stop it \
+(${stop_command}) and set it aside, as root: mkdir ${DATA_DIR@Q}/initialized && mv ${DATA_DIR@Q}/{etcd,certificates,generated.config.json,initialized}"
 }
 
 # Requires that the data to restore is intact and fits on the disk, and that no server that answers has a higher
@@ -178,12 +187,47 @@ require_local_data() {
 }
 
 report_backup_loss() {
-  local created age own_revision="${REVISION_OF["${HOST}"]}"
-  created=$(jq -r .created "${SCRATCH}/backup/manifest.json")
-  age=$(get_age "${created}")
+  local age own_revision
+  age=$(get_age_of_source)
   info "Data loss: every Control Plane change after revision ${BACKUP_REVISION} (backup age: ${age}). Postgres data is not rolled back"
-  if [[ "${own_revision}" != 'unknown' ]] && ((own_revision > BACKUP_REVISION)); then
-    warn "this host's etcd is running with newer data (revision ${own_revision}), which will be set aside"
+  if own_revision=$(get_own_revision) && ((own_revision > BACKUP_REVISION)); then
+    warn "this host's etcd has newer data (revision ${own_revision}), which will be set aside"
+  fi
+}
+
+get_age_of_source() {
+  local created
+  created=$(jq -r .created "${SCRATCH}/backup/manifest.json")
+  get_age "${created}"
+}
+
+# Prints the revision of this host's data, whether or not its etcd is running. Fails if it is unreadable.
+get_own_revision() {
+  if [[ "${REVISION_OF["${HOST}"]}" == 'unknown' ]]; then
+    get_intact_database_revision
+  else
+    echo "${REVISION_OF["${HOST}"]}"
+  fi
+}
+
+# Says which data is restored, and sets RESTORED_FILE to the database file, snapshot or backup that has it.
+announce_source() {
+  local own_revision
+  if [[ "${SOURCE}" == 'restored' ]]; then
+    RESTORED_FILE="${RUN_DIR}/snapshot.db"
+    announce_consequence 'etcd' "starts from revision $(<"${RUN_DIR}/revision"), already restored from $(<"${RUN_DIR}/source")"
+    return
+  fi
+  own_revision=$(get_own_revision) || own_revision=''
+  if [[ "${SOURCE}" == 'local' ]] && ((${BACKUP_REVISION:-0} <= ${own_revision:-0})); then
+    RESTORED_FILE='etcd/member/snap/db'
+    announce_consequence 'etcd' "is restored from this host's own data, at revision ${own_revision:-unknown}"
+    return
+  fi
+  RESTORED_FILE="${BACKUP_FILE}"
+  announce_consequence 'etcd' "is restored from ${BACKUP_FILE}, at revision ${BACKUP_REVISION}. Later changes are lost"
+  if ((${own_revision:-0} > BACKUP_REVISION)); then
+    announce_consequence "${HOST}" "has NEWER data of its own, at revision ${own_revision}, which is set aside"
   fi
 }
 

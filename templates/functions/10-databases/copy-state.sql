@@ -1,5 +1,6 @@
 -- How far the copy of a new node has got:
 --   size_mb, applied_mb   the size of its database, and the WAL of other nodes that it has got past
+--   initialized_at        the Unix time of its initdb
 --   is_down               a subscription has no worker
 --   has_failed            that is in a step which Spock cannot repeat
 --   errors                the last three different ones in its log, without those that merely follow from another. Spock and
@@ -17,6 +18,7 @@ WITH down AS (
 SELECT jsonb_build_object(
   'size_mb', pg_database_size(current_database()) / 1000000,
   'applied_mb', (SELECT floor(sum(remote_lsn - '0/0') / 1e6) FROM pg_replication_origin_status),
+  'initialized_at', (SELECT system_identifier >> 32 & 4294967295 FROM pg_control_system()),
   'is_down', EXISTS (TABLE down),
   'has_failed', EXISTS (SELECT FROM down WHERE sync_status IN ('s', 'd', 'c')),
   'errors', ARRAY(SELECT text FROM errors ORDER BY first))

@@ -161,6 +161,7 @@ bash recover.sh again or, to promote it regardless, bash recover.sh --promote ${
 report_hold() {
   local verdict="$1"
   local lines line
+  if is_interviewing; then announce_verdict "${verdict}"; fi
   lines=$(jq_describe_hold -r --arg host "${HOST}" --arg recovery_host "${RECOVERY_HOST}" <<<"${verdict}")
   while IFS= read -r line; do info "${line}"; done <<<"${lines}"
 }

@@ -13,11 +13,33 @@ require_movable_instances() {
   done <<<"${directories}"
 }
 
-# They stay next to where they were, because databases often have a file system of their own.
+announce_old_instances() {
+  local directories="$1"
+  local consequences
+  consequences=$(sed 's|.*/||; /./s/$/ has been dropped. Its data here is set aside, not deleted/' <<<"${directories}")
+  announce_consequences "${consequences}"
+}
+
+# For a host that joins as a new one, and so has no instance.
+announce_cleared_host() {
+  local directories
+  if [[ -e generated.config.json ]]; then announce_consequence "${HOST}" 'has old Control Plane data, which is set aside'; fi
+  directories=$(list_instance_directories)
+  announce_old_instances "${directories}"
+  announce_consequence databases "are not interrupted. Copying their instances to ${HOST} is a later step"
+}
+
 set_old_instances_aside() {
-  local listing directory target
+  local directories
+  directories=$(list_instance_directories)
+  set_instances_aside "${directories}"
+}
+
+# They stay next to where they were, because databases often have a file system of their own.
+set_instances_aside() {
+  local listing="$1"
+  local directory target
   local -a directories
-  listing=$(list_instance_directories)
   mapfile -t directories < <(printf '%s' "${listing}")
   for directory in "${directories[@]}"; do
     target="${directory%/*}/.before-${RECOVERY_ID}"
@@ -25,7 +47,7 @@ set_old_instances_aside() {
     if [[ -e "${directory}" ]]; then
       run mkdir -p -- "${target}"
       # Change: mv <an old instance's directory> <next to it>/.before-${RECOVERY_ID}/...
-      run mv -T -- "${directory}" "${target}/${directory##*/}"
+      run mv -T --backup=numbered -- "${directory}" "${target}/${directory##*/}"
       info "Moved ${directory} to ${target}"
     fi
     forget_old_instance "${directory##*/}"

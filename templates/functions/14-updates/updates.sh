@@ -121,3 +121,10 @@ cancel_task() {
     warn "could not cancel task ${task} of database ${database}. Check GET ${path} before a replacement joins"
   fi
 }
+
+announce_cancellation() {
+  local database="$1"
+  if ! is_cancelling "${database}"; then return 0; fi
+  announce_consequence "${database}" 'has its running tasks cancelled'
+  add_irreversible "cancelling the tasks of ${database}"
+}

@@ -61,8 +61,10 @@ delete_database() {
   directory=$(get_database_directory "${database}")
   hosts=$(jq -r '[.spec.nodes[].host_ids[]] | join(",")' "${directory}/request.json")
   hosts=$(select_lost_hosts "${hosts}")
-  require_hosts_down "${hosts}"
+  require_hosts_still_down "${hosts}"
   require_unchanged_spec "${database}"
+  forget_cleared_hosts "${hosts}"
+  add_to_summary "Dropping: database ${database}"
   if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then request_restoration "${database}"; fi
   # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile request "${directory}/request.json" '.deleted //= $request[0]'
@@ -72,6 +74,7 @@ delete_database() {
   remove_database_services "${database}"
   forget_instance_resources "${database}"
   delete_database_entry "${database}"
+  add_to_summary "Dropped: database ${database}"
   nodes=$(jq -r '[.spec.nodes[].name] | join(",")' "${directory}/request.json")
   drop_holds "${database}" "${nodes}"
   if ! is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then

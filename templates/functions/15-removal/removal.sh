@@ -223,16 +223,16 @@ require_removable_host() {
 # Adds an entry to record.json for each host that is leaving.
 plan_removal_record() {
   local database="$1"
-  local directory rebuilt hosts voters size record
+  local directory rebuilt hosts rebuilt_hosts voters size record
   directory=$(get_database_directory "${database}")
   rebuilt=$(read_removal "${database}" .rebuilt)
   hosts=$(get_removed_hosts "${database}")
-  hosts+=",$(get_node_hosts "${database}" "${rebuilt}")"
+  rebuilt_hosts=$(get_node_hosts "${database}" "${rebuilt}")
   voters=$(get_voters)
   get_request_with_ports "${database}" >"${directory}/with-ports.json" || die_unreadable "${database}"
   size=$(get_disk_usage "${database}" | jq 'map(.size) | max')
-  record=$(jq_record_removed_hosts -nc --arg hosts "${hosts}" --arg voters "${voters}" --argjson size "${size}" \
-    "${directory}"/{with-ports,database,progress,record}.json)
+  record=$(jq_record_removed_hosts -nc --arg hosts "${hosts}" --arg rebuilt "${rebuilt_hosts}" \
+    --arg voters "${voters}" --argjson size "${size}" "${directory}"/{with-ports,database,progress,record}.json)
   echo "${record}" >"${directory}/record.json"
 }
 
@@ -284,21 +284,26 @@ remove_database_hosts() {
         ;;
       repair) repair_survivors "${database}" ;;
       accept) accept_survivors "${database}" ;;
-      remove) send_removal "${database}" ;;
+      remove) send_removal "${database}" "${lost}" ;;
       *) die 69 "unknown action ${action}" 'copy the reviewed bundle again' ;;
     esac
   done
 }
 
 send_removal() {
-  local database="$1"
-  local hosts nodes rebuilt
+  local database="$1" lost_hosts="$2"
+  local hosts nodes rebuilt dropped
   hosts=$(get_removed_hosts "${database}")
   nodes=$(read_removal "${database}" '.dropped | join(",")')
   rebuilt=$(read_removal "${database}" .rebuilt)
   plan_removal_record "${database}"
+  dropped=$(assess_removal "${database}" '.dropped[]')
+  require_hosts_still_down "${lost_hosts}"
+  forget_cleared_hosts "${hosts}"
+  add_to_summary "Dropping: ${dropped//$'\n'/$'\n'Dropping: }"
   # Irreversible: POST ${RECOVERY_API}/v1/databases/${database}?remove_host=... (drops the nodes on the lost hosts)
   update_database "${database}" removal "${hosts:+remove_host=}${hosts//,/'&remove_host='}"
+  add_to_summary "Dropped: ${dropped//$'\n'/$'\n'Dropped: }"
   if [[ -n "${rebuilt}" ]]; then run touch -- "${RUN_DIR}/dropped.${database}.${rebuilt}"; fi
   edit_removal_record "${database}" 'del(.update)'
   # Rarely: Spock spells the database's name differently
@@ -350,7 +355,7 @@ remove_host_entry() {
   state=$(probe_host_entry "${host}")
   if [[ "${state}" != 'absent' ]]; then
     # Other steps have changed things by now, so a refusal is only a temporary failure.
-    (require_hosts_down "${host}") || exit 75
+    (require_hosts_still_down "${host}") || exit 75
     (require_removable_host "${host}") || exit 75
     # Change: etcdctl del plan-recovery/retired/${host}
     run etcdctl_timed del "plan-recovery/retired/${host}"

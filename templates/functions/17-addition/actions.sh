@@ -7,6 +7,7 @@ extend_database() {
   local action is_update known
   action=$(read_action '.action // empty')
   while [[ -n "${action}" ]]; do
+    require_no_old_data "${database}"
     apply_action "${database}" "${action}"
     known=$(jq -nc 'input | .last_transition = input.actions[0].transition' \
       "${SCRATCH}"/{observation,addition-plan}.json)
@@ -132,6 +133,8 @@ mark_patroni_configs() {
 check_node_copies() {
   local path="$1" database="$2"
   local causes
+  # Rarely: the copy of a node fails
+  cancel_copy_on_old_data "${path}" "${database}"
   causes=$(jq -r 'map(select(.is_down) | "\(.node) is not receiving, and has logged: \(.errors[0] // "no error")"
     + (.errors[1:] | map("; " + .) | add // "")) | join(". ")' "${SCRATCH}/copies.json")
   if [[ -z "${causes}" ]]; then return 0; fi

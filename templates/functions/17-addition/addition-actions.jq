@@ -55,7 +55,7 @@ def removal: {action: "remove", is_irreversible: true, text: .removal.title, req
 def withdrawal:
   half_added_hosts as $hosts | (.request | remove_hosts($hosts; "")) as $request
   | {action: "withdraw", is_irreversible: true, text: "Delete what the failed attempt has added on \($hosts | names)",
-    kind: "withdrawal", $request, details: describe_sending("withdrawal"; $request; []),
+    kind: "withdrawal", $request, withdrawn: $hosts, details: describe_sending("withdrawal"; $request; []),
     record: (.record | del(.update))};
 
 # A host that gets only a part of what it had is postponed until the opening. One that somebody else has put
@@ -68,7 +68,7 @@ def addition:
   | ([$goal, $request | .spec | [(.nodes | map(.host_ids)), .services // []]]
     | if .[0] == .[1] then $hosts else [] end) as $complete
   | (.record | .hosts[$absent[]].is_being_added = true | note_new_nodes($request)) as $record_before
-  | {action: "add", kind: "addition", $request, $record_before,
+  | {action: "add", kind: "addition", $request, $hosts, $record_before,
     text: (if $parts == [] then "Update the etcd members in the Patroni configuration of database \($id)"
       else "Add \($hosts | names) to database \($id): \($parts | join("; "))" end),
     $copies, details: describe_sending("addition"; $request; describe_preparations($copies)),

@@ -80,6 +80,7 @@ plan_addition() {
       'make sure that its hosts are up, and add --all'
   fi
   require_possible_addition "${database}"
+  require_no_old_data "${database}"
 }
 
 # Writes observation.json, from what load_database has read and what is known besides:
@@ -114,6 +115,17 @@ read_plan() {
 describe_addition() {
   local database="$1"
   read_plan "${database}" . | jq_format_actions -r
+}
+
+announce_additions() {
+  local database consequences withdrawn=''
+  for database in "${ADDITIONS[@]}"; do
+    consequences=$(read_plan "${database}" . | jq_list_addition_consequences -r --arg id "${database}")
+    announce_consequences "${consequences}"
+    announce_cancellation "${database}"
+    withdrawn+=$(read_plan "${database}" '.actions[].action | select(. == "withdraw")')
+  done
+  if [[ -n "${withdrawn}" ]]; then add_irreversible 'deleting what a failed attempt has added'; fi
 }
 
 # Writes the request of the planned addition, withdrawal or opening to KIND.json, if there is one.

@@ -16,7 +16,7 @@ plan_restorations() {
 
 plan_restoration() {
   local database="$1"
-  local directory candidates node
+  local directory candidates node host
   directory=$(get_database_directory "${database}")
   mkdir -p -- "${directory}"
   etcdctl_timed get --print-value-only "plan-recovery/restore/${database}" >"${directory}/order.json" \
@@ -33,6 +33,9 @@ plan_restoration() {
   if [[ ! -s "${directory}/creation.json" ]]; then
     warn "database ${database} is restored once a host of its node ${node} has joined. To restore another node, add \
 --database ${database} --source-node NODE: ${candidates//,/ or }"
+  elif [[ ! -e "${directory}/database.json" ]]; then
+    host=$(jq -r '.spec.nodes[0].host_ids[0]' "${directory}/creation.json")
+    require_cleared_hosts "${database}" "${host}"
   fi
 }
 

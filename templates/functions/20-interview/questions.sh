@@ -3,11 +3,11 @@ is_attended() { [[ -t 0 && -z "${OPTIONS[--yes]:-}${OPTIONS[--json]:-}" ]]; }
 
 is_status_only() { [[ -n "${OPTIONS[--status]:-}${OPTIONS[--json]:-}" ]]; }
 
-# Prints what the operator types, or the default.
+# Prints what the operator types, or the default. After an hour, the earlier answers may no longer be true.
 ask() {
   local question="$1" default="${2:-}"
   local typed
-  read -rp "${question}${default:+ [${default}]}: " typed \
+  read -rt 3600 -p "${question}${default:+ [${default}]}: " typed \
     || die 64 'a question was not answered' 'run recover.sh again, or give the answers as options: see --help'
   printf '%s\n' "${typed:-${default}}"
 }
@@ -15,11 +15,12 @@ ask() {
 # Asks until the answer is one of the choices.
 ask_to_choose() {
   local question="$1" default="$2" choices=("${@:3}")
-  local typed
+  local typed listed
+  printf -v listed ', %s' "${choices[@]}"
   while true; do
     typed=$(ask "${question}" "${default}") || return
     if is_one_of "${typed}" "${choices[@]}"; then break; fi
-    info "Type one of: ${choices[*]}"
+    info "Type one of: ${listed#, }"
   done
   printf '%s\n' "${typed}"
 }
@@ -54,22 +55,16 @@ list_silent_hosts() {
   done
 }
 
-confirm_answers() {
-  local typed
-  typed=$(ask_to_choose 'Is all of that still true? Type yes, or no to answer again' '' yes no)
-  if [[ "${typed}" == 'no' ]]; then ANSWERS=(); fi
-}
-
-# Asks about each silent host whose fate is not known from an earlier answer or from the inventory.
+# Asks about each silent host whose fate the inventory does not state.
 ask_about_hosts() {
   local silent="$1" reattachable="$2"
   local host fate
   local -a open=() fates
   for host in ${silent}; do
-    if ! has_fate "${host}" && ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
+    if ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
   done
   if ((${#open[@]} == 0)); then return 0; fi
-  info "Not answering: ${open[*]}. Say what will happen to each. Nothing changes before you confirm a dry run."
+  info "Not answering: ${open[*]}. Say what will happen to each. Nothing changes before you have seen the consequences."
   info '  return     the machine or its Control Plane is down, but its disk is intact. If unsure, choose this: you can change it later'
   info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
   info '  retire     it stays off for good, and no machine replaces it'
@@ -78,39 +73,16 @@ ask_about_hosts() {
     fates=(return replace retire)
     if is_listed "${host}" "${reattachable}"; then fates+=(reattach); fi
     fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" return "${fates[@]}")
-    record_answer "${fate}" "${host}"
+    if [[ "${fate}" != 'return' ]]; then record_answer "--${fate}" "${host}"; fi
   done
 }
 
-# Prints the flag and the suggestion of the latest request_option that has not been answered, or nothing.
-get_request() { sed -n 's/^Request: //p' /dev/fd/8 | tail -n 1; }
-
-# Succeeds if one of these flags has been requested.
-has_request() {
-  local request
-  request=$(get_request)
-  is_one_of "${request%% *}" "$@"
-}
-
-# Asks for what phase 1 has requested. Paths are relative to a directory.
-answer_request() {
-  local directory="$1"
-  local request flag suggestion host path
-  request=$(get_request)
-  read -r flag suggestion <<<"${request}"
-  add_to_summary 'Request: '
-  case "${flag}" in
-    --fenced)
-      confirm_fencing "${suggestion}" 'run bash recover.sh again'
-      for host in ${suggestion}; do record_answer fenced "${host}"; done
-      ;;
-    --from)
-      path=$(ask_for_file 'The backup to restore' "${suggestion}" "${directory}")
-      record_answer from "${path}"
-      ;;
-    *)
-      path=$(ask_for_file 'The path of its age private key, or Enter to be asked for the key itself' "${suggestion}" "${directory}")
-      record_answer identity "${path}"
-      ;;
-  esac
+ask_about_partition() {
+  local typed
+  info "Could the other servers have kept running after ${HOST} lost contact with them?"
+  info '  no         they went down at that moment, as in a power cut, and have been off since. Surviving primaries go on'
+  info '  yes        a replica may have taken over there. Nodes with replicas stay read-only until all instances are compared'
+  info '  not sure   the same as yes. It can prolong the outage, but loses no commit'
+  typed=$(ask_to_choose 'Could they have kept running?' 'not sure' no yes 'not sure')
+  if [[ "${typed}" != 'no' ]]; then OPTIONS['--hold-promotions']='yes' ANSWERS['--hold-promotions']=''; fi
 }

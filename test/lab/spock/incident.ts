@@ -97,8 +97,13 @@ export async function startIncident(site: Site, name: string) {
     return ran.output;
   }
 
-  /** Runs a command on a terminal, answers its questions, and returns its output. It must succeed. */
-  async function converse(host: string, command: string, answer: Answer): Promise<string> {
+  /** Runs a command on a terminal, answers its questions, and returns its output. */
+  async function converse(
+    host: string,
+    command: string,
+    answer: Answer,
+    expectedStatus = 0,
+  ): Promise<string> {
     const at = Date.now();
     const line = `cd ${directory} && ${command}`;
     const argv = ['script', '--quiet', '--return', '--command', line, '/dev/null'];
@@ -107,7 +112,7 @@ export async function startIncident(site: Site, name: string) {
     const ran = { host, command, status, at, seconds, output: stdout.replaceAll('\r', '') };
     commands.push(ran);
     await record(describeCommand(ran), `${ran.output}\n`);
-    if (status !== 0) throw new Error(`${describeCommand(ran)}\n${ran.output}`);
+    if (status !== expectedStatus) throw new Error(`${describeCommand(ran)}\n${ran.output}`);
     return ran.output;
   }
 

@@ -44,7 +44,9 @@ export async function followRecipe(
     await heal(machine);
     const token =
       host !== recipeSurvivor && destroyed.includes(host) ? await getToken(incident) : '';
-    output = await incident.converse(host, command, (line) => answer(line, destroyed, token));
+    output = await incident.converse(host, command, (line) =>
+      answerQuestion(line, destroyed, token),
+    );
     const missing = expected.find((line) => !omitAddresses(output).includes(omitAddresses(line)));
     if (missing !== undefined) throw new Error(`${name}.md promises "${missing}" on ${host}`);
   }
@@ -60,11 +62,15 @@ async function getToken({ cluster }: Incident): Promise<string> {
 }
 
 /** Returns undefined if the line is not a question. */
-function answer(line: string, destroyed: readonly string[], token: string): string | undefined {
+export function answerQuestion(
+  line: string,
+  destroyed: readonly string[],
+  token: string,
+): string | undefined {
   const silentHost = /^(\S+) \(.*\) \[return\]:$/u.exec(line)?.[1];
   if (silentHost !== undefined) return destroyed.includes(silentHost) ? 'replace' : 'return';
-  if (/Type yes.*:$/u.test(line)) return 'yes';
+  if (/^Could they have kept running.*:$/u.test(line)) return 'no';
   if (/^On which server .*:$/u.test(line)) return recipeSurvivor;
   if (/Paste the line with .*:$/u.test(line)) return token;
-  return /To confirm, type (\S+):$/u.exec(line)?.[1];
+  return /(?:To confirm, type|\? Type) (\S+):$/u.exec(line)?.[1];
 }

@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Cluster, hostOf } from '../cluster.ts';
 import { copyIn, partition, rootOf, until } from '../machines.ts';
 import { lose, replaceHost } from '../stage.ts';
+import { changeMind } from './change-of-mind.ts';
 import { pullPostgres } from './cluster.ts';
 import {
   attemptScript,
@@ -66,6 +67,7 @@ export const shapes: Readonly<Record<ShapeName, Shape>> = {
   interrupted: { strike: destroyOthers, isInterrupted: true },
   cancelled: { strike: destroyOthers, fault: cancelCopy },
   crashed: { strike: destroyOthers, fault: crashCopy },
+  reconsidered: { strike: giveUpTooEarly },
   large: { strike: destroyWithLargeTable },
 };
 
@@ -78,6 +80,7 @@ export const variations = [
   'interrupted',
   'cancelled',
   'crashed',
+  'reconsidered',
   'large',
 ] as const;
 
@@ -106,6 +109,16 @@ async function destroyOthers(incident: Incident, survivor: string): Promise<Loss
   const destroyed = othersOf(incident.cluster, survivor);
   await destroy(incident, destroyed);
   return { options: `--fenced ${destroyed.join()} --replace ${destroyed.join()}`, destroyed };
+}
+
+/** Only one of the two hosts is destroyed, but the nodes of both are dropped. */
+async function giveUpTooEarly(incident: Incident, survivor: string): Promise<Loss> {
+  const lost = othersOf(incident.cluster, survivor);
+  const [destroyed = '', found = ''] = lost;
+  await lose(incident.stage, incident.cluster, [found]);
+  await destroy(incident, [destroyed]);
+  await changeMind(incident, survivor, lost, found);
+  return { options: '', destroyed: lost };
 }
 
 /** n3 misses the last 150 commits of n2, which n1 has. Only host-2 survives that with both of them. */

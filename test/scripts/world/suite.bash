@@ -21,7 +21,7 @@ install_commands() {
   local -a wrapped=(chcon chmod chown cp date df find flock getent install ln mkdir mv openssl rm rmdir sha256sum sleep tee
     timeout touch)
   local -a real=(age awk base64 basename bash cat cmp comm cut diff dirname du env findmnt grep gzip head
-    ionice jq mkfifo mktemp mountpoint od paste readlink realpath renice sed setpriv sort stat sync tail tar tr uniq wc xargs)
+    ionice jq mkfifo mktemp mountpoint od paste readlink realpath renice sed setpriv sort stat sync tail tar tr true uniq wc xargs)
   paths=$(PATH="${PATH}:/usr/sbin" type -P "${real[@]}" "${wrapped[@]}" chroot dd mount sha1sum unshare)
   xargs -d '\n' cp -L -t "${WORLD_SUITE}/tools" <<<"${paths}"
   ln -s -t "${WORLD_SUITE}/bin" "${real[@]/#/${WORLD_SUITE}/tools/}"

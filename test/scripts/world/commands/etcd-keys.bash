@@ -18,7 +18,7 @@ list_keys() {
     case "${file#"${STATE_DIR}/"}" in
       database/*) KEYS+=("${root}"/{database_specs,databases,resource_state}/"${id}") ;;
       instance/*) KEYS+=("${root}/instances/${id%%-*}/${id}") ;;
-      record/*) KEYS+=("${root}/hosts/${id}") ;;
+      record/*) KEYS+=("${root}"/{hosts,host_statuses}/"${id}") ;;
       *) KEYS+=("${id//%//}") ;;
     esac
   done
@@ -41,6 +41,7 @@ print_value() {
   case "${key}" in
     */root_ca) jq -cjRs '{key_pem: @base64}' "${WORLD_SUITE}/ca/ca.key" ;;
     */hosts/*) printf '{"id":"%s"}' "${id}" ;;
+    */host_statuses/*) printf '{"updated_at":"%(%FT%T)TZ"}' "$((CLOCK - 120))" ;;
     */instances/*)
       read -r host scope <"${STATE_DIR}/instance/${id}"
       printf '{"instance_id":"%s","host_id":"%s","database_id":"%s","node_name":"%s","created_at":"2026-11-01T08:00:10Z"}' \

@@ -3,7 +3,7 @@
 # its data directory and its client URLs.
 
 is_mutation() {
-  [[ "$1" != --version ]]
+  [[ "$1" != --version && "$*" != '--data-dir /dev/shm/'* ]] # a copy in memory is not part of the world
 }
 
 fatal() {

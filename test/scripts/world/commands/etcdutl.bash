@@ -2,7 +2,7 @@
 # etcdutl snapshot status and restore.
 
 is_mutation() {
-  [[ "$*" == 'snapshot restore'* ]]
+  [[ "$*" == 'snapshot restore'* && "$*" != *'--data-dir /dev/shm/'* ]]
 }
 
 fail_with() {
@@ -67,6 +67,10 @@ snapshot_restore() {
   mkdir -p "${directory}/member/snap"
   [[ -n "${FLAG['--skip-hash-check']:-}" ]] || verify_checksum
   read_db "${FILE}" || fail_with 'invalid database'
+  if [[ "${MARK}" != M ]]; then # a copy in memory, which is only read
+    make_etcd_directory "${directory}" "${DB[cluster]}" "${DB[revision]}"
+    return 0
+  fi
 
   # As in etcd, the cluster's id follows from the peer URL and the token.
   sum=$(printf '%s' "${FLAG['--initial-advertise-peer-urls']:-}${token}" | sha1sum)

@@ -167,7 +167,35 @@ deploy_database() {
     take node "host/${host}/node"
     put "database-service/${host}" "${node}"
   done
+  track_old_data "${id}"
   deploy_instances "${id}"
+}
+
+# A dropped instance leaves its directory on a host that is away, and the real Control Plane would start a new one on it.
+track_old_data() {
+  local id="$1" database file instance host data
+  take database "database/${id}.json"
+  for file in "${STATE_DIR}/instance/${id}"-*; do
+    instance="${file##*/}"
+    read -r host _ <"${file}"
+    data_of "${host}"
+    if [[ "${database}" == *"\"${instance}\""* || ! -d "${DATA}/instances/db-1" ]] \
+      || is "host/${host}/cp" serving intact; then
+      continue
+    fi
+    mkdir -p "${DATA}/instances/${instance}/dropped"
+    is orchestrator systemd || continue
+    take data "host/${host}/data"
+    printf 'ExecStart=/usr/bin/patroni %s/configs/patroni.yaml\n' "${data}/instances/${instance}" \
+      >"${WORLD}/disk/${host}/etc/systemd/system/patroni-${instance}.service"
+  done
+  for host in "${HOSTS[@]}"; do
+    data_of "${host}"
+    for file in "${DATA}"/instances/*/dropped; do
+      instance="${file%/*}" instance="${instance##*/}"
+      if [[ "${database}" == *"\"${instance}\""* ]]; then violation "${instance} starts on its old data"; fi
+    done
+  done
 }
 
 # edit_database ID JQ_ARGUMENT...

@@ -1,0 +1,45 @@
+# On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
+# script observes and announces them again, and stops at the first one that the operator has not confirmed.
+
+# The subject is a host, a database or DATABASE/NODE. Subjects with the same outcome share a line on the screen.
+announce_consequence() {
+  local subject="$1" outcome="$2"
+  if is_dry_run; then
+    add_to_summary "Consequence: ${subject} ${outcome}"
+  elif ! is_held_to_confirmation; then
+    return 0
+  elif grep -qxF -- "Confirmed: ${subject} ${outcome}" /dev/fd/8; then
+    log "Confirmed: ${subject} ${outcome}"
+  else
+    info "This has changed since you confirmed: ${subject} ${outcome}"
+    request_option --confirm ''
+    exit 75
+  fi
+}
+
+# Takes a line of SUBJECT OUTCOME for each.
+announce_consequences() {
+  local consequences="$1"
+  local subject outcome
+  while read -r subject outcome; do
+    if [[ -n "${subject}" ]]; then announce_consequence "${subject}" "${outcome}"; fi
+  done <<<"${consequences}"
+}
+
+# Succeeds if the operator has confirmed this script's own screen. That of phase 1 also covers phases 2 to 4, and every
+# screen covers the scripts that its script starts.
+is_held_to_confirmation() {
+  is_interviewing && ! is_step_of_another_script && grep -qxF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+}
+
+# Adds to what this run cannot undo.
+add_irreversible() {
+  local effect="$1"
+  IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
+}
+
+# Prints a step or a command of a dry run. On a terminal, recover.sh keeps it until the operator types `show`.
+print_detail() {
+  local text="$1"
+  if is_interviewing; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+}

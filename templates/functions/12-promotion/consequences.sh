@@ -1,0 +1,42 @@
+# What the promote script may do, for its own screen and for those of the scripts that start it.
+
+# Takes scopes, or the paths of their holds.
+announce_held_nodes() {
+  local holds="$1"
+  local hold scope
+  for hold in ${holds}; do
+    scope="${hold##*/}"
+    announce_consequence "${scope/://}" 'has no primary. Its most advanced instance is promoted, unless it has to wait for one'
+  done
+  if [[ -n "${holds}" ]]; then add_irreversible 'promoting a replica'; fi
+}
+
+# Names the instances that a promotion goes on without.
+announce_verdict() {
+  local verdict="$1"
+  local line
+  line=$(jq -r 'select(.outcome == "promote") | (.left_out + .outdated | map(.host) | select(. != [])) as $hosts
+    | "\(.scope | sub(":"; "/")) gets a primary on \(.winner.host), without the commits that only "
+      + "\($hosts | join(", ")) has"' <<<"${verdict}")
+  announce_consequences "${line}"
+}
+
+announce_unfinished_promotions() {
+  local keys key scope
+  keys=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
+  for key in ${keys}; do
+    scope="${key##*/}"
+    announce_consequence "${scope/://}" 'has a new primary, to which the other nodes subscribe as they return'
+  done
+  if [[ -n "${keys}" ]]; then add_irreversible 'changing where those subscriptions resume'; fi
+}
+
+announce_promotion_work() {
+  local holds rejoining
+  holds=$(list_recorded_holds)
+  announce_held_nodes "${holds}"
+  announce_unfinished_promotions
+  rejoining=$(get_quarantined_instances | jq -r --arg host "${HOST}" 'select(.host == $host) | .scope
+    | "\(sub(":"; "/")) gets its replica on \($host) back. If that has commits of its own, its data is set aside"')
+  announce_consequences "${rejoining}"
+}

@@ -1,0 +1,32 @@
+# Reads the instances and Patroni's keys, if they could be read, and foresees what hold_promotions and
+# jq_find_missing_instances decide. Prints `lines` of SUBJECT OUTCOME, whether phase 4 `promotes` a replica, and whether
+# it `trusts_leaders`, which a failover that this host has missed would make wrong.
+def names: unique | join(", ");
+
+def forecast($leader):
+  map(.host) as $hosts | ($hosts - $silent / "\n") as $up | ($hosts - $up) as $down
+  | ($down - $destroyed / ",") as $awaited | (map(select(.id == $leader))[0].host) as $primary
+  | def keep($host): {text: ("keeps its primary on \($host)"
+      + if $host == $restarted then ", which restarts, and is down until etcd is back"
+        elif IN($restarted; $up[]) then ". Its replica on \($restarted) restarts" else "" end)};
+    def promote($condition): {promotes: true, text: ("gets a primary on \($up | join(" or "))\($condition)"
+      + if $down == [] then "" else ", without the commits that only \($down | names) has" end)};
+  if $up == [] and $awaited == [] then {text: "is down with \($down | names). It is not dropped yet"}
+  elif $up == [] then {text: "is down, and waits for \($awaited | names)"}
+  elif length == 1 then keep($up[0])
+  elif $current == "yes" and IN($primary; $up[]) then keep($primary)
+  elif $awaited == [] then promote("")
+  elif $current == "yes" and $leader != "plan-recovery-hold" and ($awaited - $servers / " " - [$primary]) == [] then
+    promote(" if that replica has caught up")
+  else {text: "is read-only until it can be compared with \($awaited | names)"} end;
+
+if .instances == null then
+  {promotes: true, trusts_leaders: ($current == "yes"), lines: [
+    "databases are not known until etcd is back. No node is dropped",
+    "databases may get a replica promoted, without the commits that only a lost primary has"]}
+else
+  .keys as $keys | (.instances | group_by(.scope)) as $nodes
+  | [$nodes[] | .[0].scope as $scope | forecast($keys["\($scope)/leader"]) + {$scope}]
+  | {promotes: any(.promotes), trusts_leaders: ($current == "yes" and any($nodes[]; length > 1)),
+    lines: map("\(.scope | sub(":"; "/")) \(.text)")}
+end

@@ -1,0 +1,65 @@
+# Tells the operator, before phase 1, what phases 3 and 4 will do with each database node.
+
+# Takes the host whose containers restart, if any.
+forecast_nodes() {
+  local restarted="$1"
+  local state silent forecast lines
+  state=$(read_state_to_restore 2>/dev/null 3>&2) || state='{}'
+  announce_age "${state}"
+  silent=$(list_hosts_without_instances)
+  forecast=$(jq_forecast_nodes -c --arg silent "${silent}" --arg servers "${SERVERS[*]}" --arg restarted "${restarted}" \
+    --arg destroyed "${DESTROYED_HOSTS},${OPTIONS[--also]:-}" --arg current "${IS_DATA_CURRENT}" <<<"${state}")
+  lines=$(jq -r '.lines[]' <<<"${forecast}")
+  announce_consequences "${lines}"
+  if jq -e .promotes <<<"${forecast}" >/dev/null; then add_irreversible 'promoting a replica'; fi
+  # One server of two cannot have gone on alone.
+  if ((${#SERVERS[@]} > 2)) && jq -e .trusts_leaders <<<"${forecast}" >/dev/null; then
+    request_option --hold-promotions ''
+  fi
+}
+
+# Prints the instances, Patroni's keys and this host's last heartbeat. Nobody can log in to an etcd without quorum, so
+# this starts a temporary one on a copy in memory. It fails rather than delay the recovery for a large database.
+read_state_to_restore() (
+  local file="${RESTORED_FILE}" copy="${SCRATCH}/preview" size free
+  size=$(stat -L -c %s -- "${file}") || return
+  if [[ "${file}" == "${BACKUP_FILE}" ]]; then size=$(jq ".size // ${size}" "${SCRATCH}/backup/manifest.json"); fi
+  free=$(df -k --output=avail "${SCRATCH}" | tail -n 1)
+  if ((size > 256 * 1024 * 1024 || free < 2 * size / 1024 + 256 * 1024)); then return 1; fi
+  if [[ "${file}" == "${BACKUP_FILE}" ]]; then
+    file="${copy}.db"
+    extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${file}" || return
+  fi
+  trap stop_temporary_etcd EXIT
+  IS_SNAPSHOT_VERIFIED='yes' restore_snapshot "${file}" "${copy}" || return
+  start_temporary_etcd "${copy}.log" "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" || return
+  load_key_root
+  { get_instances && get_keys_below /patroni/ && get_stored_value "/host_statuses/${HOST}"; } \
+    | jq -sc '{instances: .[0], keys: .[1], written_at: .[2].updated_at}'
+)
+
+announce_age() {
+  local state="$1"
+  local written_at age='unknown'
+  if [[ "${RESTORED_FILE}" == "${BACKUP_FILE}" ]]; then
+    age=$(get_age_of_source)
+  elif written_at=$(jq -er .written_at <<<"${state}") && written_at=$(date -d "${written_at}" +%s); then
+    age=$(get_age "${written_at}")
+  fi
+  announce_consequence 'etcd' "age of that data: ${age}"
+}
+
+# Prints the hosts that are silent, and this one if it is a new machine.
+list_hosts_without_instances() {
+  local survivors host listening
+  local -a client_urls=()
+  survivors=$(get_surviving_servers)
+  if [[ -e generated.config.json ]] && ! has_marker new-machine; then survivors+=" ${HOST}"; fi
+  for host in "${CLIENTS[@]}"; do client_urls+=("${API_URL_OF["${host}"]}"); done
+  listening=$(get_listening 1.3 "${client_urls[@]}")
+  for host in "${HOSTS[@]}"; do
+    if ! is_listed "${host}" "${survivors}" && ! is_listed "${API_URL_OF["${host}"]}" "${listening}"; then
+      echo "${host}"
+    fi
+  done
+}

@@ -1,0 +1,69 @@
+# The recovery host cannot see another host's disk. So a host that has lost instances gets none back until it has
+# recorded, under plan-recovery/cleared/, that their data is out of the way. Each removal deletes that record.
+
+list_cleared_hosts() { read_etcd get --prefix --keys-only plan-recovery/cleared/ | sed -n 's|.*/||p'; }
+
+record_cleared_host() {
+  local host="$1"
+  # Change: etcdctl put plan-recovery/cleared/${host}
+  run etcdctl_timed put "plan-recovery/cleared/${host}" <<<yes
+}
+
+forget_cleared_hosts() {
+  local hosts="$1"
+  local host
+  # Change: etcdctl del plan-recovery/cleared/<host>
+  for host in ${hosts//,/ }; do run etcdctl_timed del "plan-recovery/cleared/${host}"; done
+}
+
+# Prints the databases that are waiting to put an instance on this host again, unless it has been cleared.
+list_databases_to_clear() {
+  local keys
+  keys=$(read_etcd get --prefix --keys-only plan-recovery/) || return
+  if [[ "${keys}" != *plan-recovery/removed/* ]] || is_listed "plan-recovery/cleared/${HOST}" "${keys}"; then return 0; fi
+  { get_keys_below plan-recovery/removed/ && get_keys_below plan-recovery/restore/; } | jq -nr --arg host "${HOST}" '
+    input as $removed | input as $restored
+    | ($removed | map_values(.hosts[$host])) + ($restored | map_values(.request.spec))
+    | to_entries[] | select(.value | IN(.nodes[]?.host_ids[]; $host) and (.is_rebuilt | not)).key'
+}
+
+# The recovery host needs no record, because the re-add script looks at its disk.
+list_clearing_work() {
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then list_dropped_directories; else list_databases_to_clear; fi
+}
+
+must_clear_host() {
+  local work
+  work=$(list_clearing_work) || exit 75
+  [[ -n "${work}" ]]
+}
+
+# A removal is recorded before it is sent, so only the current spec tells whether an instance was really dropped.
+list_dropped_directories() {
+  local databases database directories spec
+  databases=$(list_databases_to_clear) || return
+  for database in ${databases}; do
+    directories=$(list_instance_directories)
+    spec=$(get_stored_value "/database_specs/${database}") || die_unreadable "${database}"
+    jq_list_dropped_directories -r --arg host "${HOST}" --arg id "${database}" --arg directories "${directories}" \
+      <<<"${spec:-null}" || return
+  done
+}
+
+announce_dropped_instances() {
+  local directories
+  if ! must_clear_host; then return 0; fi
+  directories=$(list_dropped_directories)
+  announce_old_instances "${directories}"
+  announce_consequence "${HOST}" 'is recorded as ready for new copies of its dropped instances, which is a later step'
+}
+
+clear_dropped_instances() {
+  local directories RECOVERY_ID RUN_DIR
+  RECOVERY_ID=$(read_etcd get --print-value-only plan-recovery)
+  RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
+  directories=$(list_dropped_directories)
+  if [[ -n "${directories}" ]]; then run mkdir -p -- "${RUN_DIR}"; fi
+  set_instances_aside "${directories}"
+  record_cleared_host "${HOST}"
+}

@@ -1,0 +1,21 @@
+# Reads a database and the plan of its removal. Prints its `consequences` as lines of SUBJECT OUTCOME, and the nodes and
+# replicas that are `dropped`. After an unfinished update, only the list of instances still has them.
+def names: unique | join(", ");
+
+input as {$id, $spec, $instances} | input as $plan
+| [($spec.nodes[] | {name, host: .host_ids[]}), ($instances[]? | {name: .node_name, host: .host_id})]
+| group_by(.name) | map(.[0].name as $name
+  | [$plan.request.spec.nodes[] | select(.name == $name).host_ids[]] as $kept
+  | {$name, $kept, lost: (map(.host) - $kept)})
+| {dropped: map(select(.lost != [])
+    | (if .kept == [] then "" else "the instance of " end) + "\($id)/\(.name) on \(.lost | unique | join(" and "))"),
+  consequences: [(.[] | "\($id)/\(.name) " +
+      if .name == $plan.rebuilt then "is made read-only, dumped to a file, and DROPPED on \(.lost | names)"
+      elif .kept == [] then "is DROPPED, with any rows that have not left \(.lost | names)"
+      elif .lost != [] then "loses its instance on \(.lost | names), and goes on with \(.kept | names)"
+      else "keeps running on \(.kept | names)" end),
+    ($spec.services[]? | (.host_ids - (.host_ids - $plan.hosts) | select(. != [])) as $lost
+      | "\($id) loses service \(.service_id) on \($lost | names)"),
+    ($plan.actions[] | select($plan.survivors[1]).action
+      | if . == "repair" then "\($id) first gets its rows repaired, if a surviving node has missed commits"
+        elif . == "accept" then "\($id) keeps any differences between its surviving nodes" else empty end)]}

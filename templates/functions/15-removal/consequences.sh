@@ -1,0 +1,85 @@
+# What a removal costs. The first removal script takes every lost host out of the databases, so it names them all.
+
+announce_lost_hosts() {
+  local subject="$1" lost_hosts="$2"
+  local host fate hosts=''
+  for host in ${lost_hosts//,/ }; do
+    if [[ "${host}" != "${subject}" ]] && ! is_registered "${host}"; then continue; fi
+    fate='a new machine can take its name'
+    if is_listed "${host}" "${OPTIONS[--retire]:-}"; then fate='no machine will replace it'; fi
+    announce_consequence "${host}" "is given up for good, and ${fate}"
+    if is_registered "${host}"; then hosts+="${hosts:+,}${host}"; fi
+  done
+  if [[ -z "${hosts}" ]]; then return 0; fi
+  add_to_summary "Hosts to remove: ${hosts}"
+  add_irreversible "giving up ${hosts//,/, }"
+}
+
+announce_removals() {
+  local database consequences nodes
+  local -a dropped=()
+  for database in "${DELETIONS[@]}"; do
+    if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
+      announce_consequence "${database}" 'has no node left, and is DELETED, so that it can be restored from its backups'
+    else
+      announce_consequence "${database}" 'has no node left, and is DELETED'
+    fi
+  done
+  for database in "${REMOVALS[@]}"; do
+    consequences=$(assess_removal "${database}" '.consequences[]')
+    announce_consequences "${consequences}"
+    announce_cancellation "${database}"
+    nodes=$(assess_removal "${database}" '.dropped[]')
+    if [[ -n "${nodes}" ]]; then mapfile -t -O "${#dropped[@]}" dropped <<<"${nodes}"; fi
+  done
+  if ((${#DELETIONS[@]} > 0)); then add_irreversible "deleting $(abridge_list "${DELETIONS[@]}" || true)"; fi
+  if ((${#dropped[@]} > 0)); then add_irreversible "dropping $(abridge_list "${dropped[@]}" || true)"; fi
+}
+
+# Prints a part of jq_assess_removal.
+assess_removal() {
+  local database="$1" filter="$2"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq_assess_removal -nc "${directory}"/{database,removal-plan}.json | jq -r "${filter}"
+}
+
+# A host's Control Plane is down while its machine is up if a gate keeps it so. That machine may have the disk.
+report_signs_of_life() {
+  local hosts="$1"
+  local signs host sign
+  signs=$(
+    for host in ${hosts//,/ }; do
+      if is_registered "${host}"; then echo "${host} $(find_sign_of_life "${host}")" & fi
+    done
+    wait
+  )
+  while read -r host sign; do
+    if [[ -z "${sign}" ]]; then continue; fi
+    warn "${host} is NOT OFF: ${sign}. If it has its disk, run bash recover.sh there instead of removing it"
+    announce_consequence "${host}" "is NOT OFF: ${sign}"
+  done <<<"${signs}"
+}
+
+find_sign_of_life() {
+  local host="$1"
+  local address url
+  if has_ready_node "${host}"; then
+    echo 'its old node is ready in the Swarm'
+    return
+  fi
+  for address in ${ADDRESSES_OF["${host}"]:-} ${FORMER_ADDRESS_OF["${host}"]:-}; do
+    url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
+    if is_machine_answering "${url}"; then
+      echo "a machine answers at ${address}, either the old one or its replacement"
+      return
+    fi
+  done
+}
+
+# Comparing rows and updating databases take minutes, in which a machine can boot.
+require_hosts_still_down() {
+  local hosts="$1"
+  require_hosts_down "${hosts}"
+  if is_held_to_confirmation; then report_signs_of_life "${hosts}"; fi
+}

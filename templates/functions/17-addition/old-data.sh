@@ -1,0 +1,47 @@
+# The Control Plane starts an instance on whatever is in its directory, instead of copying it.
+
+require_cleared_hosts() {
+  local database="$1" hosts="$2"
+  local cleared host
+  cleared=$(list_cleared_hosts)
+  if is_listed "${HOST}" "${hosts}" && ! must_clear_host; then cleared+=" ${HOST}"; fi
+  for host in ${hosts}; do
+    if is_listed "${host}" "${cleared}"; then continue; fi
+    die 78 "${host} may still have the data of a dropped instance of database ${database}, on which the new one would start" \
+      "on ${host}, run bash recover.sh, which sets that data aside. Then continue here"
+  done
+}
+
+# Checks the hosts that get an instance from the next action. The Control Plane has deleted the data of a rebuilt node
+# itself, and an update that an earlier run has sent can only be waited for.
+require_no_old_data() {
+  local database="$1"
+  local directory hosts kind resumed
+  directory=$(get_database_directory "${database}")
+  hosts=$(jq -nr 'input.hosts as $recorded | input.actions[0].hosts[]? | . as $host
+    | select($recorded[$host] | IN(.nodes[]?.host_ids[]; $host) and (.is_rebuilt | not))' \
+    "${directory}"/{record,addition-plan}.json)
+  if [[ -z "${hosts}" ]]; then return 0; fi
+  kind=$(read_plan "${database}" '.actions[0].kind')
+  save_request "${database}" "${kind}"
+  resumed=$(find_update_to_resume "${database}" "${kind}")
+  if [[ -z "${resumed}" ]]; then require_cleared_hosts "${database}" "${hosts}"; fi
+}
+
+# An earlier release may have begun such a copy, which never finishes. Its Postgres is older than its instance, by more
+# than the clocks can differ.
+cancel_copy_on_old_data() {
+  local path="$1" database="$2"
+  local copies node host initialized created
+  copies=$(jq -nr 'input as $copies | input as {$instances} | $copies[] | select(.initialized_at) as $copy
+    | [$instances[]? | select(.node_name == $copy.node)] | min_by(.created_at) | values
+    | "\(.node_name) \(.host_id) \($copy.initialized_at) \(.created_at)"' "${SCRATCH}"/{copies,database}.json)
+  while read -r node host initialized created && [[ -n "${node}" ]]; do
+    created=$(date -d "${created}" +%s) || continue
+    if ((initialized > created - 60)); then continue; fi
+    forget_cleared_hosts "${host}"
+    cancel_task "${database}" "${path##*/}"
+    die 1 "node ${node} of database ${database} has started on its old data on ${host}, so its copy cannot finish" \
+      'if you need rows that only the old node had, dump them now (see Closed nodes in replacing-hosts.md). Then run this script again, which deletes that data and copies the node'
+  done <<<"${copies}"
+}

@@ -1,0 +1,218 @@
+#!/usr/bin/env bats
+# An operator who declines, stops or changes their mind, while lost hosts come and go.
+load ../scripts/case
+
+# answer HOST LINE... runs recover.sh there without options.
+answer() {
+  type_on "$1" "${bundle}/recover.sh" "${@:2}"
+}
+
+list_placed_hosts() {
+  jq -r '[.spec.nodes[].host_ids[]] | join(" ")' "${WORLD}/state/database/app.json"
+}
+
+compile_with_client() {
+  compile_variant with-client "${three}" '.hosts += [{id: "host-4", addresses: ["192.168.104.4"], mode: "client", state: "alive"}]'
+}
+
+# world_with_replica BUNDLE PRIMARY_HOST REPLICA_HOST
+world_with_replica() {
+  WORLD_INTACT=yes build_world "$1"
+  in_world add_replica "$2" "$3"
+  in_world write_to_clusters
+  in_world cause_incident
+  in_world start_instances
+  pass_time 1
+}
+
+@test "the first screen names the data and every node, and the dry run behind it changes nothing" {
+  world_with_replica "${three}" host-2 host-1
+  fingerprint >"${WORLD}/tmp/before"
+  answer host-1 return replace host-2 host-3 no no
+  assert_ended 3
+  assert_line --regexp "etcd +is restored from this host's own data, at revision 43"
+  assert_line --regexp 'etcd +age of that data: 0 h 2 min'
+  assert_line --regexp 'app/n1 +gets a primary on host-1 if .* only host-2 has'
+  assert_line --regexp 'app/n[23] +is down with host-3. It is not dropped yet'
+  assert_line --regexp 'Swarm +also restarts the containers of any worker'
+  assert_line --regexp 'Cannot be undone: every container on host-1 restarts; .*promoting a replica'
+  refute_output --partial 'docker swarm init'
+  assert_unchanged "${WORLD}/tmp/before"
+
+  answer host-1 return return host-2 host-3 '' no
+  assert_line --partial 'bash recover.sh --fenced host-2,host-3 --hold-promotions'
+  assert_line --regexp 'app/n1 +is read-only until it can be compared with host-2'
+  refute_output --partial 'promoting a replica'
+
+  fault 'etcdutl snapshot restore *' fail '1 no space left on device'
+  answer host-1 return return host-2 host-3 no no
+  assert_ended 3
+  assert_line --regexp 'databases +are not known until etcd is back'
+}
+
+@test "removing two hosts is one decision, which only their names confirm" {
+  world_after "${start}"
+  answer host-1 replace retire yes host-2
+  assert_ended 3
+  assert_line --regexp 'app/n1 +keeps running on host-1'
+  assert_line --regexp 'app/n3 +is DROPPED'
+  assert_line --partial 'Cannot be undone: giving up host-2, host-3; dropping app/n2 on host-2, app/n3 on host-3.'
+  refute_output --partial 'NOT OFF'
+  assert_equal "$(list_placed_hosts)" 'host-1 host-2 host-3'
+
+  answer host-1 replace retire 'host-3, host-2' no
+  assert_equal "$(grep -c 'Remove host.*? Type' <<<"${output}")" 1
+  assert_line --partial 'Done: removed host-2, removed host-3'
+  assert_line --partial 'Dropped: app/n2 on host-2, app/n3 on host-3'
+}
+
+@test "a machine that boots after the confirmation is not removed without another" {
+  world_after "${reattach}"
+  fault 'mkdir -p -- *specs.new' run 'switched_on host-3; tick 20' 1
+  answer host-1 replace host-3 no
+  assert_ended 3
+  assert_output --regexp 'changed since you confirmed.*What happens.*host-3 +is NOT OFF: its old node is ready'
+  assert_equal "$(list_placed_hosts)" 'host-1 host-2 host-3'
+}
+
+@test "a running machine is reported on systemd with quorum too, and an unattended removal goes on" {
+  compile_variant plain-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
+  WORLD_INTACT=yes build_world plain-systemd
+  in_world stop_unit host-3
+  applied plain-systemd/if-needed/02-remove-host-3-on-host-1.sh --quorum-intact
+  assert_output --partial 'WARNING: host-3 is NOT OFF: a machine answers at 192.168.104.3'
+}
+
+@test "a host that is reattached after its node was dropped sets that data aside" {
+  world_after "${start}"
+  applied "${remove}" --also host-3
+  mkdir "$(data_path host-3 instances/app-n3-n1-other)"
+  answer host-3 yes
+  assert_line --regexp 'app-n3-host3 +has been dropped'
+  assert [ -d "$(data_path host-3 instances)"/.before-*/app-n3-host3 ]
+  assert [ -d "$(data_path host-3 instances/app-n3-n1-other)" ]
+  recovered host-1 'Log in to host-2'
+  assert_equal "$(list_placed_hosts)" 'host-1 host-3'
+}
+
+@test "a host that comes back without any script gets no node until its old data is out of the way" {
+  compile_with_client
+  WORLD_INTACT=yes build_world with-client
+  lose_hosts host-3 host-4
+  applied with-client/if-needed/02-remove-host-3-on-host-1.sh --quorum-intact --also host-4
+  switch_on host-4
+  refused_with 78 'host-4 may still have the data of a dropped instance' with-client/if-needed/re-add-host-4-on-host-1.sh
+  assert_fix 'on host-4, run bash recover.sh'
+  recovered host-4 'Log in to'
+  applied with-client/if-needed/re-add-host-4-on-host-1.sh --no-verification
+  assert_equal "$(list_placed_hosts)" 'host-1 host-2 host-4'
+}
+
+@test "a removal waits for a client host that is still restarting" {
+  compile_with_client
+  WORLD_INTACT=yes build_world with-client
+  lose_hosts host-3 host-4
+  set_state swarm-delay 20
+  in_world switched_on host-4
+  allowed with-client/if-needed/02-remove-host-3-on-host-1.sh --quorum-intact
+  assert_output --partial 'Waiting for the client hosts'
+}
+
+@test "an instance keeps its data if its removal was recorded, but never sent" {
+  world_after "${start}"
+  killed_at 'curl *remove_host*' "${remove}" --also host-3
+  mkdir "$(data_path host-3 instances/app-n3-host3)"
+  recovered host-3 'Log in to'
+  assert [ -d "$(data_path host-3 instances/app-n3-host3)" ]
+}
+
+@test "a backup does not replace newer data without showing both" {
+  WORLD_INTACT=yes build_world "${three}"
+  applied "${three}/before/snapshot-on-host-1.sh"
+  cp -- "$(here plan-recovery/snapshots)"/*.tar "${WORLD}/disk/host-1/root/backup.tar"
+  lose_hosts host-2 host-3
+  stop_container host-1
+  sed -i 's/^revision=.*/revision=9000/' "$(here etcd/member/snap/db)"
+  type_on host-1 "${bundle}/recover.sh --from /root/backup.tar ${fenced[*]}" no
+  assert_line --regexp 'etcd +is restored from /root/backup.tar, at revision 4321'
+  assert_line --regexp 'host-1 +has NEWER data of its own, at revision 9000'
+  assert_line --regexp 'app/n1 +keeps its primary on host-1'
+  allowed "${prepare}" --from /root/backup.tar
+  assert_line --regexp 'WARNING: .* newer data .revision 9000'
+}
+
+@test "a new machine that was initialized is told how to set its empty cluster aside" {
+  local command
+  WORLD_INTACT=yes build_world "${three}"
+  applied "${three}/before/snapshot-on-host-1.sh"
+  cp -- "$(here plan-recovery/snapshots)"/*.tar "${WORLD}/disk/host-1/root/backup.tar"
+  lose_hosts host-2 host-3
+  stop_container host-1
+  cp -- "${WORLD_SUITE}/ca/stranger.crt" "$(here certificates/ca.crt)"
+  refused_with 78 'belong to different clusters' "${prepare}" --from /root/backup.tar
+  command=$(sed -n 's/.*set it aside, as root: //p' <<<"${output}")
+  on_machine host-1 -c "${command}"
+  allowed "${prepare}" --from /root/backup.tar
+}
+
+@test "a recovery that is continued keeps the surviving primary" {
+  world_with_replica "${three}" host-1 host-2
+  killed_at 'docker service scale*' "${prepare}" "${fenced[@]}"
+  settle
+  applied "${prepare}" "${fenced[@]}"
+  applied "${restore}"
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  refute_output --partial 'Holding'
+  pass_time 60
+  assert_equal "$(get_state primary)" app-n1-host1
+}
+
+# bats test_tags=exhaustive
+@test "a recovery that is continued does not take a survivor that it has stopped for a lost one" {
+  compile_seven
+  world_with_replica seven host-2 host-1
+  applied seven/01-prepare-on-host-1.sh --fenced host-4,host-5,host-6,host-7
+  recovered host-1 'Log in to host-2' --fenced host-4,host-5,host-6,host-7
+  refute_output --partial 'Holding'
+}
+
+@test "--hold-promotions counts until phase 4, and outlasts an interruption" {
+  world_with_replica "${three}" host-1 host-2
+  applied "${prepare}" "${fenced[@]}"
+  applied "${restore}"
+  applied "${rewrite}"
+  applied "${prepare}" "${fenced[@]}" --hold-promotions
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  assert_output --partial 'Holding app:n1'
+}
+
+@test "every node is held once the old cluster has been seen with a leader" {
+  world_with_replica "${three}" host-1 host-2
+  applied "${prepare}" "${fenced[@]}"
+  set_control_plane host-2 intact
+  run_script "${restore}"
+  assert [ -e "$(run_dir host-1)/current" ]
+  fails 78 'host-2 has a leader' "${restore}"
+  switch_off host-2
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  assert_output --partial 'Holding app:n1'
+}
+
+@test "a Swarm that loses its leader again is revived before any removal" {
+  world_before "${reattach}"
+  switch_off host-2
+  refused_with 75 'the Swarm has lost its quorum again' "${remove}" --also host-3
+  recover host-3 --yes --also host-2
+  assert_fix 'run bash recover.sh on host-1, to revive the Swarm'
+  assert_line --partial 'If this step keeps failing: '
+  answer host-1 replace return yes
+  assert_line --partial 'Cannot be undone: every container on host-1 restarts.'
+  assert_line --partial 'Done: revived the Swarm'
+  recovered host-3 'Log in to host-1' --also host-2
+}
+
+@test "many databases share the rows of a screen" {
+  run jq -Rnr --argjson all false -f "${TEST_HOME}/../templates/functions/20-interview/format-consequences.jq" \
+    < <(for n in {1..50}; do printf '%s\n' "db${n}/n1 keeps running" "db${n}/n2 is DROPPED"; done)
+  assert_output $'  db1/n1, db2/n1 and 48 more  keeps running\n  db1/n2, db2/n2 and 48 more  is DROPPED'
+}
