@@ -61,11 +61,11 @@ function powerOff(hosts: string): void {
   for (const host of hosts.split(/[, ]/u)) changeWorld(`switched_off ${host}`);
 }
 
-function fateOf({ notes }: Context, host: string) {
+function fateOf({ notes }: Pick<Context, 'notes'>, host: string) {
   return notes.scenario.hosts.find(({ id }) => id === host)?.fate;
 }
 
-function hasLostDisk(situation: Context, host: string): boolean {
+export function hasLostDisk(situation: Pick<Context, 'notes'>, host: string): boolean {
   const { scenario, recoveryHost } = situation.notes;
   const wasRolledBack = host === scenario.firstHost && host !== recoveryHost;
   const isNew =
@@ -85,6 +85,9 @@ function removeHosts(situation: Context, hosts: readonly string[], flag = '--rep
 /** Goes to a host or, if it no longer exists, takes the alternative that the script must have offered. */
 function goTo(situation: Context, host: string, printed = recoverOn(host)): Step {
   if (fateOf(situation, host) !== 'gone') return printed;
+  // On a terminal, the alternative is an answer.
+  if (situation.output.includes(`If ${host} will not return after all`))
+    return recoverOn(situation.notes.recoveryHost);
   const [, flag, hosts] =
     [...situation.output.matchAll(/(--replace|--retire) ([\w,-]+)/gu)].findLast(
       ([, , named = '']) => named.split(',').includes(host),
@@ -253,6 +256,11 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
       if (!situation.notes.scenario.hosts.some(isManager)) typeCommand(situation, typed);
       return waitAndRetry();
     },
+  ],
+  [
+    /If docker node ls fails on (\S+), first run bash recover\.sh/u,
+    ({ step }, host) =>
+      readHost(host, 'swarm') === 'manager' ? waitAndRetry() : [recoverOn(host), step],
   ],
   [/Fix: .*run (?:this script|recover\.sh) again/iu, waitAndRetry],
 ];

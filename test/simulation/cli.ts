@@ -19,13 +19,14 @@ import { bundlesDirectory } from './world.ts';
 /** What CI runs: a quorum that returns, one that is kept on systemd, a stale backup, and a new machine. */
 const defaultSeeds = ['19', '27', '16', '210'];
 
-function parseSeeds(range: string): readonly number[] {
-  const [, first, last = first] = /^(\d+)(?:-(\d+))?$/u.exec(range) ?? [];
+/** An `h` in front chooses the hesitant operator. */
+function parseSeeds(range: string): readonly string[] {
+  const [, prefix, first, last = first] = /^(h?)(\d+)(?:-(\d+))?$/u.exec(range) ?? [];
   if (first === undefined || Number(last) < Number(first))
     throw new Error(`not a seed or a range: ${range}`);
   return Array.from(
     { length: Number(last) - Number(first) + 1 },
-    (_, index) => Number(first) + index,
+    (_, index) => `${prefix}${Number(first) + index}`,
   );
 }
 
@@ -54,8 +55,8 @@ function readProcessorSeconds(): number {
   return fields.reduce((sum, ticks) => sum + Number(ticks) / 100, 0);
 }
 
-async function runSeed(seed: number, directory: string): Promise<boolean> {
-  const scenario = createScenario(seed);
+async function runSeed(seed: string, directory: string): Promise<boolean> {
+  const scenario = createScenario(Number(seed.replace('h', '')), seed.startsWith('h'));
   const transcript = [JSON.stringify(scenario)];
   const started = readProcessorSeconds();
   let isClean = true;

@@ -13,6 +13,10 @@ inject() {
   printf '%s %s before: %s\n' "${kind}" "${target}" "$(<"${WORLD}/interrupted-call")" >>"${WORLD}/injected"
   case "${kind}" in
     failed-task) put failing-job yes ;;
+    interrupt)
+      kill -INT -1
+      exit 130
+      ;;
     reboot) rebooted "${target}" ;;
     stall) stall_member "${target}" "${seconds}" ;;
     return)

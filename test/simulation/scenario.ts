@@ -15,6 +15,7 @@ interface Host {
 interface Fault {
   readonly kind:
     | 'kill'
+    | 'interrupt'
     | 'pause'
     | 'undo'
     | 'power-cut'
@@ -44,6 +45,8 @@ interface Replica {
 
 export interface Scenario {
   readonly seed: number;
+  /** Whether the operator answers on a terminal, and hesitates, instead of adding --yes. */
+  readonly isHesitant: boolean;
   readonly orchestrator: 'swarm' | 'systemd';
   readonly hosts: readonly Host[];
   /** The host on which the operator begins, and what the incident did to it. */
@@ -67,15 +70,16 @@ export interface Scenario {
   readonly faults: readonly Fault[];
 }
 
-/** Each choice depends only on the seed and its own name, so adding one leaves the others as they are. */
 /** Some are prefixes of others, to catch matching by substring. */
 const serverIds = ['host-1', 'host-10', 'host-2', 'a-host-1', 'host-21', 'host-3', 'host-4'];
 
-export function createScenario(seed: number): Scenario {
+export function createScenario(seed: number, isHesitant: boolean): Scenario {
   const random = createRandom(seed);
   const { pick, chance } = random;
   const orchestrator = chance('systemd', 35) ? 'systemd' : 'swarm';
-  const servers = serverIds.slice(0, pick('servers', [2, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 7]));
+  // The hesitant operator runs each script several times, so that large clusters would take too long.
+  const sizes = [2, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 7];
+  const servers = serverIds.slice(0, pick('servers', isHesitant ? sizes.slice(0, 9) : sizes));
   const firstHost = pick('first host', servers);
   const condition = chooseCondition(random, servers);
   const hosts = moveHosts(
@@ -86,8 +90,10 @@ export function createScenario(seed: number): Scenario {
   );
   const hasDatabase = chance('database', 50);
   const keepsQuorum = condition === 'quorum kept';
+  const faults = createFaults(random, hosts, firstHost, keepsQuorum);
   return {
     seed,
+    isHesitant,
     orchestrator,
     hosts,
     firstHost,
@@ -106,8 +112,15 @@ export function createScenario(seed: number): Scenario {
       'key-root': pick('key root', ['', '', 'pgedge']),
       'utc-offset': orchestrator === 'systemd' ? pick('zone', ['Z', '+05:30', '-08:00']) : 'Z',
     },
-    faults: createFaults(random, hosts, firstHost, keepsQuorum),
+    faults: isHesitant ? faults.slice(-2).map(toHesitation) : faults,
   };
+}
+
+/** The hesitant operator presses Ctrl-C where another seed's machine would fail. */
+function toHesitation(fault: Fault): Fault {
+  return ['undo', 'return', 'failed-task'].includes(fault.kind)
+    ? fault
+    : { ...fault, kind: 'interrupt' };
 }
 
 function chooseCondition(

@@ -12,6 +12,7 @@ import {
 } from '../operator/operator.ts';
 import { getClosingLine } from '../operator/rules.ts';
 import { listRules, type Notes } from './advice.ts';
+import { createHesitantOperator } from './hesitation.ts';
 import { locateScript, offsiteBackup, stageIncident } from './incident.ts';
 import {
   checkFinished,
@@ -41,24 +42,35 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
   const ledger = openLedger(scenario);
   let outcomes: string[] = [];
   let faults: readonly string[] = [];
-  let last = recoverOn(firstHost, getFirstOptions(scenario));
+  const person = scenario.isHesitant ? createHesitantOperator(notes) : undefined;
+  let last = recoverOn(firstHost, person === undefined ? getFirstOptions(scenario) : '');
 
-  function type(step: Step): Result {
+  async function type(step: Step, isAstray = false): Promise<Result> {
     const commandLine = formatCommand(notes, step);
-    const result = runOnHost(step.host, commandLine);
+    const result =
+      person !== undefined && step.script === 'recover.sh' && !step.options.includes('--json')
+        ? await person.converse(step.host, commandLine, isAstray)
+        : runOnHost(step.host, commandLine);
     print(`\n${step.host}# ${commandLine}\n${result.output}(exit status ${result.status})`);
     return result;
   }
 
-  function run(step: Step): Result {
+  async function run(step: Step): Promise<Result> {
+    const detour = person?.goAstray(step);
+    if (detour !== undefined) await runAndCheck(detour, true);
     last = step;
     notes.recoveryHost = getOption(step, '--recovery-host') ?? notes.recoveryHost;
+    return runAndCheck(step, false);
+  }
+
+  async function runAndCheck(step: Step, isAstray: boolean): Promise<Result> {
     const commandLine = formatCommand(notes, step);
     changeWorld(`visit ${step.host}; tick 15; write_to_clusters`);
     const wasStalled = listWorld('pending').some((event) => event.startsWith('resume@'));
-    const result = type(step);
+    const result = await type(step, isAstray);
     faults = drainLines('injected');
-    for (const fault of faults) print(`FAULT ${fault}`);
+    const disturbances = [...(person?.drainHesitations() ?? []), ...faults];
+    for (const fault of disturbances) print(`FAULT ${fault}`);
 
     checkViolations(faults.length > 0);
     checkSecrets(result);
@@ -69,7 +81,7 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
     for (const write of findReportedLosses(commandLine, result)) reportedLosses.add(write);
 
     const outcome = `${step.host} ${commandLine}: ${/^ERROR: .*/mu.exec(result.output)?.[0] ?? getClosingLine(result.output)}`;
-    outcomes = faults.length > 0 || wasStalled ? [] : [...outcomes, outcome];
+    outcomes = disturbances.length > 0 || wasStalled ? [] : [...outcomes, outcome];
     if (
       outcomes.filter((other) => other === outcome).length >= repeatLimit ||
       outcomes.length > 60
@@ -86,7 +98,7 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
     return detour.length > 0 ? detour : undefined;
   };
   // `run` finds a circle, and knows that a fault interrupts one.
-  const rules = [takeDetour, ...listRules(notes)];
+  const rules = [...(person === undefined ? [] : [person.resume]), takeDetour, ...listRules(notes)];
   const ending = await operate({ run, rules, maxCommands: Infinity }, last);
 
   changeWorld('settle_events');
@@ -112,7 +124,10 @@ function formatCommand({ scenario, recoveryHost, moved }: Notes, step: Step): st
     host !== recoveryHost && moved !== undefined && !step.options.includes('--moved');
   const { options } = lacksMoves ? setOption(step, '--moved', moved) : step;
   const path = locateScript(scenario, recoveryHost, script);
-  return ['bash', path, script === 'recover.sh' ? '--yes' : '--apply', ...options].join(' ');
+  const unattended = scenario.isHesitant ? [] : ['--yes'];
+  return ['bash', path, ...(script === 'recover.sh' ? unattended : ['--apply']), ...options].join(
+    ' ',
+  );
 }
 
 /** Every script's header says to run it again if it was interrupted. */

@@ -1,6 +1,7 @@
 // Access to the fake world of test/scripts/world, which run.sh has set up.
 
-import { spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
@@ -83,11 +84,60 @@ export function runOnHost(host: string, command: string): Result {
     },
   );
   if (status === null) throw new Error(`"${command}" did not exit on ${host}`);
+  return collectResult(host, status, stdout);
+}
+
+/** Is shown the output since the last answer, and returns what to type if it ends with a question. */
+export type Reply = (screen: string) => string | undefined;
+
+/** Like {@link runOnHost}, on a terminal. The output includes the answers, except for tokens. */
+export async function runOnTerminal(host: string, command: string, reply: Reply): Promise<Result> {
+  writeFileSync(join(root, 'journal'), '');
+  const line = `exec ${join(suite, 'world/enter')} ${command}`;
+  const child = spawn(
+    'script',
+    ['--quiet', '--return', '--echo=never', '--command', line, '/dev/null'],
+    {
+      stdio: ['pipe', 'pipe', 'ignore'],
+      env: { ...process.env, WORLD_HOST: host, SHELL: '/bin/bash' },
+      timeout: 10 * 60_000,
+      killSignal: 'SIGKILL',
+    },
+  );
+  const closed = once(child, 'close');
+  let [output, screen] = ['', ''];
+  try {
+    for await (const text of child.stdout.setEncoding('utf8')) {
+      screen += String(text).replaceAll('\r', '');
+      const answer = reply(omitTimes(screen));
+      if (answer === undefined) continue;
+      output += `${screen}${answer.replace(/SWMTKN.*/u, '').replace(controlC, '^C')}\n`;
+      screen = '';
+      child.stdin.write(answer === controlC ? answer : `${answer}\n`);
+    }
+  } catch (error) {
+    child.kill('SIGKILL');
+    throw error;
+  }
+  const [status] = await closed;
+  if (status === null) throw new Error(`"${command}" did not exit on ${host}: ${screen}`);
+  return collectResult(host, status, output + screen);
+}
+
+export const controlC = '\u0003';
+
+const omitTimes = (output: string): string => output.replace(/^\d\d:\d\d:\d\d {2}/gmu, '');
+
+function collectResult(host: string, status: number, output: string): Result {
   for (const directory of [memory, join(root, 'processes')]) emptyDirectory(directory);
-  const calls = readWorld('journal')
+  return { status, output: omitTimes(output), calls: readCalls(host) };
+}
+
+/** The faked calls of the latest command so far. */
+export function readCalls(host: string): Result['calls'] {
+  return readWorld('journal')
     .split('\0\x1e\0')
     .map((entry) => entry.split('\0'))
     .filter(([, caller]) => caller === host)
     .map(([mark, , ...words]) => ({ isChange: mark === 'M', command: words.join(' ') }));
-  return { status, output: stdout.replace(/^\d\d:\d\d:\d\d {2}/gmu, ''), calls };
 }
