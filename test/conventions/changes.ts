@@ -39,6 +39,7 @@ const wrappers =
 /** Commands that look like changes but are none, as `FUNCTION: COMMAND`. */
 const harmless = [
   /^(step|poll_until|retry_once|start_job|clean_up): \$/u, // the function is judged where it is named
+  /^assess_consequences: describe_consequences$/u, // it is judged in the scripts that have one
   /^log: > \$\{LOG_FILE/u,
   /^require_etcd_tools: \$\{name\} \$\{argument\}$/u, // prints the version
   /^get_tool_version: \$@$/u, // prints the version
@@ -127,13 +128,18 @@ export function isReadOnly(words: readonly string[]): boolean {
 const subcommand =
   /^(docker|etcd|etcdctl|etcdutl|systemctl|ss)(?:_within \S+|_[a-z]+)?((?: [a-z][a-z-]*){0,2})(?= |$)/u;
 
+function isOnlyForExempt(name: string, functions: Calls): boolean {
+  const isCalledBy = (caller: string) => functions.get(caller)?.some(({ words }) => words.includes(name));
+  return [...exempt].some(isCalledBy) && [...functions.keys()].filter(isCalledBy).every((caller) => exempt.has(caller));
+}
+
 /** Finds the commands of a script that are missing from its list of changes, whether or not a test runs them. */
 export function findUnlistedCommands(
   functions: Calls,
   listed: readonly Change[],
 ): readonly string[] {
   return [...functions]
-    .filter(([caller]) => !wrappers.test(caller))
+    .filter(([caller]) => !wrappers.test(caller) && !isOnlyForExempt(caller, functions))
     .flatMap(([caller, calls]) =>
       calls.map(({ words }) => ({ caller, words: unwrap(words.map(unquote)) })),
     )

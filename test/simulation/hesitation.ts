@@ -8,7 +8,7 @@ import { hasLostDisk, type Notes } from './advice.ts';
 import { watchConsent } from './consent.ts';
 import { changeWorld, controlC, type Result, readHost, readWorld, runOnTerminal } from './world.ts';
 
-const maxHesitations = 6;
+const maxHesitations = 4;
 
 export function createHesitantOperator(notes: Notes) {
   const { seed, hosts, replica, condition } = notes.scenario;

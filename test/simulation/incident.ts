@@ -3,6 +3,7 @@
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { serializePlan } from '../../compiler/bundle/bundle.ts';
+import { memoize } from '../../compiler/emit/memoize.ts';
 import { emitRecover, emitTopLevelRecover } from '../../compiler/emit/scripts/recover.ts';
 import { createScriptEmitter } from '../../compiler/emit/scripts/script.ts';
 import { loadTemplates, type Templates } from '../../compiler/emit/templates.ts';
@@ -24,30 +25,35 @@ export const offsiteBackup = join(bundlesDirectory, 'backup.tar');
 export function locateScript(scenario: Scenario, recoveryHost: string, script: string): string {
   const directory = join(bundlesDirectory, recoveryHost);
   const top = scenario.declaresFates ? directory : bundlesDirectory;
-  if (!existsSync(directory)) compileBundle(createInventory(scenario, recoveryHost), top);
+  if (!existsSync(directory)) writeBundle(scenario, recoveryHost, top);
   return join(existsSync(join(top, script)) ? top : directory, script);
 }
 
 /** Leaves out the documents and the checksums, which would take a third of a seed's time. */
-function compileBundle(inventory: object, directory: string): void {
-  const text = JSON.stringify(inventory);
+function compileBundle(text: string) {
   const parsed = parseInventory(text, 'inventory.json');
   if (!parsed.ok) throw new Error(parsed.diagnostics.map(({ what }) => what).join('; '));
-  for (const plan of buildPlans(parsed.inventory)) {
+  return buildPlans(parsed.inventory).flatMap((plan) => {
     const isAlone = plan.quorum.verdict === 'lost';
-    const files = [
+    return [
       { path: 'plan.json', text: serializePlan(plan) },
       { path: 'inventory.json', text },
       emitRecover(plan, templates),
       ...emitTriage(plan, templates),
       ...plan.scripts.map(createScriptEmitter(plan, templates)),
       ...(isAlone ? [] : [{ ...emitTopLevelRecover(plan, templates), path: '../recover.sh' }]),
-    ];
-    for (const file of files) {
-      const path = join(directory, isAlone ? '' : plan.recovery.host, file.path);
-      mkdirSync(dirname(path), { recursive: true });
-      writeFileSync(path, file.text);
-    }
+    ].map((file) => ({ ...file, path: join(isAlone ? '' : plan.recovery.host, file.path) }));
+  });
+}
+
+const compileSharedBundle = memoize(compileBundle);
+
+function writeBundle(scenario: Scenario, recoveryHost: string, directory: string): void {
+  const compile = scenario.isHesitant && !scenario.declaresFates ? compileSharedBundle : compileBundle;
+  for (const file of compile(JSON.stringify(createInventory(scenario, recoveryHost)))) {
+    const path = join(directory, file.path);
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, file.text);
   }
 }
 

@@ -77,17 +77,15 @@ export function createScenario(seed: number, isHesitant: boolean): Scenario {
   const random = createRandom(seed);
   const { pick, chance } = random;
   const orchestrator = chance('systemd', 35) ? 'systemd' : 'swarm';
-  // The hesitant operator runs each script several times, so that large clusters would take too long.
-  const sizes = [2, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 7];
-  const servers = serverIds.slice(0, pick('servers', isHesitant ? sizes.slice(0, 9) : sizes));
+  // A hesitant seed runs each script several times. It varies the operator, on three servers that do not move.
+  const sizes = isHesitant ? [3] : [2, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 7];
+  const servers = serverIds.slice(0, pick('servers', sizes));
   const firstHost = pick('first host', servers);
   const condition = chooseCondition(random, servers);
-  const hosts = moveHosts(
-    random,
-    createHosts(random, servers, firstHost, condition),
-    firstHost,
-    condition,
-  );
+  const unmoved = createHosts(random, servers, firstHost, condition);
+  const hosts = isHesitant
+    ? unmoved.slice(0, chance('keeps client', 50) ? 4 : 3)
+    : moveHosts(random, unmoved, firstHost, condition);
   const hasDatabase = chance('database', 50);
   const keepsQuorum = condition === 'quorum kept';
   const faults = createFaults(random, hosts, firstHost, keepsQuorum);
@@ -98,7 +96,7 @@ export function createScenario(seed: number, isHesitant: boolean): Scenario {
     hosts,
     firstHost,
     condition,
-    declaresFates: condition !== 'new machine' && !keepsQuorum && chance('declared', 50),
+    declaresFates: condition !== 'new machine' && !keepsQuorum && chance('declared', isHesitant ? 15 : 50),
     hasStartGuard: orchestrator === 'systemd' && chance('guard', 40),
     hasDatabase,
     hasRepository: hasDatabase && chance('repository', 60),
@@ -112,7 +110,7 @@ export function createScenario(seed: number, isHesitant: boolean): Scenario {
       'key-root': pick('key root', ['', '', 'pgedge']),
       'utc-offset': orchestrator === 'systemd' ? pick('zone', ['Z', '+05:30', '-08:00']) : 'Z',
     },
-    faults: isHesitant ? faults.slice(-2).map(toHesitation) : faults,
+    faults: isHesitant ? [pick('hesitation', faults)].map(toHesitation) : faults,
   };
 }
 
@@ -262,7 +260,7 @@ function createFaults(
 
 /** The inventory of a seed's cluster. `recoveryHost` matters only if it declares the fates. */
 export function createInventory(scenario: Scenario, recoveryHost: string): object {
-  const random = createRandom(scenario.seed);
+  const random = createRandom(scenario.isHesitant ? 0 : scenario.seed); // those seeds share their bundles
   const { pick, chance } = random;
   const { orchestrator, hosts, declaresFates, rejoin } = scenario;
   const hasMoves = hosts.some(({ newAddress }) => newAddress !== undefined);

@@ -113,7 +113,8 @@ export async function runOnTerminal(host: string, command: string, reply: Reply)
       if (answer === undefined) continue;
       output += `${screen}${answer.replace(/SWMTKN.*/u, '').replace(controlC, '^C')}\n`;
       screen = '';
-      child.stdin.write(answer === controlC ? answer : `${answer}\n`);
+      // Ctrl-C gets an Enter too: bash overlooks a signal in the instant between its prompt and its wait.
+      child.stdin.write(`${answer}\n`);
     }
   } catch (error) {
     child.kill('SIGKILL');

@@ -61,7 +61,7 @@ get_current_run() {
   printf '%s\n' "${current}"
 }
 
-# Prints how many seconds ago the recovery in RUN_DIR began, or the first one of the day before that.
+# Prints how many seconds ago the recovery in RUN_DIR began. Attempts in the preceding 24 hours count as the same incident.
 get_incident_age() {
   local now current first file began
   now=$(date +%s)

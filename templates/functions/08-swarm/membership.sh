@@ -12,8 +12,7 @@ assess_swarm_membership() {
     locked) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
     *)
       die 75 "Docker has not reconnected to the Swarm of ${RECOVERY_HOST}: its state is ${SWARM_MEMBERSHIP}" \
-        "systemctl restart docker, wait a minute, then run this script again. If docker node ls fails on ${RECOVERY_HOST}, \
-first run bash recover.sh on ${RECOVERY_HOST}, to revive the Swarm. If that does not help: docker swarm leave --force"
+        "systemctl restart docker, wait a minute, then run this script again. If docker node ls fails on ${RECOVERY_HOST}, first run bash recover.sh on ${RECOVERY_HOST}, to revive the Swarm. If that does not help: docker swarm leave --force"
       ;;
   esac
 }
@@ -129,8 +128,7 @@ join_swarm() {
   poll_until "${DEADLINE_SWARM}" 'Docker to join the Swarm' 'member .*|none|error' probe_swarm_membership || true
   if [[ "${LAST_STATE}" != member* ]]; then
     die 75 "could not join the Swarm at ${SWARM_MANAGER}: ${error}" \
-      "give the whole line with the token and the manager's address, and check ports ${SWARM_MANAGER##*:} and 7946; or run docker swarm join yourself. Then run this script again. \
-If the join has timed out, the manager may be busy: wait a minute, and if it happens again, restart Docker here"
+      "give the whole line with the token and the manager's address, and check ports ${SWARM_MANAGER##*:} and 7946; or run docker swarm join yourself. Then run this script again. If the join has timed out, the manager may be busy: wait a minute, and if it happens again, restart Docker here"
   fi
 }
 

@@ -135,8 +135,7 @@ die_of_other_cluster() {
   local stop_command
   stop_command=$(get_stop_command)
   die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" \
-    "use a backup of this cluster. Only if this is a new machine on which an empty cluster was initialized, stop it \
-(${stop_command}) and set it aside, as root: mkdir ${DATA_DIR@Q}/initialized && mv ${DATA_DIR@Q}/{etcd,certificates,generated.config.json,initialized}"
+    "use a backup of this cluster. Only if this is a new machine on which an empty cluster was initialized, stop it (${stop_command}) and set it aside, as root: mkdir ${DATA_DIR@Q}/initialized && mv ${DATA_DIR@Q}/{etcd,certificates,generated.config.json,initialized}"
 }
 
 # Requires that the data to restore is intact and fits on the disk, and that no server that answers has a higher

@@ -7,8 +7,9 @@ forecast_nodes() {
   state=$(read_state_to_restore 2>/dev/null 3>&2) || state='{}'
   announce_age "${state}"
   silent=$(list_hosts_without_instances)
-  forecast=$(jq_forecast_nodes -c --arg silent "${silent}" --arg servers "${SERVERS[*]}" --arg restarted "${restarted}" \
-    --arg destroyed "${DESTROYED_HOSTS},${OPTIONS[--also]:-}" --arg current "${IS_DATA_CURRENT}" <<<"${state}")
+  forecast=$(jq_forecast_nodes -c --arg silent "${silent}" --arg servers "${SERVERS[*]}" \
+    --arg restarted "${restarted}" --arg destroyed "${DESTROYED_HOSTS},${OPTIONS[--also]:-}" \
+    --arg current "${IS_DATA_CURRENT}" <<<"${state}")
   lines=$(jq -r '.lines[]' <<<"${forecast}")
   announce_consequences "${lines}"
   if jq -e .promotes <<<"${forecast}" >/dev/null; then add_irreversible 'promoting a replica'; fi
@@ -25,7 +26,8 @@ read_state_to_restore() (
   size=$(stat -L -c %s -- "${file}") || return
   if [[ "${file}" == "${BACKUP_FILE}" ]]; then size=$(jq ".size // ${size}" "${SCRATCH}/backup/manifest.json"); fi
   free=$(df -k --output=avail "${SCRATCH}" | tail -n 1)
-  if ((size > 256 * 1024 * 1024 || free < 2 * size / 1024 + 256 * 1024)); then return 1; fi
+  # Besides two copies, etcd reserves 128 MB for its write-ahead log.
+  if ((size > 256 * 1024 * 1024 || free < 2 * size / 1024 + 160 * 1024)); then return 1; fi
   if [[ "${file}" == "${BACKUP_FILE}" ]]; then
     file="${copy}.db"
     extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${file}" || return

@@ -20,11 +20,10 @@ forget_cleared_hosts() {
 list_databases_to_clear() {
   local keys
   keys=$(read_etcd get --prefix --keys-only plan-recovery/) || return
-  if [[ "${keys}" != *plan-recovery/removed/* ]] || is_listed "plan-recovery/cleared/${HOST}" "${keys}"; then return 0; fi
-  { get_keys_below plan-recovery/removed/ && get_keys_below plan-recovery/restore/; } | jq -nr --arg host "${HOST}" '
-    input as $removed | input as $restored
-    | ($removed | map_values(.hosts[$host])) + ($restored | map_values(.request.spec))
-    | to_entries[] | select(.value | IN(.nodes[]?.host_ids[]; $host) and (.is_rebuilt | not)).key'
+  if [[ "${keys}" == *plan-recovery/removed/* ]] && ! is_listed "plan-recovery/cleared/${HOST}" "${keys}"; then
+    { get_keys_below plan-recovery/removed/ && get_keys_below plan-recovery/restore/; } \
+      | jq_list_waiting_databases -nr --arg host "${HOST}"
+  fi
 }
 
 # The recovery host needs no record, because the re-add script looks at its disk.

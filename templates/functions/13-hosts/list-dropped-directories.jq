@@ -2,4 +2,5 @@
 # An instance is named DATABASE-NODE-HASH.
 [.nodes[]? | select(IN(.host_ids[]; $host)).name] as $kept
 | $directories / "\n" | .[]
-| select(capture("/(?<database>[^/]+)-(?<node>n[0-9]+)-[^-/]+$") | .database == $id and (IN(.node; $kept[]) | not))
+| select(capture("/(?<database>[^/]+)-(?<node>n[0-9]+)-[^-/]+$")
+  | .database == $id and (IN(.node; $kept[]) | not))
