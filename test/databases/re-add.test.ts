@@ -168,7 +168,7 @@ test("restores the node's secrets and its place among a service's targets", asyn
   expect(cluster.bodies[0]?.spec).toMatchObject({
     nodes: [{}, {}, backup],
     services: [
-      { host_ids: ['host-1', 'host-2'], database_connection: { target_nodes: ['n1', 'n2'] } },
+      { host_ids: ['host-1', 'host-2'], database_connection: { target_nodes: ['n2', 'n1'] } },
     ],
   });
 });

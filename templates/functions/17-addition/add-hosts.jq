@@ -24,5 +24,8 @@ def add_hosts($hosts; $record; $chosen; $here):
   | if $new != [] then del(.spec.restore_config) else . end
   | reduce ($entries[].services[]? | select(.database_connection.target_nodes)) as $service (.;
     (.spec.services[]? | select(.service_id == $service.service_id).database_connection.target_nodes) |= (
-      (. // []) | . + ($service.database_connection.target_nodes - . | map(select(IN($new[], $record.closed[]?))))
+      (. // []) as $current | $service.database_connection.target_nodes as $saved
+      | $current + ($saved - $current | map(select(IN($new[], $record.closed[]?))))
+      # The list is an order of preference. One that somebody has rearranged since the removal stays as it is.
+      | if $current == $saved - ($saved - $current) then $saved - ($saved - .) else . end
       | map(select(IN($nodes[])))));
