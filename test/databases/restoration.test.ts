@@ -54,11 +54,25 @@ test.each([
   expect(cluster.changes).toEqual([]);
 });
 
+test('deletes nothing if the Control Plane would reject the restore for its locale', async () => {
+  const { cluster, run, loseInstanceData } = await startHost();
+  cluster.database.spec.backup_config = { repositories: [repository] };
+  cluster.database.spec.locale = { provider: 'icu', icu_locale: 'sv-SE' };
+  loseInstanceData();
+  for (const id of ['host-2', 'host-3']) setHostState(cluster, id, 'unreachable');
+  const options = ['--apply', '--also', 'host-3', '--restore-database', 'db1'];
+  expectExit(await run('remove-host-2', ...options), 78, 'db1 has a locale');
+  expect(cluster.changes).toEqual([]);
+});
+
 test('restores the node that has backups, and copies the others from it', async () => {
   const { cluster, joinHosts, reAdd } = await loseSite();
   expectExit(await reAdd(), 0, 'db1 is restored once a host of its node n2 has joined');
   expectExit(await reAdd('--source-node', 'n9'), 78, 'n1 or n2 or n3');
   joinHosts();
+  cluster.uncleared = ['host-2'];
+  expectExit(await reAdd(), 78, 'host-2 may still have the data of a dropped instance');
+  cluster.uncleared = [];
   cluster.overrides.set('GET /v1/openapi.json', [404, {}]);
   expectExit(await reAdd(), 78, '--writes-paused');
   expectExit(await reAdd('--writes-paused'), 3, 'node n2 on host-2', 'repository main at backups');

@@ -30,6 +30,7 @@ require_consent_to_delete() {
     if has_backup_repository "${database}"; then
       restorable+="${restorable:+,}${database}"
       if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
+        require_restorable_spec "${database}"
         require_reachable_repository "${database}"
       fi
     elif is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
@@ -44,6 +45,18 @@ require_consent_to_delete() {
   choices="${restorable:+ --restore-database ${restorable}}${lost:+ --delete-database ${lost}}"
   die 78 "every node of ${unconfirmed} is on a destroyed host, or has no data on ${HOST}" \
     "bring one of those hosts back, or mount the missing disk, if you can. Otherwise add${choices}"
+}
+
+# Control Plane 1.0, which has introduced the field, rejects a restore with a locale. Leaving it out could give the nodes
+# that are copied afterwards another collation than the restored one.
+require_restorable_spec() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  if jq -e .spec.locale "${directory}/request.json" >/dev/null; then
+    die 78 "database ${database} has a locale, which the Control Plane does not accept in a restore" \
+      "name it with --delete-database instead, which keeps its backups and saves its spec. Then create it yourself, with a restore_config for every node and no locale"
+  fi
 }
 
 describe_deletion() {
