@@ -10,6 +10,7 @@ salvage_snapshot() {
     skip_newest_raft_snapshot "${copy}"
   done
   if [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then require_known_stored_servers; fi
+  require_no_own_corruption
   shut_down_temporary_etcd
   run mv -T -- "${copy}/member/snap/db" "${file}"
   run append_checksum "${file}"
@@ -83,6 +84,19 @@ require_known_stored_servers() {
     mode=$(get_stored_value "/hosts/${key##*/}" | jq -r '.etcd_mode')
     if [[ "${mode}" != 'client' ]]; then require_known_server "${key##*/}"; fi
   done
+}
+
+# Phase 3 disarms every alarm. Only this copy still has the member's old ID, by which an alarm names it.
+require_no_own_corruption() {
+  local alarms member
+  alarms=$(retry_once etcdctl_timed alarm list)
+  if [[ "${alarms}" != *CORRUPT* ]]; then return 0; fi
+  member=$(get_members | awk '{ print $1 }')
+  printf -v member '%u' "0x${member}"
+  if [[ "${alarms}" == *"memberID:${member} alarm:CORRUPT"* ]]; then
+    die 78 "etcd has a CORRUPT alarm about the data of ${HOST}" \
+      'recover on another server, or restore a backup from before the alarm: bash recover.sh --from FILE'
+  fi
 }
 
 report_salvage_loss() {
