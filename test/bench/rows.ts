@@ -103,3 +103,34 @@ test('verification', async () => {
   await site.commit('n1', 'TRUNCATE orders; INSERT INTO orders SELECT generate_series(1, 1000)');
   await measure(site, '1,000 rows: verification', 5, verify);
 });
+
+test.each(['tables', 'partitions'])('schema of many %s', async (kind) => {
+  const site = await startSurvivors('');
+  await site.loseN3();
+  await removeN3(site);
+  const columns = `(id int PRIMARY KEY, ${[...'abcdefghi'].map((name) => `${name} int`).join(', ')})`;
+  await site.replicate('n1', `CREATE TABLE events ${columns} PARTITION BY LIST (id)`);
+  const create = (n: number) =>
+    `CREATE TABLE t${n} ${kind === 'tables' ? columns : `PARTITION OF events FOR VALUES IN (${n})`};
+    SELECT spock.repset_add_table('default', 't${n}')`;
+  let created = 0;
+  for (const size of [500, 5000]) {
+    for (; created < size; created += 100) {
+      const batch = Array.from({ length: 100 }, (_, index) => create(created + index)).join(';');
+      for (const node of survivors) site.onlyOn(node, batch);
+    }
+    for (const node of survivors) {
+      site.sql(node, 'SET spock.enable_ddl_replication = off; ANALYZE');
+      await site.commit(node, 'SELECT 1');
+    }
+    await measure(site, `${size} ${kind}: dump of each schema`, 3, async () => {
+      for (const node of survivors) site.run('pg_dump', ['--schema-only', site.connectTo(node)]);
+    });
+    await measure(site, `${size} ${kind}: verification`, 3, async () =>
+      expectExit(await site.verify(), 0, /db1 +ok/u),
+    );
+    await measure(site, `${size} ${kind}: full comparison`, 1, async () =>
+      expectExit(await site.repair('--apply', '--compare', 'db1'), 0, `compared ${size + 1} of`),
+    );
+  }
+});

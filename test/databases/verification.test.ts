@@ -262,3 +262,16 @@ test('an instance that a paused Patroni has not started is named as that', {
   cluster.etcd.set('/patroni/db1:n2/config', JSON.stringify({ pause: true }));
   expectExit(await call('verify', 'verify_databases'), 75, 'run patronictl resume on host-2');
 });
+
+test('the answer for a schema of 5,000 tables is read in seconds', async () => {
+  const { call } = await startHost();
+  const answer = `query_instance() { echo; jq -n '"x" * 2250000'; }`;
+  expectExit(
+    await call(
+      'verify',
+      `${answer}; ulimit -t 10; info "$(ask_instance db1 n1 app '' | jq length)"`,
+    ),
+    0,
+    '2250000',
+  );
+});

@@ -3,7 +3,9 @@
 def describe($subject): group_by(.value) | select(length > 1)
   | "\($subject) is " + (map("\(.[0].value // "missing") on \(map(.node) | join(" and "))") | join(", but "));
 
-(([.[].schema | keys[]] | unique) - [.[].local[]])[] as $object
+INDEX(.[].local[]; .) as $local
+| select(.[0].schema as $first | any(.schema != $first))
+| ([.[].schema | keys[]] | unique[] | select($local[.] | not)) as $object
 | map({node, value: .schema[$object]})
 | if map(.value) | unique | length == 1 then empty
   elif any(.value == null) then map(.value |= if . then "present" else null end) | describe($object)
