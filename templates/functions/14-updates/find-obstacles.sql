@@ -61,8 +61,11 @@ WITH members AS (
     WHERE current_setting('spock.exception_behaviour', true) = 'sub_disable'
     UNION SELECT 'Postgres synchronizes the slots of its replicas, so none of them can be promoted with a check for lost rows'
     WHERE current_setting('sync_replication_slots', true) = 'on'
-    UNION SELECT format('%s is replicated, but its extension may fill it too: remove it from its set', id::regclass)
-    FROM copied JOIN pg_depend ON (classid, objid, deptype) = ('pg_class'::regclass, id, 'e'))
+    -- lolor creates its tables empty, and needs them replicated.
+    UNION SELECT format('%s cannot be copied if creating the extension %I puts rows into it: check that in an empty database',
+      id::regclass, extname)
+    FROM copied JOIN pg_depend ON (classid, objid, deptype) = ('pg_class'::regclass, id, 'e')
+    JOIN pg_extension ON pg_extension.oid = refobjid WHERE extname <> 'lolor')
 SELECT jsonb_build_object(
   'obstacles', ARRAY(
     SELECT jsonb_build_object('text', text, 'is_blocking', true) FROM blocking

@@ -49,6 +49,19 @@ test('the rehearsal names each obstacle, and a healthy database has none', async
   expect(read('plan-recovery/obstacles')).toBe('db1 4 7\n');
 });
 
+test("an extension's table is named as a risk, but never taken out of replication", {
+  tags: ['exhaustive'],
+}, async () => {
+  const { sql, replicate, call } = await startNodes('n1', 'n2');
+  await replicate('n1', films);
+  sql('n1', `${locally} CREATE EXTENSION citext; ALTER EXTENSION citext ADD TABLE films`);
+  const result = await call('rehearse', rehearse);
+  expectExit(result, 0, 'films cannot be copied if creating the extension citext');
+  expect(result.output).not.toContain('remove');
+  sql('n1', "UPDATE pg_extension SET extname = 'lolor' WHERE extname = 'citext'");
+  expect((await call('rehearse', rehearse)).output).not.toContain('films');
+});
+
 test('a node that could not be copied again is dropped only if its host is retired', async () => {
   const { sql, loseN3, removeN3, cluster } = await startSurvivors(films);
   sql(
