@@ -7,25 +7,34 @@ SET session_replication_role = replica;
 CREATE FUNCTION pg_temp.open_sandbox(columns text) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   CREATE SCHEMA plan_sandbox;
-  EXECUTE format($sql$ CREATE FUNCTION plan_sandbox.run(text, text) RETURNS TABLE (%s) LANGUAGE plpgsql
-    AS 'BEGIN PERFORM set_config(''search_path'', $1, true); RETURN QUERY EXECUTE $2; END' $sql$, columns);
+  EXECUTE format($sql$ CREATE FUNCTION plan_sandbox.run(text[], text) RETURNS TABLE (%s) LANGUAGE plpgsql AS $body$
+    DECLARE plan_result refcursor := 'plan_result';
+    BEGIN
+      PERFORM set_config('search_path', $1[1], true);
+      OPEN plan_result NO SCROLL FOR EXECUTE $2;
+      PERFORM set_config('search_path', $1[2], true);
+      RETURN QUERY EXECUTE 'FETCH ALL FROM plan_result';
+      CLOSE plan_result;
+    END $body$ $sql$, columns);
   GRANT EXECUTE ON FUNCTION plan_sandbox.run TO PUBLIC;
   CREATE MATERIALIZED VIEW plan_sandbox.result AS
-  SELECT * FROM plan_sandbox.run(current_setting('plan.path'), current_setting('plan.statement')) WITH NO DATA;
+  SELECT * FROM plan_sandbox.run(current_setting('plan.paths')::text[], current_setting('plan.statement')) WITH NO DATA;
 END $$;
 
 CREATE FUNCTION pg_temp.close_sandbox() RETURNS void LANGUAGE sql AS 'DROP SCHEMA IF EXISTS plan_sandbox CASCADE';
 
 CREATE FUNCTION pg_temp.run_as_owner(relation regclass, columns text, statement text) RETURNS SETOF record
 LANGUAGE plpgsql AS $$
-DECLARE owner regrole; needs_bypass boolean; path text;
+DECLARE owner regrole; needs_bypass boolean; paths text[];
 BEGIN
-  -- As under Spock, the functions of an ordinary owner find their tables in the usual search path.
+  -- As under Spock, the owner's functions run with the usual search path. A superuser's statement is parsed without it,
+  -- so that nobody else's function can take the place of a built-in one.
   SELECT relowner, relforcerowsecurity AND NOT (rolbypassrls OR rolsuper),
-    concat_ws(', ', 'pg_catalog', CASE WHEN NOT rolsuper THEN nullif(reset_val, '') END) INTO owner, needs_bypass, path
-  FROM pg_class JOIN pg_roles ON pg_roles.oid = relowner, pg_settings
+    ARRAY[CASE WHEN rolsuper THEN 'pg_catalog, pg_temp' ELSE usual END, usual] INTO owner, needs_bypass, paths
+  FROM pg_class JOIN pg_roles ON pg_roles.oid = relowner, pg_settings,
+    concat_ws(', ', 'pg_catalog', nullif(reset_val, ''), 'pg_temp') AS usual
   WHERE pg_class.oid = relation AND name = 'search_path';
-  PERFORM set_config('plan.path', path, true), set_config('plan.statement', statement, true);
+  PERFORM set_config('plan.paths', paths::text, true), set_config('plan.statement', statement, true);
   IF to_regnamespace('plan_sandbox') IS NULL THEN PERFORM pg_temp.open_sandbox(columns); END IF;
   EXECUTE format('ALTER MATERIALIZED VIEW plan_sandbox.result OWNER TO %s', owner);
   IF needs_bypass THEN EXECUTE format('ALTER ROLE %s BYPASSRLS', owner); END IF;

@@ -23,6 +23,7 @@ get_node_prelude() {
   sql_read_discards
   # Change: psql CREATE FUNCTION pg_temp. ...
   sql_describe_keys
+  sql_list_wal
   sql_read_wal
 }
 
@@ -75,8 +76,9 @@ plan_repair() {
   prelude=$(get_node_prelude)
   # Change: psql CREATE SCHEMA plan_comparison ... CREATE UNLOGGED TABLE ... (in the database postgres, until the comparison ends; even in a dry run)
   # Change: psql ... plan_comparison ... (keeps the keys that differ there)
-  sql=$(sql_start_comparison && sql_scan_tables && sql_read_candidates && sql_prove_changes && sql_offer_choices \
-    && sql_advance_comparison)
+  # Change: psql SELECT pg_current_xact_id() (an empty transaction on each primary, to read its commit clock)
+  sql=$(sql_start_comparison && sql_scan_tables && sql_read_candidates && sql_prove_changes && sql_watch_rows \
+    && sql_offer_choices && sql_advance_comparison)
   while ((status == 0)); do
     seconds=$((deadline - $(get_uptime)))
     call_comparison "${database}" "${prelude}" "${sql}" "${plan_file}" \
@@ -109,6 +111,14 @@ show_plan() {
   while IFS= read -r line; do info "${line}"; done <<<"${lines}"
 }
 
+# A key may be personal data, so this bypasses the log.
+show_lookups() {
+  local database="$1"
+  local plan_file line
+  plan_file=$(get_comparison_file "${database}" plan)
+  jq_format_lookups -r "${plan_file}" | while IFS= read -r line; do print_line "  ${line}"; done
+}
+
 # Applies the plan as this repair, or undoes the repair on some nodes. Writes outcome.json: see jq_describe_outcome.
 change_nodes() {
   local database="$1" repair="$2" nodes_to_undo="${3:-null}"
@@ -117,10 +127,10 @@ change_nodes() {
   # Change: psql {CREATE TABLE IF NOT EXISTS,INSERT INTO,UPDATE} plan_recovery.changes ... (the old and new rows, which --undo reads)
   # Change: psql SELECT pg_replication_origin_{create,drop}('plan_recovery') (until the commit, so that it does not replicate)
   # Change: psql CREATE SCHEMA plan_sandbox ... ALTER ROLE (to run a statement as the table's owner; never committed)
-  prelude=$(get_node_prelude && sql_run_as_owner && sql_write_rows)
+  prelude=$(get_node_prelude && sql_run_as_owner && sql_write_rows && sql_check_references)
   # Change: psql {LOCK,ALTER TABLE} ONLY ... (within the transaction: locks a table if it has to, and disables its triggers)
   # Change: psql {INSERT,UPDATE,DELETE} ... (application rows, as the plan shows them; --undo reverses that)
-  # Change: psql {INSERT INTO,DELETE FROM} plan_comparison. ... (records that the plan has been applied)
+  # Change: psql {INSERT INTO,UPDATE,DELETE FROM} plan_comparison. ... (records whether the plan has been applied)
   sql=$(sql_change_nodes repair="${repair}" nodes_to_undo="${nodes_to_undo}")
   if ! call_comparison "${database}" "${prelude}" "${sql}" "${SCRATCH}/changed.json" "${DEADLINE_TRANSFER}"; then
     die 75 "could not tell whether the rows of database ${database} have been changed" \

@@ -34,6 +34,24 @@ WITH schemas AS (
       CASE attgenerated WHEN '' THEN 'DEFAULT ' ELSE 'GENERATED AS ' END || translate(pg_get_expr(adbin, adrelid), '()', ''))
     FROM relations JOIN pg_attribute ON attrelid = id AND attnum > 0 AND NOT attisdropped
     LEFT JOIN pg_attrdef ON (adrelid, adnum) = (id, attnum) WHERE relkind <> 'v'
+    UNION ALL SELECT name, format('option %s of column %I', option_name, attname), option_value
+    FROM relations JOIN pg_attribute ON attrelid = id AND attoptions IS NOT NULL AND NOT attisdropped,
+      pg_options_to_table(attoptions) WHERE option_name !~ '^(n_distinct|pg_attver)'
+    UNION ALL SELECT name, 'replica identity', CASE relreplident WHEN 'f' THEN 'FULL' WHEN 'n' THEN 'NOTHING' ELSE (
+      SELECT substring(pg_get_indexdef(indexrelid) FROM ' USING (.*)')
+      FROM pg_index WHERE indrelid = id AND indisreplident) END
+    FROM relations WHERE relkind = 'r' AND relreplident <> 'd'
+    UNION ALL SELECT name, 'partition key', pg_get_partkeydef(id) FROM relations WHERE relkind = 'p'
+    UNION ALL SELECT name, format('parent %s', inhparent::regclass), coalesce(pg_get_expr(relpartbound, 0), 'present')
+    FROM relations JOIN pg_inherits ON inhrelid = id
+    UNION ALL SELECT name, format('replication of column %I', attname), 'turned off'
+    FROM relations JOIN spock.replication_set_table ON set_reloid = id AND set_att_list IS NOT NULL
+    JOIN pg_attribute ON attrelid = id AND attnum > 0 AND NOT attisdropped AND attgenerated = ''
+    WHERE attname <> ALL (set_att_list)
+    UNION ALL SELECT format('the replication set %s', set_name), NULL, 'for ' || concat_ws(', ',
+      CASE WHEN replicate_insert THEN 'INSERT' END, CASE WHEN replicate_update THEN 'UPDATE' END,
+      CASE WHEN replicate_delete THEN 'DELETE' END, CASE WHEN replicate_truncate THEN 'TRUNCATE' END)
+    FROM spock.replication_set WHERE set_name IN ('default', 'default_insert_only', 'ddl_sql')
     UNION ALL SELECT name, 'constraint ' || pg_get_constraintdef(c.oid), 'present'
     FROM (SELECT id, name FROM relations UNION ALL SELECT oid, name FROM types) AS parents
     JOIN pg_constraint AS c ON id = greatest(conrelid, contypid) WHERE contype NOT IN ('n', 't')

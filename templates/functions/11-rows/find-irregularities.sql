@@ -7,6 +7,7 @@
 -- A commit's time then appears again after later ones. Spock also repeats the latest time whenever it saves its progress,
 -- so for the last commit before a crash, only the WAL can tell. Postgres remembers only its latest crash, so every repeat
 -- since the incident began is suspect. The node's own commits say when that was: the others carry another clock's time.
+-- With delta-apply columns, a time also comes back after any conflict, so it counts only if the crash lies in between.
 WITH since AS (SELECT coalesce(nullif(:'checked', '')::timestamptz, '-infinity') AS at),
   incident AS (SELECT now() - :'incident_age'::bigint * interval '1 s' AS began),
   crash AS ( -- it resets the statistics
@@ -28,8 +29,9 @@ WITH since AS (SELECT coalesce(nullif(:'checked', '')::timestamptz, '-infinity')
     FROM commits WHERE roident IN (SELECT node_id FROM spock.node) GROUP BY roident, timestamp HAVING count(*) > 1),
   suspects AS (
     SELECT first, last FROM repeated, crash, own
-    WHERE has_come_back OR (is_recent AND last > coalesce(last_before, 0)
-      AND (timestamp <= at OR first < first_after OR first_after IS NULL)))
+    WHERE has_come_back AND NOT EXISTS (SELECT FROM pg_attribute WHERE attoptions::text ~ 'delta_apply_function')
+      OR (is_recent OR has_come_back) AND last > coalesce(last_before, 0)
+        AND (timestamp <= at OR is_recent AND (first < first_after OR first_after IS NULL)))
 SELECT jsonb_build_object(
   'has_discards', EXISTS (SELECT FROM spock.exception_log, since WHERE retry_errored_at > at),
   'recent_from', (SELECT greatest(began, at) FROM incident, since),

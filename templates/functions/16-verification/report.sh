@@ -57,7 +57,7 @@ build_database_report() {
 
 # Prints the final table from DATABASE_ROWS.
 report_databases() {
-  local table line down database
+  local table line down database undecided
   if [[ -z "${DATABASE_ROWS}" ]]; then
     advise 'The cluster has no databases'
     add_to_summary 'Databases: none'
@@ -75,6 +75,8 @@ report_databases() {
   jq_list_remarks -sr <<<"${DATABASE_ROWS}" | while read -r line; do info "${line}"; done
   line=$(jq_summarize_databases -sr <<<"${DATABASE_ROWS}")
   add_to_summary "Databases: ${line}"
+  undecided=$(jq -sr 'map(select(.needs_repair).id) | join(", ")' <<<"${DATABASE_ROWS}")
+  if [[ -n "${undecided}" ]]; then add_to_summary "Decision: ${undecided}"; fi
 }
 
 # A database looks healthy again once the cause is fixed, but the rows that were written meanwhile stay missing.

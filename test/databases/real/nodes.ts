@@ -60,8 +60,19 @@ export async function startNodes(...nodes: readonly Instance[]) {
     rmSync(directory, { recursive: true });
   });
 
-  function run(program: string, args: readonly string[], input = ''): string {
-    const argv = [...(program === 'psql' ? [] : asPostgresUser), join(programs, program), ...args];
+  function run(
+    program: string,
+    args: readonly string[],
+    input = '',
+    environment: readonly string[] = [],
+  ): string {
+    const argv = [
+      ...(program === 'psql' ? [] : asPostgresUser),
+      'env',
+      ...environment,
+      join(programs, program),
+      ...args,
+    ];
     return execFileSync('env', argv, {
       cwd: directory,
       input,
@@ -80,9 +91,9 @@ export async function startNodes(...nodes: readonly Instance[]) {
   const waitUntil = (instance: Instance, query: string, answer: string) =>
     expect.poll(() => sql(instance, query), { timeout: 40_000, interval: 100 }).toBe(answer);
 
-  function start(instance: Instance): void {
+  function start(instance: Instance, environment: readonly string[] = []): void {
     const options = ['-l', `${instance}.log`, '-o', `-p ${portOf(instance)}`];
-    run('pg_ctl', ['-D', instance, ...options, 'start']);
+    run('pg_ctl', ['-D', instance, ...options, 'start'], '', environment);
     running.add(instance);
   }
 
@@ -184,13 +195,19 @@ export async function startNodes(...nodes: readonly Instance[]) {
   }
 
   /** Commits statements on one node as Spock applies them: with their origin, and the time that they had there. */
-  function applyFrom(origin: Instance, node: Instance, second: number, statements: string): void {
+  function applyFrom(
+    origin: Instance,
+    node: Instance,
+    second: number,
+    statements: string,
+    position = '0/1',
+  ): void {
     sql(
       node,
       `INSERT INTO pg_replication_origin SELECT node_id, node_name FROM spock.node WHERE node_name = '${origin}'
         AND pg_replication_origin_oid(node_name) IS NULL;
       SELECT pg_replication_origin_session_setup('${origin}');
-      BEGIN; SELECT pg_replication_origin_xact_setup('0/1', to_timestamp(${second})); ${statements}; COMMIT;`,
+      BEGIN; SELECT pg_replication_origin_xact_setup('${position}', to_timestamp(${second})); ${statements}; COMMIT;`,
     );
   }
 

@@ -15,12 +15,10 @@ import {
   drawHistory,
   firstConcurrent,
   type Row,
+  seeds,
   type Transaction,
 } from './history.ts';
 import { type Site, type Survivor, startSurvivors } from './survivors.ts';
-
-const [first = 1, last = first] = (process.env.PLAN_SEEDS ?? '1').split('-').map(Number);
-const seeds = Array.from({ length: last - first + 1 }, (_, index) => first + index);
 
 const toSql = (writes: Transaction) => writes.map(({ sql }) => sql).join('; ');
 const formatRows = (rows: readonly Row[]) =>

@@ -2,6 +2,14 @@
 
 import { createRandom, type Random } from '../../tools/random.ts';
 
+const [firstSeed = 1, lastSeed = firstSeed] = (process.env.PLAN_SEEDS ?? '1')
+  .split('-')
+  .map(Number);
+export const seeds = Array.from(
+  { length: lastSeed - firstSeed + 1 },
+  (_, index) => firstSeed + index,
+);
+
 /** A row's key follows from its number. `place` is unique in the tables that say so. */
 export type Row = { readonly number: number; readonly value: number; readonly place: number };
 export type Contents = Map<string, readonly Row[]>;

@@ -193,7 +193,12 @@ test('a commit that cannot be applied whole is not applied at all, and no row is
     `INSERT INTO events VALUES (1); INSERT INTO log VALUES ('a'); ${line(1, "'private'")}`,
   );
   const result = await removeN3();
-  expectExit(result, 75, /rolled back: .*violates unique constraint .* on n2/u, '--rebuild db1=n2');
+  expectExit(
+    result,
+    75,
+    /Undecided: .*rolled back .*violates unique constraint .* on n2/u,
+    /--rebuild db1=n2.* 1 row of public."Order Lines"/u,
+  );
   expect(result.output).not.toContain('private');
   expect(rowsOf('n2', 'events', 'log')).toBe('');
 });

@@ -55,16 +55,24 @@ export async function startSurvivors(schema: string) {
       );
   }
 
+  /** With Spock, delays what a node receives from another. Returns the function that ends the delay. */
+  async function delay(from: Survivor | 'n3', to: Survivor) {
+    const name = `sub_${from}_${to}`;
+    sql(to, `SELECT spock.sub_disable('${name}', true)`);
+    await waitUntil(
+      from,
+      `SELECT active FROM pg_replication_slots WHERE slot_name LIKE '%${name}'`,
+      'f',
+    );
+    return async () => {
+      sql(to, `SELECT spock.sub_enable('${name}', true)`);
+      await commit(from, 'SELECT 1', [to]);
+    };
+  }
+
   /** n3 commits these transactions, which reach n1 but not n2. Then its host is destroyed. */
   async function loseN3(...transactions: readonly string[]) {
-    if (hasSpock) {
-      sql('n2', "SELECT spock.sub_disable('sub_n3_n2', true)");
-      await waitUntil(
-        'n3',
-        "SELECT active FROM pg_replication_slots WHERE slot_name LIKE '%sub_n3_n2'",
-        'f',
-      );
-    }
+    if (hasSpock) await delay('n3', 'n2');
     for (const transaction of transactions) await commit('n3', transaction, ['n1']);
     if (!hasSpock && transactions.length > 0)
       sql('n1', "SELECT pg_replication_origin_advance('spk_app_n3_sub_n3_n1', '1/0')");
@@ -158,6 +166,7 @@ export async function startSurvivors(schema: string) {
     ...nodes,
     onlyOn,
     commit,
+    delay,
     loseN3,
     removeN3,
     forgetN3,
@@ -179,6 +188,13 @@ export async function startSurvivors(schema: string) {
       ),
   };
 }
+
+/** Only pgEdge's build has the options. Elsewhere they are put into the catalog, where Postgres ignores them. */
+export const declareDelta = (table: string, column: string) =>
+  hasSpock
+    ? `ALTER TABLE ${table} ALTER ${column} SET (log_old_value = true, delta_apply_function = spock.delta_apply)`
+    : `UPDATE pg_attribute SET attoptions = '{log_old_value=true,delta_apply_function=spock.delta_apply}'
+      WHERE (attrelid, attname) = ('${table}'::regclass, '${column}')`;
 
 /** The id of the choice that a plan describes with this text. */
 export function findChoice(output: string, text: string): string {

@@ -6,7 +6,9 @@
 --   checked             {NODE: TIME} up to which the plan covers what the node has discarded
 --   accepted            {TABLE: ROWS} that the operator has decided to leave, as far as they still differ
 --   changes             [{node, table, evidence, inserts, updates, deletes}] that are proved or approved
---   questions           [{table, rows, obstacle, is_blocking, is_expected, answer, choices: [{id, source, counts}]}]
+--   questions           [{table, rows, obstacle, is_blocking, is_expected, answer, choices: [{id, source, counts}]}], with
+--                       the `reason` for asking, how many rows are `busy` and how many of those `unseen`, and a `lookup` query
+--   lagging             [{node, rows, tables}] that lack commits, and the rows that only they have
 --   doubts              [{node, origin, text}] why the missed commits may have done more than is proved
 -- Writes: plan_comparison
 CREATE FUNCTION pg_temp.advance() RETURNS boolean LANGUAGE plpgsql AS $$
@@ -16,6 +18,12 @@ BEGIN
   IF NOT pg_temp.scan_tables(deadline) THEN RETURN false; END IF;
   PERFORM pg_temp.read_candidates();
   PERFORM pg_temp.prove_changes();
+  PERFORM pg_temp.watch_busy_rows();
+  -- A row that has turned out to differ may hold still for another reading.
+  UPDATE plan_comparison.state SET rereads = rereads + 1
+  WHERE rereads < 2 AND EXISTS (SELECT FROM busy WHERE mismatches > 0)
+    AND NOT EXISTS (TABLE plan_comparison.changes);
+  IF FOUND THEN RETURN false; END IF;
   PERFORM pg_temp.offer_choices();
   RETURN true;
 EXCEPTION WHEN OTHERS THEN
@@ -37,7 +45,7 @@ SELECT jsonb_build_object(
   'waiting', ARRAY(SELECT name FROM scans WHERE NOT is_done ORDER BY size, name),
   'percent', (SELECT floor(100 * sum(CASE WHEN is_done THEN size ELSE least(rows, size) END) / (sum(size) + 1))
     FROM scans),
-  'checked', (SELECT jsonb_object_agg(node, at) FROM cutoffs),
+  'checked', (SELECT jsonb_object_agg(node, wall_time) FROM cutoffs),
   'accepted', (SELECT coalesce(accepted, '{}') - ARRAY(SELECT name FROM scans WHERE is_done) FROM request)
     || (SELECT coalesce(jsonb_object_agg(name, rows), '{}') FROM questions WHERE answer = 'leave it' AND rows > 0),
   'changes', ARRAY(
@@ -48,6 +56,7 @@ SELECT jsonb_build_object(
     SELECT to_jsonb(questions) - 'name' || jsonb_build_object('table', name, 'choices', ARRAY(
       SELECT to_jsonb(choices) - 'name' FROM choices WHERE choices.name = questions.name ORDER BY source))
     FROM questions ORDER BY name),
+  'lagging', ARRAY(SELECT to_jsonb(lagging) FROM lagging ORDER BY node),
   'doubts', ARRAY(
     SELECT DISTINCT jsonb_build_object('node', node, 'origin', origin, 'text', detail)
     FROM plan_comparison.evidence WHERE kind = 'doubt'))

@@ -12,7 +12,8 @@ input as $request | input
       + "could not be compared in time: run bash recover.sh to go on, with --compare-for SECONDS for more time"]}
     | {database, checked, tables, accepted, is_total, is_unfinished, findings}
   else {
-    database: $request.database, accepted, changes, questions: open_questions, notes: $request.notes,
+    database: $request.database, accepted, changes, questions: (open_questions | map(del(.lookup))),
+    notes: $request.notes,
     checked: ($request.checked + if $obstacle == "" then .checked else {} end),
     tables: ([.changes[].table, open_questions[].table] - ["the schema"] | unique),
     findings: [

@@ -1,6 +1,6 @@
 -- Applies the plan, or undoes a repair. Each node gets all of its changes in one transaction, or none. This session sends
--- the COMMIT, so nothing more is committed once it has been terminated. Returns an array of {node, error} and
--- {node, table, inserts, updates, deletes}.
+-- the COMMIT, so nothing more is committed once it has been terminated. Returns an array of {node, table, inserts,
+-- updates, deletes} and {node, error, is_rejection}. A table whose proved changes are rejected twice becomes a question.
 -- Writes: INSERT, UPDATE and DELETE on the nodes: see write-rows.sql
 CREATE FUNCTION pg_temp.apply_plan(target text, repair text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE wanted text;
@@ -11,8 +11,18 @@ BEGIN
       target, wanted));
     PERFORM pg_temp.perform(target, format('pg_temp.write_rows(%L, %L)', repair, wanted));
   END LOOP;
+  -- A new copy gets the rows of its source, whatever they are.
+  FOR wanted IN
+    SELECT DISTINCT name FROM plan_comparison.changes JOIN nodes USING (node)
+    WHERE node = target AND copy_of IS NULL ORDER BY 1
+  LOOP
+    PERFORM pg_temp.perform(target, format('pg_temp.check_references(%L)', wanted));
+  END LOOP;
   INSERT INTO plan_comparison.repairs
   SELECT target, xid FROM pg_temp.query(target, 'SELECT pg_current_xact_id()::xid') AS (xid bigint);
+EXCEPTION WHEN OTHERS THEN
+  IF wanted IS NULL OR SQLSTATE ~ '^(08|40|5)' THEN RAISE; END IF; -- a connection, a lock or a resource, not the rows
+  RAISE USING MESSAGE = SQLERRM, TABLE = wanted;
 END $$;
 
 -- Leaves the node's transaction open. One that meets an application's lock gives up its own, and starts over.
@@ -37,6 +47,7 @@ END $$;
 
 CREATE FUNCTION pg_temp.change_node(target text, repair text, is_undoing boolean) RETURNS SETOF jsonb
 LANGUAGE plpgsql AS $$
+DECLARE rejected text; is_rejection boolean;
 BEGIN
   BEGIN
     PERFORM pg_temp.write_node(target, repair, is_undoing);
@@ -47,7 +58,12 @@ BEGIN
       AS counts ("table" text, inserts bigint, updates bigint, deletes bigint);
   EXCEPTION WHEN OTHERS THEN
     PERFORM pg_temp.execute(target, 'ROLLBACK');
-    RETURN NEXT jsonb_build_object('node', target, 'error', SQLERRM);
+    GET STACKED DIAGNOSTICS rejected = TABLE_NAME;
+    IF rejected <> '' THEN
+      UPDATE plan_comparison.scans SET rejections = rejections + 1, rejection = format('%s, on %s', SQLERRM, target)
+      WHERE name = rejected RETURNING rejections <= 2 INTO is_rejection;
+    END IF;
+    RETURN NEXT jsonb_build_object('node', target, 'error', SQLERRM, 'is_rejection', is_rejection);
     RETURN;
   END;
   PERFORM pg_temp.execute(target, 'COMMIT');

@@ -65,10 +65,14 @@ SELECT pg_temp.execute(node, prelude) FROM nodes, request;
 CREATE TEMP TABLE tables AS
 SELECT name COLLATE "C", count(*) = (SELECT count(*) FROM nodes) AND min(shape) = max(shape) AS is_alike,
   every(has_key) AS has_key, every(has_deletes AND NOT has_filter) AS is_strict, max(size) AS size,
+  min(caveat) AS caveat, bool_or(has_deltas) AS has_deltas, every(has_whole_updates) AS has_whole_updates,
   (array_agg(node ORDER BY size DESC))[1] AS largest
-FROM nodes, pg_temp.query(node, 'SELECT name, shape, has_key, has_deletes, has_filter, size FROM tables')
-  AS (name text, shape text, has_key boolean, has_deletes boolean, has_filter boolean, size bigint)
+FROM nodes, pg_temp.query(node,
+  'SELECT name, shape, has_key, has_deletes, has_filter, size, caveat, has_deltas, has_whole_updates FROM tables')
+  AS (name text, shape text, has_key boolean, has_deletes boolean, has_filter boolean, size bigint, caveat text,
+    has_deltas boolean, has_whole_updates boolean)
 GROUP BY 1;
+CREATE UNIQUE INDEX ON tables (name);
 
 -- Replaces what a node has staged with the rows of a query, a few megabytes at a time.
 CREATE FUNCTION pg_temp.stage(connection text, query text) RETURNS void LANGUAGE plpgsql AS $$

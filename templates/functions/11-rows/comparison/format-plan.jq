@@ -12,6 +12,7 @@ def describe_choice: "    --approve \(.id)   " + if .source then "\(.source) is 
   (select(open_questions != []) | .doubts[]
     | "  The commits that \(.node) has \(if .origin then "missed from \(.origin)" else "discarded" end) \(.text)"),
   (open_questions[]
-    | "  Undecided: \(describe_question)\(if .obstacle then "" else ", and nothing proves which is right" end)",
+    | "  Undecided: \(describe_question)\(if .obstacle then "" else ", and \(.reason // "nothing proves which is right")" end)",
+      (.busy | values | "    Applications keep writing \(.) of these rows. To settle those, pause the writes and run this again"),
       (.choices[] | describe_choice)),
   (select(open_questions != []) | "  To take choices, add them to the same command: --approve ID,ID")))

@@ -5,6 +5,8 @@ def describe_counts: . as $all
   | [("insert", "update", "delete") as $noun | [$all[]["\($noun)s"]] | add
     | select(. > 0) | count($noun)] | join(", ");
 def describe_by_node: group_by(.node) | map("\(.[0].node) (\(describe_counts))") | join(" and ");
-def describe_question: .obstacle // "the nodes differ in \(.rows | count("row")) of \(.table)";
+def describe_question: .obstacle
+  // if .unseen == .rows then "\(.rows | count("row")) of \(.table) changed too often to be compared"
+    else "the nodes differ in \(.rows | count("row")) of \(.table)" end;
 def open_questions: [.questions[] | select(.answer == null and (.is_expected | not))];
 def is_held: any(open_questions[]; .is_blocking);

@@ -1,20 +1,26 @@
 -- Defines `prove_changes`, which fills `states` from the readings, and `changes` with those that the evidence proves.
 -- A difference alone proves nothing: a row that one node lacks may have been deleted there, or may never have arrived.
+-- Only what rows.md lists as automatic is planned. Any other key of a missed commit is `withheld` for the operator.
 -- Writes: plan_comparison, and temporary tables
 
 -- What each node has of a key. It `is_unmoved` if both readings agree.
 CREATE TEMP TABLE states (name text COLLATE "C", key text COLLATE "C", node text, copy_of text, has_key boolean,
-  hash bigint, copies bigint, origin oid, at timestamptz, row_json jsonb, is_own boolean, is_repaired boolean,
+  hash bigint, copies bigint, origin oid, at timestamptz, row_json jsonb, is_repaired boolean,
   is_unmoved boolean, is_still_there boolean);
 
 -- The commits that a node has not applied, of those that have written the rows which were read.
 CREATE TEMP TABLE missed (node text, origin oid, at timestamptz, reason text);
 
+-- The writes of a key that a node has missed, and still lacks. A delete has no hash.
+CREATE TEMP TABLE lacks (name text COLLATE "C", key text COLLATE "C", node text, at timestamptz, hash bigint,
+  reason text);
+CREATE TEMP TABLE withheld (name text COLLATE "C", key text COLLATE "C", reason text);
+
 CREATE FUNCTION pg_temp.collect_states() RETURNS void LANGUAGE sql AS $$
   WITH keys AS (SELECT name, key FROM readings GROUP BY 1, 2 HAVING every(is_shared))
   INSERT INTO states
   SELECT keys.name, keys.key, nodes.node, copy_of, true, first.hash, coalesce(first.copies, 0),
-    first.origin, first.at, first.row_json, coalesce(first.origin = id, false),
+    first.origin, first.at, first.row_json,
     (first.node, first.xid) IN (SELECT node, xid FROM plan_comparison.repairs) IS TRUE,
     (first.xid, first.hash) IS NOT DISTINCT FROM (later.xid, later.hash), later.hash IS NOT NULL
   FROM keys JOIN tables ON tables.name = keys.name AND has_key CROSS JOIN nodes
@@ -42,25 +48,28 @@ CREATE FUNCTION pg_temp.collect_states() RETURNS void LANGUAGE sql AS $$
     ON (evidence.node, kind, evidence.name, detail) = (readings.node, 'deleted', readings.name, stored_key);
   ANALYZE states (name, key, node, has_key, origin, at), missed, named_deletes $$;
 
--- As in Spock, the latest write of a key wins. A node gets it only if it has missed that very write.
+-- A key has changed on one side only if some node lacks none of its writes. Another node gets that one's row
+-- if it has missed that very write, and has no later one.
 CREATE FUNCTION pg_temp.prove_missed_writes() RETURNS void LANGUAGE sql AS $$
-  WITH originals AS (SELECT * FROM states WHERE has_key AND copy_of IS NULL),
-    latest AS (
-      SELECT DISTINCT ON (name, key) * FROM (
-        SELECT name, key, at, hash FROM originals WHERE hash IS NOT NULL AND pg_temp.is_before_cutoff(origin, at)
-        UNION ALL SELECT name, key, at, NULL FROM named_deletes) AS writes
-      ORDER BY name, key, at DESC, hash NULLS LAST),
-    proofs AS (
-      SELECT name, key, latest.at, hash, row_json, missed.node, reason
-      FROM latest JOIN originals AS holder USING (name, key, hash)
-      JOIN missed ON (missed.origin, missed.at) = (holder.origin, holder.at) WHERE is_still_there
-      UNION ALL
-      SELECT name, key, at, NULL, NULL, node, reason FROM latest JOIN named_deletes USING (name, key, at)
-      WHERE hash IS NULL AND (name, key) IN (SELECT name, key FROM originals WHERE hash IS NULL))
+  INSERT INTO lacks
+  SELECT writes.* FROM (
+    SELECT name, key, missed.node, at, hash, reason FROM states JOIN missed USING (origin, at) WHERE copy_of IS NULL
+    UNION SELECT name, key, node, at, NULL, reason FROM named_deletes) AS writes
+  JOIN states AS own USING (name, key, node) WHERE copy_of IS NULL AND own.hash IS DISTINCT FROM writes.hash;
+  ANALYZE lacks;
+
+  INSERT INTO withheld
+  SELECT name, key, 'rows have changed on both sides' FROM lacks GROUP BY name, key
+  HAVING count(DISTINCT node) = (SELECT count(*) FROM nodes WHERE copy_of IS NULL);
+
   INSERT INTO plan_comparison.changes
-  SELECT DISTINCT ON (1, 2, 3) node, name, key, own.row_json, proofs.row_json, 1, reason
-  FROM proofs JOIN originals AS own USING (name, key, node)
-  WHERE is_unmoved AND own.hash IS DISTINCT FROM proofs.hash AND (own.hash IS NULL OR own.at <= proofs.at) $$;
+  SELECT DISTINCT ON (1, 2, 3) own.node, name, key, own.row_json, source.row_json, 1, reason
+  FROM lacks JOIN states AS own USING (name, key, node) JOIN states AS source USING (name, key)
+  WHERE source.copy_of IS NULL AND source.hash IS NOT DISTINCT FROM lacks.hash
+    AND NOT EXISTS (SELECT FROM lacks AS l WHERE (l.name, l.key, l.node) = (source.name, source.key, source.node))
+    AND (source.hash IS NULL OR source.is_still_there)
+    AND own.is_unmoved AND (own.hash IS NULL OR own.at <= lacks.at)
+  ORDER BY 1, 2, 3, lacks.at DESC $$;
 
 -- A delete can overtake the repair that inserts its row, and then finds nothing.
 CREATE FUNCTION pg_temp.prove_overtaken_inserts() RETURNS void LANGUAGE sql AS $$
@@ -101,6 +110,14 @@ CREATE FUNCTION pg_temp.prove_counts() RETURNS void LANGUAGE sql AS $$
       - least(coalesce(replayed.copies, 0), surplus) AS bigint) AS change
   WHERE change <> 0 $$;
 
+-- One rejection may be due to a concurrent write.
+CREATE FUNCTION pg_temp.withhold_changes() RETURNS void LANGUAGE sql AS $$
+  WITH taken AS (
+    DELETE FROM plan_comparison.changes AS c USING plan_comparison.scans JOIN tables USING (name)
+    WHERE c.name = scans.name AND (caveat IS NOT NULL OR rejections >= 2)
+    RETURNING c.name, key, coalesce(caveat, format('their repair was rolled back (%s)', rejection)))
+  INSERT INTO withheld TABLE taken $$;
+
 -- The change that gives a node what another has of a key, if they differ.
 CREATE FUNCTION pg_temp.follow(own states, source states)
 RETURNS TABLE (old_row jsonb, new_row jsonb, copies bigint) LANGUAGE sql STABLE AS $$
@@ -126,4 +143,5 @@ CREATE FUNCTION pg_temp.prove_changes() RETURNS void LANGUAGE sql AS $$
   ANALYZE plan_comparison.changes (name, key);
   SELECT pg_temp.prove_overtaken_inserts();
   SELECT pg_temp.prove_counts();
+  SELECT pg_temp.withhold_changes();
   SELECT pg_temp.prove_copies() $$;

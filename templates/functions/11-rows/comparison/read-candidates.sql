@@ -2,7 +2,7 @@
 -- of the node, which holds only whole commits, and again after all nodes have caught up. A change that was merely on its
 -- way has arrived by then.
 -- Writes: temporary tables
-CREATE TEMP TABLE cutoffs (node text, id oid, at timestamptz);
+CREATE TEMP TABLE cutoffs (node text, id oid, at timestamptz, wall_time timestamptz);
 CREATE TEMP TABLE discards (node text, origin oid, at timestamptz);
 CREATE TEMP TABLE named_deletes (name text COLLATE "C", key text COLLATE "C", node text, at timestamptz,
   reason text);
@@ -10,13 +10,17 @@ CREATE TEMP TABLE readings (name text COLLATE "C", node text, is_later boolean, 
   xid bigint, origin oid, at timestamptz, is_shared boolean, copies bigint, row_json jsonb, stored_key text);
 CREATE INDEX ON readings (name);
 
+-- A cutoff is the time of a commit, because pgEdge's commit clock follows the fastest clock of all nodes.
 CREATE FUNCTION pg_temp.take_snapshots() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM pg_temp.open_connection(node || ' snapshot', nodes) FROM nodes;
   PERFORM pg_temp.execute(node || ' snapshot', prelude) FROM nodes, request;
   PERFORM pg_temp.execute(node || ' snapshot', 'BEGIN ISOLATION LEVEL REPEATABLE READ') FROM nodes;
-  INSERT INTO cutoffs
+  INSERT INTO cutoffs (node, id, wall_time)
   SELECT node, id, at FROM nodes, pg_temp.query(node || ' snapshot', 'SELECT clock_timestamp()') AS (at timestamptz);
+  UPDATE cutoffs SET at = (
+    SELECT committed_at FROM pg_temp.query(node, 'SELECT pg_current_xact_id()::xid') AS own (xid text),
+      pg_temp.query(node, format('SELECT pg_xact_commit_timestamp(%L)', xid)) AS stamp (committed_at timestamptz));
   PERFORM pg_temp.execute(nodes.node, format('INSERT INTO cutoffs VALUES (%s, %L)',
     CASE cutoffs.id WHEN nodes.id THEN 0 ELSE cutoffs.id END, at)) FROM nodes, cutoffs;
   UPDATE plan_comparison.state SET read_at = (SELECT min(at) FROM cutoffs);
@@ -75,13 +79,16 @@ BEGIN
   END LOOP;
 END $$;
 
+CREATE FUNCTION pg_temp.stage_keys(connection text, source regclass, wanted text) RETURNS void LANGUAGE sql AS $$
+  SELECT pg_temp.stage(connection, format(
+    'SELECT key, NULL AS old_row, NULL AS new_row, 1 AS copies FROM %s WHERE name = %L', source, wanted)) $$;
+
 CREATE FUNCTION pg_temp.read_table(wanted text, n nodes, connection text, is_later boolean) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE needs_stored_key boolean := NOT is_later AND EXISTS (
   SELECT FROM plan_comparison.evidence WHERE (node, kind, name) = (n.node, 'deleted', wanted));
 BEGIN
-  PERFORM pg_temp.stage(connection, format('SELECT key, NULL AS old_row, NULL AS new_row, 1 AS copies
-    FROM plan_comparison.candidates WHERE name = %L', wanted));
+  PERFORM pg_temp.stage_keys(connection, 'plan_comparison.candidates', wanted);
   INSERT INTO readings
   SELECT wanted, n.node, is_later, key, hash, xid, CASE origin WHEN 0 THEN n.id ELSE origin END,
     coalesce(at, '-infinity'), is_shared, copies, row_json, stored_key
@@ -113,7 +120,7 @@ BEGIN
   FOR scan IN SELECT * FROM scans WHERE has_key AND name IN (SELECT name FROM plan_comparison.candidates) LOOP
     PERFORM pg_temp.turn_to(scan.name);
     PERFORM pg_temp.read_table(scan.name, nodes, node, true) FROM nodes;
-    PERFORM pg_temp.drop_equal_keys(scan.name);
+    PERFORM pg_temp.drop_equal_keys(scan.name) WHERE NOT scan.has_deltas; -- see watch_busy_rows
     PERFORM pg_temp.read_table(scan.name, nodes, node || ' snapshot', false) FROM nodes;
     PERFORM pg_temp.perform(node || ' snapshot', format('pg_temp.require_same_storage(%L)', scan.name)) FROM nodes;
   END LOOP;

@@ -2,7 +2,7 @@
 -- about a second on every node: first by buckets, and then the rows of the buckets that differ.
 -- Writes: plan_comparison, and temporary tables
 CREATE TEMP VIEW scans AS
-SELECT scans.*, tables.has_key, tables.is_strict, tables.size, tables.largest
+SELECT scans.*, tables.has_key, tables.is_strict, tables.size, tables.largest, tables.has_deltas
 FROM plan_comparison.scans JOIN tables USING (name) WHERE is_alike AND failures < 3;
 
 -- A table that has vanished may have been renamed, so all tables count from then on.
@@ -47,6 +47,7 @@ END $$;
 
 -- Notes which table is being read. Unlike a row or a setting, a sequence keeps that when an error rolls back.
 CREATE TEMP TABLE table_numbers AS SELECT name, row_number() OVER () AS number FROM tables;
+CREATE UNIQUE INDEX ON table_numbers (name);
 CREATE TEMP SEQUENCE current_table MINVALUE 0;
 CREATE FUNCTION pg_temp.turn_to(wanted text) RETURNS bigint LANGUAGE sql
 RETURN setval('current_table', coalesce((SELECT number FROM table_numbers WHERE name = wanted), 0));

@@ -1,12 +1,12 @@
 -- Starts a comparison: finds out what the nodes have missed, and which tables that concerns. One that was left unfinished
 -- less than a day ago, with the same request, goes on instead. Its state is kept in the database `postgres`:
---   scans        the tables to compare, and how far each has got
+--   scans        the tables to compare, how far each has got, and why a node has rejected its changes
 --   candidates   the keys whose rows seemed to differ
 --   evidence     what the missed commits have done: see read-wal.sql
 --   changes      the latest plan; `repairs` has the transactions that have applied one
 -- Writes: CREATE SCHEMA plan_comparison, which is dropped when the comparison ends
 CREATE TEMP VIEW subject AS
-SELECT ROW(losses, checked, tables, is_total,
+SELECT ROW('layout 2', losses, checked, tables, is_total,
   ARRAY(SELECT ROW(node, copy_of, replayed IS NULL) FROM pg_temp.nodes))::text AS subject
 FROM request;
 
@@ -15,14 +15,15 @@ BEGIN
   DROP SCHEMA IF EXISTS plan_comparison CASCADE;
   CREATE SCHEMA plan_comparison;
   SET LOCAL search_path = plan_comparison;
-  CREATE UNLOGGED TABLE state AS SELECT subject, now() AS advanced_at, NULL::timestamptz AS read_at, (
+  CREATE UNLOGGED TABLE state AS SELECT subject, now() AS advanced_at, NULL::timestamptz AS read_at, 0 AS rereads, (
     SELECT jsonb_object_agg(node, at) FROM nodes, pg_temp.query(node, 'SELECT now()') AS (at timestamptz)) AS started
   FROM subject;
   CREATE UNLOGGED TABLE losses (node text, origin text, origin_id oid, after timestamptz, before timestamptz);
   CREATE UNLOGGED TABLE evidence (node text, origin text, kind text, name text COLLATE "C", detail text,
     at timestamptz);
   CREATE UNLOGGED TABLE scans (name text COLLATE "C" PRIMARY KEY, bound text, rows bigint DEFAULT 0,
-    step int DEFAULT 50000, is_done boolean DEFAULT false, failures int DEFAULT 0, error text);
+    step int DEFAULT 50000, is_done boolean DEFAULT false, failures int DEFAULT 0, error text,
+    rejections int DEFAULT 0, rejection text);
   CREATE UNLOGGED TABLE candidates (name text COLLATE "C", key text COLLATE "C", PRIMARY KEY (name, key));
   CREATE UNLOGGED TABLE changes (node text, name text COLLATE "C", key text, old_row jsonb, new_row jsonb,
     copies bigint, reason text);

@@ -2,8 +2,11 @@
 --   shape       what has to be the same on all nodes to compare the table
 --   key_text    the row's key as an array of text. Without a key, it is the row's hash
 --   hash        of what replication keeps equal
+--   scan_hash   the same, but a balance that is being written never matches, because it may be equal by chance
 --   is_shared   whether the row has been sent or received
 --   key_match   whether the row has the staged key. Operators are named with their schema, so that no other can match
+-- An update is added to the row if the table `has_deltas`, and replaces all of it if the table `has_whole_updates`. A
+-- `caveat` says why only the operator may have it repaired.
 -- Writes: temporary tables
 CREATE TEMP TABLE members AS
 SELECT set_reloid::oid AS id, set_att_list, pg_get_expr(set_row_filter, set_reloid) AS filter,
@@ -14,9 +17,11 @@ WHERE set_name::text IN (SELECT unnest(sub_replication_sets) FROM spock.subscrip
   AND relnamespace::regnamespace::text NOT IN ('spock', 'plan_recovery');
 CREATE INDEX ON members (id);
 
--- The stored form of an enum, an array or a composite holds ids, which differ between nodes.
+-- The stored form of an enum, an array or a composite holds ids, which differ between nodes. Recent releases of
+-- Postgres give every column the option pg_attver, which like n_distinct does not affect its rows.
 CREATE TEMP TABLE columns AS
 SELECT attrelid AS id, attnum AS number, attname::text AS name, format_type(atttypid, atttypmod) AS type, place,
+  ARRAY(SELECT option_name FROM pg_options_to_table(attoptions) WHERE option_name !~ '^(n_distinct|pg_attver)') AS options,
   attgenerated = '' AS is_writable, base.typtype = 'b' AND base.typcategory <> 'A' AS is_portable,
   attgenerated = '' AND EXISTS (
     SELECT FROM members WHERE id = attrelid AND coalesce(attname = ANY (set_att_list), true)) AS is_replicated,
@@ -35,6 +40,22 @@ LEFT JOIN pg_index ON indrelid = attrelid AND CASE relreplident WHEN 'i' THEN in
 LATERAL (SELECT array_position(indkey[:indnkeyatts - 1], attnum) - 1 AS place) AS key,
 format('CASE num_nulls(t.%1$I) WHEN 0 THEN concat(t.%1$I) COLLATE "C" END', attname) AS text
 WHERE attrelid IN (SELECT id FROM members) AND attnum > 0 AND NOT attisdropped;
+CREATE INDEX ON columns (id);
+ANALYZE members (id), columns (id, number, place, is_writable, is_replicated);
+
+CREATE TEMP VIEW caveats (id, caveat) AS
+SELECT id, CASE WHEN 'delta_apply_function' = ANY (options)
+  THEN format('%I is a delta-apply column, so neither node may be right', name)
+  ELSE format('the column %I has the option %s', name, options[1]) END FROM columns WHERE options <> '{}'
+UNION ALL SELECT oid, 'the table is not a heap' FROM pg_class
+WHERE relkind = 'r' AND relam <> (SELECT oid FROM pg_am WHERE amname = 'heap')
+UNION ALL SELECT ev_class, format('the rule %I would apply to a repair', rulename) FROM pg_rewrite
+WHERE ev_enabled IN ('A', 'R')
+UNION ALL SELECT side.id, format('a repair cannot check the constraint %I', conname)
+FROM pg_constraint AS c, LATERAL (VALUES (conrelid, conkey), (confrelid, confkey)) AS side (id, numbers)
+WHERE CASE contype WHEN 'f' THEN to_jsonb(c) @> '{"conperiod": true}' OR EXISTS (
+    SELECT FROM columns WHERE id = side.id AND number = ANY (numbers) AND NOT is_replicated)
+  ELSE condeferrable OR contype NOT IN ('p', 'u', 'x', 'c', 'n') END;
 
 CREATE TEMP TABLE tables AS
 WITH sets AS (
@@ -57,7 +78,8 @@ WITH sets AS (
       format('jsonb_object(%L::text[], ARRAY[%s]::text[])',
         array_agg(name) FILTER (WHERE is_replicated),
         string_agg(text, ', ') FILTER (WHERE is_replicated)) AS row_json,
-      format('jsonb_object(%L::text[], ARRAY[%s]::text[])', array_agg(name), string_agg(text, ', ')) AS whole_json
+      format('jsonb_object(%L::text[], ARRAY[%s]::text[])', array_agg(name), string_agg(text, ', ')) AS whole_json,
+      bool_or(options <> '{}') AS has_deltas
     FROM columns WHERE is_writable GROUP BY id)
 SELECT id, id::regclass::text COLLATE "C" AS name, relowner::regrole AS owner,
   relforcerowsecurity AS has_forced_policy,
@@ -65,10 +87,21 @@ SELECT id, id::regclass::text COLLATE "C" AS name, relowner::regrole AS owner,
   has_deletes AND key_list IS NOT NULL AS has_deletes, filter IS NOT NULL AS has_filter,
   ROW(key_definition, definition, has_updates, has_deletes)::text AS shape,
   key_list, key_definition, key_match, key_names, key_numbers, has_portable_key, has_plain_key,
-  row_json, whole_json, hash,
+  row_json, whole_json, hash, caveat, has_deltas,
+  -- An update leaves out the large values that it does not change. pg_relation_size would wait for a lock.
+  caveat IS NULL AND coalesce((pg_stat_file(pg_relation_filepath(reltoastrelid), true)).size, 0) = 0
+    AND id NOT IN (SELECT tgrelid FROM pg_trigger WHERE tgenabled IN ('A', 'R') AND NOT tgisinternal)
+    AS has_whole_updates,
+  CASE WHEN has_deltas AND key_list IS NOT NULL THEN format(
+    'CASE WHEN pg_xact_commit_timestamp(t.xmin) > %L THEN %s ELSE %s END',
+    (SELECT backend_start FROM pg_stat_get_activity(pg_backend_pid())),
+    (SELECT node_id FROM spock.local_node), hash)
+  ELSE hash END AS scan_hash,
+  'hash_record_extended(ROW(' || hashed_key || '), 0)' AS key_hash,
   coalesce(key_text, format('ARRAY[%s::text]', hash)) AS key_text,
   coalesce('(' || filter || ' OR (pg_xact_commit_timestamp_origin(t.xmin)).roident <> 0) IS TRUE', 'true') AS is_shared
-FROM sets JOIN rows USING (id) LEFT JOIN keys USING (id) JOIN pg_class ON oid = id,
+FROM sets JOIN rows USING (id) LEFT JOIN keys USING (id) JOIN pg_class ON oid = id
+LEFT JOIN (SELECT id, string_agg(DISTINCT caveat, '; ') AS caveat FROM caveats GROUP BY id) AS found USING (id),
   -- A record's hash is a weighted sum. Mixed again, it shows even if two rows have swapped values.
   format('hashint4extended(0, hash_record_extended(ROW(%s), 0))',
     CASE WHEN has_updates OR key_list IS NULL THEN hashed_row ELSE hashed_key END) AS hash;

@@ -6,11 +6,19 @@ CREATE TYPE pg_temp.version AS (key text, hash bigint, xid bigint, origin oid, a
 
 -- Even planning a query can call the owner's functions, so it runs as the owner. Unlike SET ROLE, SECURITY DEFINER
 -- cannot be reset by them. Whatever they have done is then rolled back, and only the result is kept.
+-- They get their usual search path once the query has been parsed: see run-as-owner.sql.
+SELECT set_config('plan.usual_path', concat_ws(', ', 'pg_catalog', nullif(reset_val, ''), 'pg_temp'), false)
+FROM pg_settings WHERE name = 'search_path';
 CREATE FUNCTION pg_temp.read_as_owner(shape anyelement, t tables, query text) RETURNS SETOF anyelement
 LANGUAGE plpgsql AS $$
 BEGIN
   CREATE FUNCTION pg_temp.run_query(anyelement, text) RETURNS SETOF anyelement SECURITY DEFINER
-    LANGUAGE plpgsql AS 'BEGIN RETURN QUERY EXECUTE $2; END';
+    LANGUAGE plpgsql AS $body$ DECLARE result refcursor := 'plan_result';
+    BEGIN
+      OPEN result NO SCROLL FOR EXECUTE $2;
+      PERFORM set_config('search_path', current_setting('plan.usual_path'), true);
+      RETURN QUERY EXECUTE 'FETCH ALL FROM plan_result';
+    END $body$;
   EXECUTE format('ALTER FUNCTION pg_temp.run_query(anyelement, text) OWNER TO %s', t.owner);
   IF t.has_forced_policy THEN EXECUTE format('ALTER ROLE %s BYPASSRLS', t.owner); END IF;
   PERFORM set_config('transaction_read_only', 'on', true);
@@ -47,20 +55,22 @@ CREATE FUNCTION pg_temp.find_bound(name text, after text, rows int) RETURNS text
     t.key_text, t.key_list, pg_temp.select_range(t, ARRAY[after]), rows)) $$;
 
 -- The sum of the hashes in each bucket. OFFSET 0 keeps Postgres from sorting whole rows, and from hashing them
--- twice.
+-- twice. The key chooses the bucket, so that list_hashes finds a row there even if it has been updated since.
 CREATE FUNCTION pg_temp.sum_buckets(name text, bounds text[], buckets int) RETURNS SETOF checksum LANGUAGE sql AS $$
   SELECT sums.* FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::checksum, t, format(
-    'SELECT mod(hash, %s)::text, mod(sum(hash), 9223372036854775807)::bigint
-    FROM (SELECT %s AS hash FROM %s AND %s AND %s OFFSET 0) AS hashes GROUP BY mod(hash, %1$s)',
-    buckets, t.hash, pg_temp.select_range(t, bounds), t.is_shared, pg_temp.is_counted(t))) AS sums $$;
+    'SELECT mod(%1$s, %2$s)::text, mod(sum(hash), 9223372036854775807)::bigint
+    FROM (SELECT %s AS key_hash, %s AS hash FROM %s AND %s AND %s OFFSET 0) AS hashes GROUP BY mod(%1$s, %2$s)',
+    CASE WHEN t.has_key THEN 'key_hash' ELSE 'hash' END, buckets, coalesce(t.key_hash, '0'), t.scan_hash,
+    pg_temp.select_range(t, bounds), t.is_shared, pg_temp.is_counted(t))) AS sums $$;
 
 -- The rows of some buckets: each key with its hash, or in a table without a key with its number of rows.
 CREATE FUNCTION pg_temp.list_hashes(name text, bounds text[], buckets int, wanted bigint[]) RETURNS SETOF checksum
 LANGUAGE sql AS $$
   SELECT hashes.* FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::checksum, t, format(
     'SELECT %s::text, %s FROM %s AND %s AND %s AND mod(%s, %s) = ANY (%L::bigint[]) %s',
-    t.key_text, CASE WHEN t.has_key THEN t.hash ELSE 'count(*)' END, pg_temp.select_range(t, bounds), t.is_shared,
-    pg_temp.is_counted(t), t.hash, buckets, wanted, CASE WHEN NOT t.has_key THEN 'GROUP BY 1' END)) AS hashes $$;
+    t.key_text, CASE WHEN t.has_key THEN t.scan_hash ELSE 'count(*)' END, pg_temp.select_range(t, bounds), t.is_shared,
+    pg_temp.is_counted(t), coalesce(t.key_hash, t.hash), buckets, wanted,
+    CASE WHEN NOT t.has_key THEN 'GROUP BY 1' END)) AS hashes $$;
 
 -- The rows with the staged keys. Identical rows of one transaction are counted.
 CREATE FUNCTION pg_temp.read_versions(name text, needs_values boolean) RETURNS SETOF version LANGUAGE sql AS $$
@@ -77,6 +87,23 @@ CREATE FUNCTION pg_temp.read_versions(name text, needs_values boolean) RETURNS S
         GROUP BY 1, 2) AS found, pg_xact_commit_timestamp_origin(xid) $sql$ END,
     t.hash, t.is_shared, CASE WHEN needs_values THEN t.row_json ELSE 'NULL::jsonb' END, t.name,
     pg_temp.match_key(t), pg_temp.is_counted(t))) AS versions $$;
+
+-- The earliest time of a commit that a snapshot did not see. Spock repeats an older one to save its progress.
+CREATE FUNCTION pg_temp.find_earliest_unseen(snapshot pg_snapshot) RETURNS timestamptz LANGUAGE sql AS $$
+  SELECT timestamp FROM (
+      SELECT generate_series(greatest(pg_snapshot_xmax(snapshot)::text::bigint - 10000, 3),
+        pg_snapshot_xmax(pg_current_snapshot())::text::bigint)::text::xid8
+      UNION ALL SELECT pg_snapshot_xip(snapshot)) AS ids (id), pg_xact_commit_timestamp_origin(id::xid)
+  GROUP BY roident, timestamp
+  -- A subtransaction looks visible even if its parent is not, so the first id decides.
+  HAVING NOT pg_visible_in_snapshot(min(id), snapshot) ORDER BY 1 LIMIT 1 $$;
+
+-- A query with which the operator can see the rows that have these keys.
+CREATE FUNCTION pg_temp.describe_lookup(name text, keys text[]) RETURNS text LANGUAGE sql AS $$
+  SELECT format('SELECT * FROM ONLY %s AS t WHERE (%s) IN (%s);', t.name, coalesce(t.key_list, t.hash), (
+    SELECT string_agg((SELECT format('(%s)', string_agg(quote_literal(part), ', ')) FROM unnest(key::text[]) AS part), ', ')
+    FROM unnest(keys) AS key))
+  FROM pg_temp.get_table(name) AS t $$;
 
 -- To a snapshot from before it was rewritten, a table looks empty, or all its rows look new.
 CREATE FUNCTION pg_temp.require_same_storage(name text) RETURNS void LANGUAGE plpgsql AS $$

@@ -1,21 +1,10 @@
--- Defines `examine_commits`, which reads from this node's WAL what some of its commits have done. It calls the library
--- of pg_walinspect without creating the extension.
+-- Defines `examine_commits`, which reads from this node's WAL what some of its commits have done.
 -- Writes: temporary tables
-CREATE FUNCTION pg_temp.list_records(pg_lsn, pg_lsn, OUT start_lsn pg_lsn, OUT end_lsn pg_lsn, OUT prev_lsn pg_lsn,
-  OUT xid xid, OUT resource_manager text, OUT record_type text, OUT record_length int, OUT main_data_length int,
-  OUT fpi_length int, OUT description text, OUT block_ref text)
-RETURNS SETOF record STRICT LANGUAGE c AS 'pg_walinspect', 'pg_get_wal_records_info';
-
 CREATE TEMP TABLE commits (xid xid, at timestamptz);
 CREATE TEMP TABLE records AS SELECT *, now() AS at FROM pg_temp.list_records(NULL, NULL) WITH NO DATA;
 
--- After a promotion, the file of the latest timeline has the whole segment.
-CREATE TEMP TABLE segments AS
-SELECT DISTINCT ON (first) first, first + bytes AS next, 'pg_wal/' || name AS path
-FROM pg_ls_waldir(), pg_size_bytes(current_setting('wal_segment_size')) AS bytes,
-  LATERAL (SELECT CASE WHEN name ~ '^[0-9A-F]{24}$' THEN
-    (substr(name, 9, 8) || '/0')::pg_lsn + ('x' || substr(name, 17))::bit(32)::bigint * bytes END AS first) AS start
-WHERE first < pg_current_wal_flush_lsn() ORDER BY first, name DESC;
+-- Spock adds a delta to a newer row in a subtransaction, which takes that row's origin and time instead of its commit's.
+CREATE TEMP VIEW merges AS SELECT xid FROM records WHERE record_type = 'SUBTRANS_TS';
 
 -- Fills `commits` with those of an origin between two times, and returns whether it has looked back far enough.
 CREATE FUNCTION pg_temp.find_commits(origin oid, after timestamptz, before timestamptz) RETURNS boolean
@@ -64,7 +53,7 @@ BEGIN
   FOR segment IN SELECT * FROM segments ORDER BY abs(first - near), first DESC LOOP
     WITH all_records AS (
         SELECT * FROM pg_temp.list_records(segment.first, least(segment.next + 65536, pg_current_wal_flush_lsn()))
-        WHERE start_lsn < segment.next AND resource_manager ~ '^(Heap2?|Transaction|Standby|LogicalMessage)$'),
+        WHERE start_lsn < segment.next AND resource_manager ~ '^(Heap2?|Transaction|CommitTs|Standby|LogicalMessage)$'),
       kept AS (INSERT INTO records SELECT all_records.*, at FROM all_records JOIN commits USING (xid))
     SELECT has_start OR EXISTS (SELECT FROM all_records WHERE CASE record_type
       WHEN 'RUNNING_XACTS' THEN age(substring(description FROM 'nextXid ([0-9]+)')::xid) >= first_age
@@ -72,7 +61,8 @@ BEGIN
       WHEN 'COMMIT' THEN origin <> 0 AND age(xid) > first_age AND (pg_xact_commit_timestamp_origin(xid)).roident = origin
     END), has_end OR EXISTS (SELECT FROM all_records WHERE age(xid) <= last_age) INTO has_start, has_end;
     IF has_start AND has_end AND NOT EXISTS (
-      SELECT at FROM commits EXCEPT SELECT at FROM records WHERE record_type IN ('COMMIT', 'COMMIT_PREPARED')
+      SELECT at FROM commits WHERE xid NOT IN (TABLE merges)
+      EXCEPT SELECT at FROM records WHERE record_type IN ('COMMIT', 'COMMIT_PREPARED')
     ) THEN RETURN true; END IF;
     EXIT WHEN clock_timestamp() > deadline;
   END LOOP;
@@ -104,7 +94,7 @@ BEGIN
   WITH changes AS (
       SELECT r, pg_filenode_relation(place[1]::oid, place[3]::oid) AS relation
       FROM records AS r, string_to_array(substring(block_ref FROM 'rel ([0-9/]+)'), '/') AS place
-      WHERE record_type ~ 'INSERT|UPDATE|DELETE'
+      WHERE record_type ~ 'INSERT|UPDATE|DELETE' AND xid NOT IN (TABLE merges)
         AND place[2]::oid = (SELECT oid FROM pg_database WHERE datname = current_database())),
     -- A node's own commits include its local tables, and what it has written in Spock's repair mode.
     deletes AS (
@@ -115,6 +105,8 @@ BEGIN
   SELECT 'written', relation::text, NULL, min((r).at) FROM changes JOIN pg_class ON oid = relation
   WHERE relation IN (SELECT id FROM tables) OR origin <> 0 AND relkind = 'r'
     AND relnamespace::regnamespace::text NOT IN ('pg_catalog', 'spock') GROUP BY relation
+  UNION ALL SELECT 'written', t.name, NULL, min(r.at) FROM tables AS t, records AS r -- any of these may be a merge
+  WHERE has_deltas AND record_type = 'COMMIT' AND description ~ 'subxacts:.*origin:' GROUP BY t.name
   UNION ALL SELECT 'deleted', (t).name, pg_temp.describe_logged_key(t, tuple), deletes.at FROM deletes
   WHERE (t).has_portable_key
   UNION ALL (

@@ -80,12 +80,12 @@ CREATE FUNCTION pg_temp.require_free_locks() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   IF count(*) > 0.9 * current_setting('max_locks_per_transaction')::int * current_setting('max_connections')::int
   FROM pg_locks WHERE NOT fastpath THEN
-    RAISE 'changing this many tables at once needs a higher max_locks_per_transaction';
+    RAISE out_of_memory USING MESSAGE = 'changing this many tables at once needs a higher max_locks_per_transaction';
   END IF;
 END $$;
 
 -- The plan already has what a trigger wrote to other tables, so none may fire: not even one that Spock would.
--- Foreign keys are not checked either. Deletes come first, because they may free a unique value.
+-- Deletes come first, because they may free a unique value.
 CREATE FUNCTION pg_temp.write_rows(repair text, name text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE t tables := pg_temp.get_table(name); disable text; enable text;
 BEGIN

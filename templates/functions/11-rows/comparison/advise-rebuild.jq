@@ -1,0 +1,7 @@
+# Reads a plan, and prints how to rebuild the node that lacks commits and what that loses, or nothing if none is known to.
+include "plan-words";
+
+.lagging // [] | min_by(.rows) | values
+| "have recover.sh dump \(.node), which lacks commits, and copy it again: add --rebuild \($database)=\(.node). "
+  + "Only the dump would keep its local tables"
+  + if .rows > 0 then ", and its version of \(.rows | count("row")) of \(.tables | list)" else "" end

@@ -1,0 +1,5 @@
+# Reads a plan, and prints a query for the first rows of each open question. A key must not control the terminal.
+include "plan-words";
+
+[open_questions[].lookup | values] | select(. != [])
+| "To see the first of these rows, run this in psql on each node:", "  \(.[] | gsub("[[:cntrl:]]"; "?"))"

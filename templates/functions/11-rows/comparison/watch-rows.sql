@@ -1,0 +1,59 @@
+-- Defines `watch_busy_rows`. Two readings say nothing about a row that was written between them, so it is read again, on
+-- all nodes at once, until they are seen to agree. The rows that are left in `busy` differ, or could not be compared.
+-- Writes: temporary tables
+CREATE TEMP TABLE busy (name text COLLATE "C", key text COLLATE "C", mismatches int DEFAULT 0);
+CREATE TEMP TABLE samples (name text COLLATE "C", key text COLLATE "C", hash bigint, at timestamptz);
+
+-- One mismatch may be a delete that is on its way.
+CREATE TEMP VIEW watched AS SELECT * FROM busy WHERE mismatches < 3;
+
+-- Fills `samples`, and returns a time before which every commit had reached every node.
+CREATE FUNCTION pg_temp.take_samples() RETURNS timestamptz LANGUAGE plpgsql AS $$
+DECLARE connections text[] := array_agg(node || ' snapshot') FROM nodes; connection text; snapshots jsonb; wanted text;
+BEGIN
+  DELETE FROM samples;
+  PERFORM pg_temp.execute(c, 'BEGIN ISOLATION LEVEL REPEATABLE READ') FROM unnest(connections) AS c;
+  PERFORM pg_temp.send(c, 'SELECT pg_current_snapshot()') FROM unnest(connections) AS c;
+  SELECT jsonb_object_agg(c, snapshot) INTO snapshots
+  FROM unnest(connections) AS c, pg_temp.receive(c) AS (snapshot text);
+  PERFORM FROM unnest(connections) AS c, pg_temp.receive(c) AS (snapshot text); -- the end of the results
+  FOR wanted, connection IN SELECT DISTINCT name, unnest(connections) FROM watched LOOP
+    PERFORM pg_temp.turn_to(wanted);
+    PERFORM pg_temp.stage_keys(connection, 'watched', wanted);
+    INSERT INTO samples SELECT wanted, * FROM pg_temp.query(connection, format(
+      'SELECT key, hash, at FROM pg_temp.read_versions(%L, false)', wanted)) AS (key text, hash bigint, at timestamptz);
+    PERFORM pg_temp.perform(connection, format('pg_temp.require_same_storage(%L)', wanted));
+  END LOOP;
+  PERFORM pg_temp.turn_to(NULL);
+  PERFORM pg_temp.execute(c, 'ROLLBACK') FROM unnest(connections) AS c;
+  PERFORM pg_temp.catch_up();
+  RETURN coalesce(min(at), 'infinity') FROM unnest(connections) AS c,
+    pg_temp.query(c, format('SELECT pg_temp.find_earliest_unseen(%L)', snapshots->>c)) AS (at timestamptz);
+END $$;
+
+-- Where an update carries the whole row, a difference is gone once every node has replaced its version.
+CREATE FUNCTION pg_temp.list_overwritten_keys() RETURNS TABLE (name text, key text) LANGUAGE sql AS $$
+  SELECT name, key FROM readings JOIN tables USING (name) WHERE has_whole_updates GROUP BY name, key
+  HAVING count(*) FILTER (WHERE is_later) = (SELECT count(*) FROM nodes)
+    AND min(at) FILTER (WHERE is_later) > max(at) FILTER (WHERE NOT is_later) $$;
+
+-- A wrong balance looks right while a deposit of the same amount is on its way. So it counts only if none was.
+CREATE FUNCTION pg_temp.watch_busy_rows() RETURNS void LANGUAGE plpgsql AS $$
+DECLARE deadline timestamptz := clock_timestamp() + interval '15 s'; horizon timestamptz;
+BEGIN
+  INSERT INTO busy (name, key) SELECT name, key FROM states WHERE NOT is_unmoved
+  EXCEPT SELECT name, key FROM plan_comparison.changes
+  EXCEPT SELECT * FROM pg_temp.list_overwritten_keys();
+  WHILE EXISTS (TABLE watched) AND clock_timestamp() < deadline LOOP
+    horizon := pg_temp.take_samples();
+    WITH results AS (
+        SELECT name, key, coalesce(max(at) < horizon, true) AS is_at_rest, every(has_deltas) AS has_deltas,
+          count(hash) = 0 OR count(hash) = (SELECT count(*) FROM nodes) AND min(hash) = max(hash) AS is_equal
+        FROM watched JOIN tables USING (name) LEFT JOIN samples USING (name, key) GROUP BY name, key),
+      cleared AS (
+        DELETE FROM busy WHERE (name, key) IN (
+          SELECT name, key FROM results WHERE is_equal AND (is_at_rest OR NOT has_deltas)))
+    UPDATE busy SET mismatches = mismatches + 1
+    WHERE (name, key) IN (SELECT name, key FROM results WHERE is_at_rest AND NOT is_equal);
+  END LOOP;
+END $$;
