@@ -2,6 +2,7 @@
 --   slot           its slot on the provider
 --   lsn            the position in the provider's WAL at which its subscription would resume. WAL replay does not move
 --                  it, so on a replica and after a crash it is too low until the next change arrives
+--   replayed_lsn   the highest position that WAL replay has seen, even of a node that has since been replaced
 --   recorded_lsn   the position according to spock.progress, which keeps that of a node that has since been replaced
 --   committed_at   the last commit according to spock.progress, which can miss the final second
 --   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
@@ -14,6 +15,7 @@ WITH applied AS (
     WHERE current_setting('track_commit_timestamp')::boolean GROUP BY 1)
 SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
   'slot', s.sub_slot_name, 'lsn', coalesce(o.remote_lsn, '0/0') - '0/0',
+  'replayed_lsn', (SELECT remote_lsn - '0/0' FROM pg_replication_origin_status WHERE local_id = n.node_id),
   'recorded_lsn', coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn - '0/0',
   'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text,
   'received_at_least', coalesce(extract(epoch FROM coalesce(a.at,

@@ -38,6 +38,8 @@ park_slots() {
   record=$(jq_record_promotion -nc --arg instance "${instance}" --argjson may_lag "${may_lag}" \
     <<<"${record} ${peers} ${progress}")
   save_promotion "${scope}" "${record}" || return
+  # When: the database has other nodes
+  advance_provider_slots "${database}" "${name}" "${progress}"
   # When: an instance is left out, or the replica has no copy of a slot yet
   if is_read_only_until_promoted "${scope}"; then set_read_only "${database}" "${instance}" on; fi
 }

@@ -7,6 +7,7 @@ finish_promotions() {
   scopes=$(list_promotions)
   for scope in ${scopes}; do open_promoted_node "${scope}"; done
   pairs=$(for scope in ${scopes}; do list_peers "${scope}"; done)
+  for scope in ${scopes}; do advance_subscriptions "${scope}"; done
   if [[ -z "${pairs}" ]]; then return 0; fi
   # Rarely: a host has moved
   for scope in ${scopes}; do repoint_subscriptions "${scope%%:*}"; done

@@ -72,7 +72,7 @@ const irreversibleRules: readonly (readonly [change: RegExp, words: RegExp])[] =
   [/^docker (swarm|node) /u, /Swarm/u],
   [/^etcdctl txn/u, /promotion/u],
   [/setval/u, /sequence/u],
-  [/pg_replication_origin_advance/u, /subscription/u],
+  [/pg_replication_(origin|slot)_advance/u, /subscription/u],
   [/pg_drop_replication_slot/u, /slots/u],
   [/^etcdctl user delete/u, /logins/u],
   [/^etcdctl member remove|\/v1\/hosts\//u, /hosts/u],

@@ -5,7 +5,8 @@ CREATE TABLE node (node_id oid PRIMARY KEY, node_name name);
 CREATE TABLE node_interface (if_id oid, if_dsn text);
 CREATE TABLE local_node (node_id oid, node_local_interface oid GENERATED ALWAYS AS (node_id) STORED);
 CREATE TABLE subscription (sub_id oid, sub_name name, sub_origin oid, sub_target oid, sub_enabled boolean,
-  sub_slot_name name, sub_replication_sets text[], sub_origin_if oid GENERATED ALWAYS AS (sub_origin) STORED);
+  sub_slot_name name, sub_replication_sets text[], sub_origin_if oid GENERATED ALWAYS AS (sub_origin) STORED,
+  sub_forward_origins text[]);
 CREATE TABLE local_sync_status (sync_kind "char", sync_subid oid, sync_nspname name, sync_relname name, sync_status "char");
 CREATE TABLE progress (node_id oid, remote_node_id oid, remote_commit_ts timestamptz, remote_lsn pg_lsn);
 CREATE TABLE replication_set (set_id serial, set_name name UNIQUE, replicate_insert boolean, replicate_update boolean,

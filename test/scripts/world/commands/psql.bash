@@ -26,6 +26,7 @@ respond() {
   case "${sql}" in
     *'SELECT max(at)'*) echo '2026-11-03 02:00:00+00' ;;
     *pg_temp.advance*) echo '{"is_planned":true,"tables":0,"compared":0,"changes":[],"questions":[],"doubts":[]}' ;;
+    *forget_streaming*) echo '[]' ;;
     *plan_comparison\ CASCADE*) echo true ;;
     *local_host*) jq -nc '[range(1; 10) | {"n\(.)": {id: ., dsn: "host=node"}}] | add' ;;
     *has_discards*) echo '{}' ;;
