@@ -70,6 +70,7 @@ export function listRules(incident: Incident, habits: Habits): readonly Rule[] {
     typeRemedies(incident),
     visitMissingHost(({ step }) => [step]),
     fetchToken(copyToken),
+    decideOnBalances(incident),
     acceptOption,
     retry(incident),
   ];
@@ -116,6 +117,20 @@ function typeRemedies({ type }: Incident): Rule {
     const restarts = [...output.matchAll(/is not connected to etcd: run "(.*?)"/gu)];
     for (const [, restart = ''] of restarts) await type(step.host, restart);
     return restarts.length > 0 ? [step] : undefined;
+  };
+}
+
+/** The owner pauses the application, and takes the balances of the node that is said to have every commit. */
+function decideOnBalances({ pauseWrites }: Incident): Rule {
+  return async ({ step, output }) => {
+    const complete = /(n\d) is the most complete copy/u.exec(output)?.[1];
+    const questions = output.match(/Undecided: .*/gu) ?? [];
+    if (complete === undefined || questions.length === 0) return;
+    if (!questions.every((line) => line.includes('delta-apply'))) return;
+    await pauseWrites();
+    if (output.includes('pause the writes')) return [step];
+    const id = new RegExp(`--approve (\\w+) +${complete} is right`, 'u').exec(output)?.[1];
+    return id === undefined ? undefined : [addOptions(step, '--approve', id)];
   };
 }
 

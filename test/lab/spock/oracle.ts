@@ -53,6 +53,7 @@ export async function examineDatabase(
     const [all, own] = [[...acknowledged.values()].flat(), acknowledged.get(node.name) ?? []];
     findings.push(...(await findLostCommits(cluster, node, 'writes', all)));
     findings.push(...(await findLostCommits(cluster, node, 'shop.sessions', own)));
+    findings.push(...(await findBrokenInvariants(cluster, node)));
     findings.push(...(await probeArchive(cluster, node)));
   }
   return findings;
@@ -173,6 +174,16 @@ async function findLostCommits(
   return lost === 0
     ? []
     : [`${node.name} lacks ${lost} of ${acknowledged.length} acknowledged rows of ${table}`];
+}
+
+async function findBrokenInvariants(cluster: Cluster, node: DatabaseNode): Promise<string[]> {
+  const { status, stdout, stderr } = await attemptScript(
+    cluster,
+    node,
+    await readSql('invariants.sql'),
+  );
+  const lines = status === 0 ? stdout.split('\n').filter(Boolean) : [firstLine(stderr)];
+  return lines.map((line) => `on ${node.name}: ${line}`);
 }
 
 /** Closes a WAL segment, and waits until it is archived. */

@@ -43,7 +43,18 @@ CREATE TABLE shop.contacts (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), share
 -- It is empty unless an incident needs a large database.
 CREATE TABLE shop.documents (id int PRIMARY KEY, body text NOT NULL);
 
--- One transaction of the load. It changes only this node's own rows, so nodes never conflict, and returns the id that
+-- All nodes add to the same few balances, which must equal the ledger. Only pgEdge's build of Postgres has these options.
+CREATE TABLE shop.accounts (id int PRIMARY KEY, balance bigint NOT NULL DEFAULT 0, note text NOT NULL DEFAULT 'seed');
+ALTER TABLE shop.accounts ALTER balance SET (log_old_value = true, delta_apply_function = spock.delta_apply);
+INSERT INTO shop.accounts SELECT generate_series(0, 19);
+CREATE TABLE shop.ledger (
+  id uuid PRIMARY KEY,
+  account_id int NOT NULL REFERENCES shop.accounts,
+  amount int NOT NULL,
+  note text NOT NULL
+);
+
+-- One transaction of the load. Apart from a balance, it changes only this node's own rows. It returns the id that
 -- it has entered in `writes`, and in the local `sessions`.
 CREATE FUNCTION shop.do_business() RETURNS uuid LANGUAGE plpgsql AS $$
 DECLARE
@@ -69,6 +80,8 @@ BEGIN
     DELETE FROM shop.orders WHERE id = old_order;
   END IF;
 
+  UPDATE shop.accounts SET balance = balance + 1 WHERE id = customer % 20;
+  INSERT INTO shop.ledger VALUES (entry, customer % 20, 1, 'load');
   INSERT INTO public.writes VALUES (entry);
   RETURN entry;
 END $$;
