@@ -22,13 +22,15 @@ advance_provider_slots() (
   wait
 )
 
-# Corrects the subscriptions to the providers that are still away, on each primary that list_peers has found.
+# Corrects the subscriptions to the providers that are still away, on each primary that list_peers has found. Once
+# for each database is enough.
 advance_subscriptions() {
   local scope="$1"
   local database="${scope%%:*}" name instances instance sql missed
   # shellcheck disable=SC2034 # query_instance reads it
   local query_seconds=60
-  if [[ ! -s "${SCRATCH}/profiles-${scope}" ]]; then return 0; fi
+  if [[ ! -s "${SCRATCH}/profiles-${scope}" || -e "${SCRATCH}/advanced-${database}" ]]; then return 0; fi
+  : >"${SCRATCH}/advanced-${database}"
   name=$(get_database "${database}" | jq -r .spec.database_name) || die_unreadable "${database}"
   instances=$(jq -r '.[].instance' "${SCRATCH}/profiles-${scope}")
   # Change: psql CREATE FUNCTION pg_temp. ... (to read the WAL)
