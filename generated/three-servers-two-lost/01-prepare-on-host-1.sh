@@ -14,6 +14,7 @@
 #   --from FILE   restore this backup instead of this host's data, losing every change made since
 #   --identity FILE   the age private key for an encrypted backup
 #   --hold-promotions   compare the instances of every node before any is promoted; use it if the others ran on without this host
+#   --also HOST,HOST   other hosts that are permanently lost
 #   --address ADDRESS   this machine's IP address, if the inventory has another
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #   --incident N   act only on recovery number N; the backup scripts ignore it
@@ -89,6 +90,7 @@ declare NEXT='02-restore-on-host-1.sh, here on host-1'
 readonly CLUSTER='acme'
 readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_HOST='host-1'
+declare RECOVERY_ETCD='https://192.168.104.1:2379'
 readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
 readonly LOOPBACK_ETCD='https://127.0.0.1:32379'
 readonly DOCKER_SOCKET='/var/run/docker.sock'
@@ -102,6 +104,8 @@ readonly DEADLINE_TRANSFER='3600'
 readonly -a API_TLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
+readonly -a CLIENTS=()
+readonly DESTROYED_HOSTS=''
 readonly -a SERVER_ADDRESSES=('192.168.104.1' '192.168.104.2' '192.168.104.3')
 declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
 declare -A API_URL_OF=(
@@ -135,6 +139,7 @@ readonly -A OPTION_SYNTAX=(
   ['--from']='FILE'
   ['--identity']='FILE'
   ['--hold-promotions']=''
+  ['--also']='HOST,HOST'
 )
 declare IRREVERSIBLE='reviving a Swarm that has lost quorum, which restarts every container on this host.'
 
@@ -166,6 +171,7 @@ apply() {
       stage_restored_data --bump-revision 1000000000 --mark-compacted
   fi
   require_no_new_leader
+  step '1.2 Record whether the data can have missed a failover' record_data_currency
   # Another operator may have begun while the snapshot was saved.
   if [[ "${SWARM_ACTION}" == 'keep' ]]; then require_no_foreign_mark; fi
   if [[ "${SWARM_ACTION}" == 'revive' ]]; then
@@ -192,6 +198,34 @@ apply() {
   step '1.3 Mark the recovery as in progress, and write the preflight record' finish_preparation
 }
 
+# recover.sh asks once for phases 1 to 4, so its screen covers all of them.
+describe_consequences() {
+  local restarted=''
+  if is_one_of "${SWARM_ACTION}" revive replace; then
+    restarted="${HOST}"
+    add_irreversible "every container on ${HOST} restarts"
+  fi
+  if ! is_interviewing; then return 0; fi
+  add_irreversible 'the restored cluster accepts writes, which a rollback would lose'
+  announce_source
+  announce_other_servers
+  # The forecast follows from the data and the servers, so --apply need not prolong the outage to repeat it.
+  if is_dry_run; then forecast_nodes "${restarted}"; fi
+  announce_swarm_action
+}
+
+announce_other_servers() {
+  local survivors host
+  survivors=$(get_surviving_servers)
+  for host in "${OTHER_SERVERS[@]}"; do
+    if is_listed "${host}" "${survivors}"; then
+      announce_consequence "${host}" 'is up. Its API stays down until it rejoins, which is a later step'
+    else
+      announce_consequence "${host}" 'must stay off for now. Any change that only its etcd has is lost'
+    fi
+  done
+}
+
 stop_old_member() {
   begin_own_run
   stop_service
@@ -201,7 +235,7 @@ stop_old_member() {
 finish_preparation() {
   # Only a container that outlives this phase can hold an old etcd auth token.
   local survivors
-  survivors=$(get_other_servers_in running)
+  survivors=$(get_surviving_servers)
   if [[ "${SWARM_ACTION}" == 'keep' || -n "${survivors}" ]]; then set_marker old-logins; fi
   set_recovery_mark "${RUN_DIR##*/}"
   write_preflight_record
@@ -213,7 +247,54 @@ finish_preparation() {
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
-# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
+# Sets: BUNDLED_TOOLS_DIR, IRREVERSIBLE, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
+
+# == consequences.sh
+# On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
+# script observes and announces them again, and stops at the first one that the operator has not confirmed.
+
+# The subject is a host, a database or DATABASE/NODE. Subjects with the same outcome share a line on the screen.
+announce_consequence() {
+  local subject="$1" outcome="$2"
+  if is_dry_run; then
+    add_to_summary "Consequence: ${subject} ${outcome}"
+  elif ! is_held_to_confirmation; then
+    return 0
+  elif grep -qxF -- "Confirmed: ${subject} ${outcome}" /dev/fd/8; then
+    log "Confirmed: ${subject} ${outcome}"
+  else
+    info "This has changed since you confirmed: ${subject} ${outcome}"
+    request_option --confirm ''
+    exit 75
+  fi
+}
+
+# Takes a line of SUBJECT OUTCOME for each.
+announce_consequences() {
+  local consequences="$1"
+  local subject outcome
+  while read -r subject outcome; do
+    if [[ -n "${subject}" ]]; then announce_consequence "${subject}" "${outcome}"; fi
+  done <<<"${consequences}"
+}
+
+# Succeeds if the operator has confirmed this script's own screen. That of phase 1 also covers phases 2 to 4, and every
+# screen covers the scripts that its script starts.
+is_held_to_confirmation() {
+  is_interviewing && ! is_step_of_another_script && grep -qxF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+}
+
+# Adds to what this run cannot undo.
+add_irreversible() {
+  local effect="$1"
+  IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
+}
+
+# Prints a step or a command of a dry run. On a terminal, recover.sh keeps it until the operator types `show`.
+print_detail() {
+  local text="$1"
+  if is_interviewing; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+}
 
 # == data-directory.sh
 
@@ -349,13 +430,16 @@ get_url_at() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
-is_listening() {
+# Opens a TCP connection to a URL or HOST:PORT, and closes it again.
+try_connection() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
   # shellcheck disable=SC2016  # expanded by the inner bash
-  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
+  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}"
 }
+
+# Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
+is_listening() { try_connection "$@" 2>/dev/null; }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
 get_listening() (
@@ -470,7 +554,7 @@ add_to_summary() {
   if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
 
-# Succeeds if recover.sh asks the operator for options that are missing.
+# Succeeds if recover.sh has an operator whom it can ask.
 is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 
 # Has recover.sh ask for an option once this script has exited.
@@ -544,6 +628,13 @@ with_timeout() {
   wait "$!" || status=$?
   if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
   return "${status}"
+}
+
+# Prints the output of a query. One timeout on a busy host is no reason to stop.
+retry_once() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") || return
+  printf '%s\n' "${output}"
 }
 
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
@@ -732,7 +823,7 @@ show_changes() {
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
-    print_line "    ${change}"
+    print_detail "    ${change}"
   done <<<"${listing}"
 }
 
@@ -956,7 +1047,7 @@ require_hairpin() {
 # Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
 # Credentials reach a client through its environment or a file, never as an argument.
 #
-# Sets: ETCDCTL_ENDPOINTS, ETCD_PID, EXIT_HOOKS, REVISION_OF, STATE_OF, VOTERS_OF
+# Sets: ETCDCTL_ENDPOINTS, ETCD_PID, EXIT_HOOKS, KEY_ROOT, REVISION_OF, STATE_OF, VOTERS_OF
 
 # == api.sh
 
@@ -989,6 +1080,13 @@ etcdctl_within() {
   with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
 }
 
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
+# This reads the text format, because jq rounds 64-bit IDs.
+get_members() {
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+}
+
 # Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
 get_key_root() {
   local suffix="/hosts/${HOST}"
@@ -998,6 +1096,11 @@ get_key_root() {
     key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
   fi
   printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Sets KEY_ROOT, which saves a login for each later read.
+load_key_root() {
+  KEY_ROOT=$(retry_once get_key_root) || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
 }
 
 # Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
@@ -1756,8 +1859,8 @@ jq_readdress_environment() {
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
 # own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
-# Sets: IS_DATA_CURRENT, RECOVERY_ID, RUN_DIR
-# State in $RUN_DIR: attempt, before, copying, id
+# Sets: RECOVERY_ID, RUN_DIR
+# State in $RUN_DIR: attempt, before, copying, current, id
 # State in plan-recovery/, on disk or in etcd: joined, seal
 
 # == preflight-record.sh
@@ -1768,7 +1871,7 @@ write_preflight_record() {
   original=$(get_original_data_dir)
   digest=$(get_data_digest "${original}")
   uptime=$(get_uptime)
-  survivors=$(get_other_servers_in running)
+  survivors=$(get_surviving_servers)
   run write_file plan-recovery/seal <<END
 plan ${PLAN}
 run ${RUN_DIR##*/}
@@ -1780,15 +1883,20 @@ current ${IS_DATA_CURRENT}
 END
 }
 
-# Sets IS_DATA_CURRENT to yes if no failover can be missing from this host's data. That takes a member which has been
-# running since it last had a leader: one that has restarted serves no clients, and may have been away for any time.
-assess_data_currency() {
-  local source="$1"
-  local has_leader
-  IS_DATA_CURRENT='no'
-  if [[ "${source}" != 'local' || -n "${OPTIONS['--hold-promotions']:-}" ]]; then return 0; fi
-  has_leader=$(probe_leader "${CLIENT_URL}")
-  if [[ "${has_leader}" == 'no' ]]; then IS_DATA_CURRENT='yes'; fi
+# Prints the other servers that are running, or that an earlier attempt at phase 1 has stopped.
+get_surviving_servers() {
+  local host state
+  for host in "${OTHER_SERVERS[@]}"; do
+    state="${STATE_OF["${host}"]}"
+    if [[ "${state}" == 'unreachable' ]] && has_marker id; then state=$(probe_remote_service "${host}"); fi
+    if is_one_of "${state}" running stopped; then echo "${host}"; fi
+  done | paste -sd ' '
+}
+
+# Has phase 3 hold every node with replicas, even if it has run before.
+revoke_data_currency() {
+  if is_dry_run || ! has_marker current || has_started; then return 0; fi
+  run rm -f -- "${RUN_DIR}"/*-rewrite-on-*.done "${RUN_DIR}/current"
 }
 
 # == progress.sh
@@ -2160,6 +2268,7 @@ require_no_leader() {
   fi
   assess_survey
   host="${QUORUM_HOSTS%% *}"
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then revoke_data_currency; fi # that cluster may promote a replica
   if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
     die 78 "${host} has a leader: continuing would cause split brain" \
       "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
@@ -2215,6 +2324,8 @@ require_fencing() {
   if is_dry_run && is_interviewing; then
     request_option --fenced "${unconfirmed[*]}"
     return
+  elif is_held_to_confirmation; then
+    announce_consequence "${unconfirmed[0]}" 'no longer answers'
   elif is_dry_run; then
     info "You will be asked to confirm that the unreachable servers are off, unless you add --fenced ${unreachable// /,}"
     return
@@ -2237,7 +2348,7 @@ confirm_fencing() {
   for host in ${servers}; do
     machine="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
     info "Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
-    read -r typed || true
+    read -rt 3600 typed || true
     if [[ "${typed}" != "${host}" ]]; then
       die 78 "${host} is not confirmed as fenced" "power it off or isolate it, then ${retry}"
     fi
@@ -2582,7 +2693,7 @@ read_identity() {
   local key=''
   if [[ "${identity}" == '-' && -t 0 ]]; then
     info 'Paste the age private key:'
-    while read -rs key && [[ "${key}" == '#'* ]]; do :; done # a key file begins with comments
+    while read -rst 3600 key && [[ "${key}" == '#'* ]]; do :; done # a key file begins with comments
     printf '%s' "${key}"
   elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
     cat -- "${identity}"
@@ -2852,11 +2963,23 @@ assess_swarm() {
   SWARM_ACTION=$(get_swarm_action)
   if [[ "${SWARM_ACTION}" == 'revive' ]]; then
     require_no_autolock
+    if is_interviewing; then return; fi # the operator's screen says so
     warn "reviving the Swarm restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
   else
     require_no_foreign_mark
     require_own_service
   fi
+}
+
+announce_swarm_action() {
+  case "${SWARM_ACTION}" in
+    revive)
+      announce_consequence Swarm "is revived, which restarts every container on ${HOST}"
+      announce_consequence Swarm 'also restarts the containers of any worker that takes over 30 s to reconnect'
+      ;;
+    keep) announce_consequence Swarm 'has a leader, so no database container restarts' ;;
+    *) announce_consequence Swarm "is created anew on ${HOST}. Every other host has to join it, which restarts its containers" ;;
+  esac
 }
 
 require_swarm_manager() {
@@ -2916,6 +3039,7 @@ is_manager_majority() {
   ((2 * (reachable + 1) > others + 1))
 }
 
+# Requires that a Swarm which has to be revived is not autolocked.
 # Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
 require_no_autolock() {
   local docker_root
@@ -3577,9 +3701,39 @@ jq_swarm_settings() {
 # this host's data is taken from a copy, so the original stays as it is.
 #
 # Sets: BACKUP_FILE, BACKUP_REVISION, BACKUP_VOTERS, COPIED_DIGEST, CREDENTIALS_DIR, ETCD_PID, EXIT_HOOKS,
-#   IS_SNAPSHOT_VERIFIED, SOURCE
-# State in $RUN_DIR: copy, etcd.log, half, id, new, new-machine, revision, saving.db, snapshot.db, source
+#   IS_DATA_CURRENT, IS_SNAPSHOT_VERIFIED, RESTORED_FILE, SOURCE
+# State in $RUN_DIR: copy, current, etcd.log, half, id, new, new-machine, revision, saving.db, snapshot.db, source
 # State in plan-recovery/, on disk or in etcd: seal
+
+# == currency.sh
+# This host's data is current if no failover can be missing from it. Otherwise phase 3 holds every node with replicas.
+
+# Sets IS_DATA_CURRENT. It takes a member which has been running since it last had a leader: one that has restarted serves
+# no clients, and may have been away for any time. Phase 1 stops that member, so a second attempt relies on the first.
+assess_data_currency() {
+  local source="$1"
+  local has_leader
+  IS_DATA_CURRENT='no'
+  if [[ "${source}" == 'backup' || -n "${OPTIONS['--hold-promotions']:-}" ]]; then return 0; fi
+  has_leader=$(probe_leader "${CLIENT_URL}")
+  if [[ "${source}:${has_leader}" == 'local:no' ]] || was_data_current; then IS_DATA_CURRENT='yes'; fi
+}
+
+# The finding holds only for the revision about which it was made.
+was_data_current() {
+  local revision
+  has_marker current || return 1
+  if is_data_set_aside; then return 0; fi
+  revision=$(get_own_revision) && ((revision <= $(<"${RUN_DIR}/current")))
+}
+
+record_data_currency() {
+  if [[ "${IS_DATA_CURRENT}" == 'yes' ]]; then
+    run write_file "${RUN_DIR}/current" <"${RUN_DIR}/revision"
+  else
+    revoke_data_currency
+  fi
+}
 
 # == restore.sh
 
@@ -3609,6 +3763,7 @@ salvage_snapshot() {
     skip_newest_raft_snapshot "${copy}"
   done
   if [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then require_known_stored_servers; fi
+  require_no_own_corruption
   shut_down_temporary_etcd
   run mv -T -- "${copy}/member/snap/db" "${file}"
   run append_checksum "${file}"
@@ -3682,6 +3837,22 @@ require_known_stored_servers() {
     mode=$(get_stored_value "/hosts/${key##*/}" | jq -r '.etcd_mode')
     if [[ "${mode}" != 'client' ]]; then require_known_server "${key##*/}"; fi
   done
+}
+
+# Phase 3 disarms every alarm. Only this copy still has the member's old ID, by which an alarm names it.
+require_no_own_corruption() {
+  local alarms member
+  if ! alarms=$(retry_once etcdctl_timed alarm list); then
+    shut_down_temporary_etcd # which reports it if etcd has died
+    die 75 'could not list the alarms of the temporary etcd' 'run this script again'
+  fi
+  if [[ "${alarms}" != *CORRUPT* ]]; then return 0; fi
+  member=$(get_members | awk '{ print $1 }')
+  printf -v member '%u' "0x${member}"
+  if [[ "${alarms}" == *"memberID:${member} alarm:CORRUPT"* ]]; then
+    die 78 "etcd has a CORRUPT alarm about the data of ${HOST}" \
+      'recover on another server, or restore a backup from before the alarm: bash recover.sh --from FILE'
+  fi
 }
 
 report_salvage_loss() {
@@ -3830,7 +4001,7 @@ load_backup() {
   BACKUP_VOTERS=$(jq -r '.voters[]?' "${directory}/manifest.json")
 
   if own_ca=$(get_ca_fingerprint certificates/ca.crt 2>/dev/null) && [[ "${own_ca}" != "${backup_ca}" ]]; then
-    die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" 'use a backup of this cluster'
+    die_of_other_cluster
   fi
   if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
     CREDENTIALS_DIR="${directory}"
@@ -3839,6 +4010,14 @@ load_backup() {
     die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
       "use a backup archive of ${HOST}${backup_host:+, or restore this one as ${backup_host}}"
   fi
+}
+
+# A new machine that was installed as usual has initialized an empty cluster, with a CA of its own.
+die_of_other_cluster() {
+  local stop_command
+  stop_command=$(get_stop_command)
+  die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" \
+    "use a backup of this cluster. Only if this is a new machine on which an empty cluster was initialized, stop it (${stop_command}) and set it aside, as root: mkdir ${DATA_DIR@Q}/initialized && mv ${DATA_DIR@Q}/{etcd,certificates,generated.config.json,initialized}"
 }
 
 # Requires that the data to restore is intact and fits on the disk, and that no server that answers has a higher
@@ -3889,12 +4068,47 @@ require_local_data() {
 }
 
 report_backup_loss() {
-  local created age own_revision="${REVISION_OF["${HOST}"]}"
-  created=$(jq -r .created "${SCRATCH}/backup/manifest.json")
-  age=$(get_age "${created}")
+  local age own_revision
+  age=$(get_age_of_source)
   info "Data loss: every Control Plane change after revision ${BACKUP_REVISION} (backup age: ${age}). Postgres data is not rolled back"
-  if [[ "${own_revision}" != 'unknown' ]] && ((own_revision > BACKUP_REVISION)); then
-    warn "this host's etcd is running with newer data (revision ${own_revision}), which will be set aside"
+  if own_revision=$(get_own_revision) && ((own_revision > BACKUP_REVISION)); then
+    warn "this host's etcd has newer data (revision ${own_revision}), which will be set aside"
+  fi
+}
+
+get_age_of_source() {
+  local created
+  created=$(jq -r .created "${SCRATCH}/backup/manifest.json")
+  get_age "${created}"
+}
+
+# Prints the revision of this host's data, whether or not its etcd is running. Fails if it is unreadable.
+get_own_revision() {
+  if [[ "${REVISION_OF["${HOST}"]}" == 'unknown' ]]; then
+    get_intact_database_revision
+  else
+    echo "${REVISION_OF["${HOST}"]}"
+  fi
+}
+
+# Says which data is restored, and sets RESTORED_FILE to the database file, snapshot or backup that has it.
+announce_source() {
+  local own_revision
+  if [[ "${SOURCE}" == 'restored' ]]; then
+    RESTORED_FILE="${RUN_DIR}/snapshot.db"
+    announce_consequence 'etcd' "starts from revision $(<"${RUN_DIR}/revision"), already restored from $(<"${RUN_DIR}/source")"
+    return
+  fi
+  own_revision=$(get_own_revision) || own_revision=''
+  if [[ "${SOURCE}" == 'local' ]] && ((${BACKUP_REVISION:-0} <= ${own_revision:-0})); then
+    RESTORED_FILE='etcd/member/snap/db'
+    announce_consequence 'etcd' "is restored from this host's own data, at revision ${own_revision:-unknown}"
+    return
+  fi
+  RESTORED_FILE="${BACKUP_FILE}"
+  announce_consequence 'etcd' "is restored from ${BACKUP_FILE}, at revision ${BACKUP_REVISION}. Later changes are lost"
+  if ((${own_revision:-0} > BACKUP_REVISION)); then
+    announce_consequence "${HOST}" "has NEWER data of its own, at revision ${own_revision}, which is set aside"
   fi
 }
 
@@ -3986,6 +4200,148 @@ get_checksums() {
   find "${path}" -type f -exec sha256sum -- '{}' + 2>/dev/null | sort
 }
 
+# ==== 10. Databases ===================================================================================================
+# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
+# may be out of date, so evidence about the data itself comes from Postgres.
+
+# == patroni.sh
+# Reads what etcd stores about Postgres instances. Each node of a database is one Patroni cluster, or scope.
+
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+
+# Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
+get_instances() {
+  local root values value
+  root="${KEY_ROOT-$(retry_once get_key_root)}" || die_etcd_unreadable
+  values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
+  for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
+    host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
+}
+
+# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
+# ==== 12. Promotion ===================================================================================================
+# A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
+# itself has shown which one has the most commits.
+#
+# State in $RUN_DIR: new-machine
+
+# == forecast.sh
+# Tells the operator, before phase 1, what phases 3 and 4 will do with each database node.
+
+# Takes the host whose containers restart, if any.
+forecast_nodes() {
+  local restarted="$1"
+  local state silent forecast lines
+  state=$(read_state_to_restore 2>/dev/null 3>&2) || state='{}'
+  announce_age "${state}"
+  silent=$(list_hosts_without_instances)
+  forecast=$(jq_forecast_nodes -c --arg silent "${silent}" --arg servers "${SERVERS[*]}" \
+    --arg restarted "${restarted}" --arg destroyed "${DESTROYED_HOSTS},${OPTIONS[--also]:-}" \
+    --arg current "${IS_DATA_CURRENT}" <<<"${state}")
+  lines=$(jq -r '.lines[]' <<<"${forecast}")
+  announce_consequences "${lines}"
+  if jq -e .promotes <<<"${forecast}" >/dev/null; then add_irreversible 'promoting a replica'; fi
+  # One server of two cannot have gone on alone.
+  if ((${#SERVERS[@]} > 2)) && jq -e .trusts_leaders <<<"${forecast}" >/dev/null; then
+    request_option --hold-promotions ''
+  fi
+}
+
+# Prints the instances, Patroni's keys and this host's last heartbeat. Nobody can log in to an etcd without quorum, so
+# this starts a temporary one on a copy in memory. It fails rather than delay the recovery for a large database.
+read_state_to_restore() (
+  local file="${RESTORED_FILE}" copy="${SCRATCH}/preview" size free
+  size=$(stat -L -c %s -- "${file}") || return
+  if [[ "${file}" == "${BACKUP_FILE}" ]]; then size=$(jq ".size // ${size}" "${SCRATCH}/backup/manifest.json"); fi
+  free=$(df -k --output=avail "${SCRATCH}" | tail -n 1)
+  # Besides two copies, etcd reserves 128 MB for its write-ahead log.
+  if ((size > 256 * 1024 * 1024 || free < 2 * size / 1024 + 160 * 1024)); then return 1; fi
+  if [[ "${file}" == "${BACKUP_FILE}" ]]; then
+    file="${copy}.db"
+    extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${file}" || return
+  fi
+  trap stop_temporary_etcd EXIT
+  IS_SNAPSHOT_VERIFIED='yes' restore_snapshot "${file}" "${copy}" || return
+  start_temporary_etcd "${copy}.log" "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" || return
+  load_key_root
+  { get_instances && get_keys_below /patroni/ && get_stored_value "/host_statuses/${HOST}"; } \
+    | jq -sc '{instances: .[0], keys: .[1], written_at: .[2].updated_at}'
+)
+
+announce_age() {
+  local state="$1"
+  local written_at age='unknown'
+  if [[ "${RESTORED_FILE}" == "${BACKUP_FILE}" ]]; then
+    age=$(get_age_of_source)
+  elif written_at=$(jq -er .written_at <<<"${state}") && written_at=$(date -d "${written_at}" +%s); then
+    age=$(get_age "${written_at}")
+  fi
+  announce_consequence 'etcd' "age of that data: ${age}"
+}
+
+# Prints the hosts that are silent, and this one if it is a new machine.
+list_hosts_without_instances() {
+  local survivors host listening
+  local -a client_urls=()
+  survivors=$(get_surviving_servers)
+  if [[ -e generated.config.json ]] && ! has_marker new-machine; then survivors+=" ${HOST}"; fi
+  for host in "${CLIENTS[@]}"; do client_urls+=("${API_URL_OF["${host}"]}"); done
+  listening=$(get_listening 1.3 "${client_urls[@]}")
+  for host in "${HOSTS[@]}"; do
+    if ! is_listed "${host}" "${survivors}" && ! is_listed "${API_URL_OF["${host}"]}" "${listening}"; then
+      echo "${host}"
+    fi
+  done
+}
+
+# == forecast-nodes.jq
+
+# Reads the instances and Patroni's keys, if they could be read, and foresees what hold_promotions and
+# jq_find_missing_instances decide. Prints `lines` of SUBJECT OUTCOME, whether phase 4 `promotes` a replica, and whether
+# it `trusts_leaders`, which a failover that this host has missed would make wrong.
+jq_forecast_nodes() {
+  jq '
+    def names: unique | join(", ");
+
+    def forecast($leader):
+      map(.host) as $hosts | ($hosts - $silent / "\n") as $up | ($hosts - $up) as $down
+      | ($down - $destroyed / ",") as $awaited | (map(select(.id == $leader))[0].host) as $primary
+      | def keep($host): {text: ("keeps its primary on \($host)"
+          + if $host == $restarted then ", which restarts, and is down until etcd is back"
+            elif IN($restarted; $up[]) then ". Its replica on \($restarted) restarts" else "" end)};
+        def promote($condition): {promotes: true, text: ("gets a primary on \($up | join(" or "))\($condition)"
+          + if $down == [] then "" else ", without the commits that only \($down | names) has" end)};
+      if $up == [] and $awaited == [] then {text: "is down with \($down | names). It is not dropped yet"}
+      elif $up == [] then {text: "is down, and waits for \($awaited | names)"}
+      elif length == 1 then keep($up[0])
+      elif $current == "yes" and IN($primary; $up[]) then keep($primary)
+      elif $awaited == [] then promote("")
+      elif $current == "yes" and $leader != "plan-recovery-hold" and ($awaited - $servers / " " - [$primary]) == [] then
+        promote(" if that replica has caught up")
+      else {text: "is read-only until it can be compared with \($awaited | names)"} end;
+
+    if .instances == null then
+      {promotes: true, trusts_leaders: ($current == "yes"), lines: [
+        "databases are not known until etcd is back. No node is dropped",
+        "databases may get a replica promoted, without the commits that only a lost primary has"]}
+    else
+      .keys as $keys | (.instances | group_by(.scope)) as $nodes
+      | [$nodes[] | .[0].scope as $scope | forecast($keys["\($scope)/leader"]) + {$scope}]
+      | {promotes: any(.promotes), trusts_leaders: ($current == "yes" and any($nodes[]; length > 1)),
+        lines: map("\(.scope | sub(":"; "/")) \(.text)")}
+    end' "$@"
+}
+
 # ---- runtime: the same in every script
 
 # Announces a step and calls its function. A dry run only lists it, with the changes that it may make. If the title has
@@ -4000,8 +4356,8 @@ step() {
   # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
-    print_line "  ${title}"
-    for line in "${plan[@]}"; do print_line "    ${line}"; done
+    print_detail "  ${title}"
+    for line in "${plan[@]}"; do print_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
     print_line "${title}"
@@ -4098,6 +4454,15 @@ start_log() {
   cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
 }
 
+# The header says what a script may be unable to undo. One that recover.sh asks about says what is true of this run.
+assess_consequences() {
+  if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
+  if is_dry_run || is_held_to_confirmation; then
+    IRREVERSIBLE=''
+    describe_consequences
+  fi
+}
+
 main() {
   parse_options "$@"
   if [[ -n "${OPTIONS[--json]:-}" ]]; then exec 3>&2; fi
@@ -4121,11 +4486,13 @@ main() {
   use_bundled_tools
   load_new_addresses .
   preflight
+  assess_consequences
 
   if is_dry_run; then
-    info 'Preflight checks passed. With --apply, this script will:'
+    print_detail 'Preflight checks passed. With --apply, this script will:'
     apply
-    if [[ -n "${IRREVERSIBLE}" ]]; then info "Cannot be undone: ${IRREVERSIBLE}"; fi
+    if [[ -n "${IRREVERSIBLE}" ]]; then print_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
+    add_to_summary "Irreversible: ${IRREVERSIBLE}"
     exit 3
   fi
   start_log "$*"

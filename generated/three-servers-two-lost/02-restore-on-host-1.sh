@@ -133,6 +133,22 @@ swap_data() {
 #
 # Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
 
+# == consequences.sh
+# On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
+# script observes and announces them again, and stops at the first one that the operator has not confirmed.
+
+# Succeeds if the operator has confirmed this script's own screen. That of phase 1 also covers phases 2 to 4, and every
+# screen covers the scripts that its script starts.
+is_held_to_confirmation() {
+  is_interviewing && ! is_step_of_another_script && grep -qxF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+}
+
+# Prints a step or a command of a dry run. On a terminal, recover.sh keeps it until the operator types `show`.
+print_detail() {
+  local text="$1"
+  if is_interviewing; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+}
+
 # == data-directory.sh
 
 get_existing_parent() {
@@ -253,13 +269,16 @@ get_url_at() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
-is_listening() {
+# Opens a TCP connection to a URL or HOST:PORT, and closes it again.
+try_connection() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
   # shellcheck disable=SC2016  # expanded by the inner bash
-  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
+  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}"
 }
+
+# Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
+is_listening() { try_connection "$@" 2>/dev/null; }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
 get_listening() (
@@ -362,6 +381,9 @@ add_to_summary() {
   local text="$1"
   if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
+
+# Succeeds if recover.sh has an operator whom it can ask.
+is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 
 # Shows what recover.sh would say in its summary, unless it is there to say it.
 advise() {
@@ -584,7 +606,7 @@ show_changes() {
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
-    print_line "    ${change}"
+    print_detail "    ${change}"
   done <<<"${listing}"
 }
 
@@ -1178,10 +1200,16 @@ probe_remote_service() {
 # own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
 # Sets: PREFLIGHT, RECOVERY_ID, RUN_DIR
-# State in $RUN_DIR: attempt, before, copying, id
+# State in $RUN_DIR: attempt, before, copying, current, id
 # State in plan-recovery/, on disk or in etcd: seal
 
 # == preflight-record.sh
+
+# Has phase 3 hold every node with replicas, even if it has run before.
+revoke_data_currency() {
+  if is_dry_run || ! has_marker current || has_started; then return 0; fi
+  run rm -f -- "${RUN_DIR}"/*-rewrite-on-*.done "${RUN_DIR}/current"
+}
 
 # Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
 # Reads the preflight record into PREFLIGHT, and sets RUN_DIR and RECOVERY_ID from it.
@@ -1499,6 +1527,7 @@ require_no_leader() {
   fi
   assess_survey
   host="${QUORUM_HOSTS%% *}"
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then revoke_data_currency; fi # that cluster may promote a replica
   if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
     die 78 "${host} has a leader: continuing would cause split brain" \
       "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
@@ -1617,8 +1646,8 @@ step() {
   # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
-    print_line "  ${title}"
-    for line in "${plan[@]}"; do print_line "    ${line}"; done
+    print_detail "  ${title}"
+    for line in "${plan[@]}"; do print_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
     print_line "${title}"
@@ -1715,6 +1744,15 @@ start_log() {
   cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
 }
 
+# The header says what a script may be unable to undo. One that recover.sh asks about says what is true of this run.
+assess_consequences() {
+  if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
+  if is_dry_run || is_held_to_confirmation; then
+    IRREVERSIBLE=''
+    describe_consequences
+  fi
+}
+
 main() {
   parse_options "$@"
   if [[ -n "${OPTIONS[--json]:-}" ]]; then exec 3>&2; fi
@@ -1738,11 +1776,13 @@ main() {
   use_bundled_tools
   load_new_addresses .
   preflight
+  assess_consequences
 
   if is_dry_run; then
-    info 'Preflight checks passed. With --apply, this script will:'
+    print_detail 'Preflight checks passed. With --apply, this script will:'
     apply
-    if [[ -n "${IRREVERSIBLE}" ]]; then info "Cannot be undone: ${IRREVERSIBLE}"; fi
+    if [[ -n "${IRREVERSIBLE}" ]]; then print_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
+    add_to_summary "Irreversible: ${IRREVERSIBLE}"
     exit 3
   fi
   start_log "$*"

@@ -22,8 +22,8 @@
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   start_restored_etcd:
 #       etcd --data-dir etcd ... --force-new-cluster ...  (temporary, with clients on loopback)  @start_restored_etcd:3
-#       etcdctl defrag  [rarely, if etcd had reached its quota]  @clear_space_alarm:8
-#       etcdctl alarm disarm  [rarely, if etcd had reached its quota]  @clear_space_alarm:10
+#       etcdctl defrag  [rarely, if etcd had reached its quota]  @clear_alarms:8
+#       etcdctl alarm disarm  [rarely, if etcd had an alarm]  @clear_alarms:15
 #       etcdctl del plan-recovery  (our own key, in the Control Plane's etcd)  @start_restored_etcd:8
 #   hold_promotions:  [if a database node has replicas]
 #       etcdctl txn  (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)  @hold_node:10
@@ -139,7 +139,7 @@ start_restored_etcd() {
   # Change: etcd --data-dir etcd ... --force-new-cluster ... (temporary, with clients on loopback)
   start_etcd_on "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster
   require_only_voter
-  clear_space_alarm
+  clear_alarms
   # The snapshot may hold the ID of an earlier recovery, which returning hosts must not act on.
   # Change: etcdctl del plan-recovery (our own key, in the Control Plane's etcd)
   run etcdctl_timed del plan-recovery
@@ -166,8 +166,8 @@ start_etcd_on() {
   fi
 }
 
-# A full database is restored with its alarm, and the Control Plane would never start.
-clear_space_alarm() {
+# A snapshot is restored with its alarms, under which etcd accepts no write.
+clear_alarms() {
   local alarms
   alarms=$(etcdctl_timed alarm list)
   # Rarely: etcd had reached its quota
@@ -175,9 +175,13 @@ clear_space_alarm() {
     info 'etcd had reached its quota: defragmenting it and disarming the alarm'
     # Change: etcdctl defrag
     run etcdctl_within "${DEADLINE_TRANSFER}" defrag
-    # Change: etcdctl alarm disarm
-    run etcdctl_timed alarm disarm
   fi
+  if [[ "${alarms}" == *CORRUPT* ]]; then
+    warn "disarming a CORRUPT alarm: the old members had different data. Check the databases' specs afterwards"
+  fi
+  # Rarely: etcd had an alarm
+  # Change: etcdctl alarm disarm
+  if [[ -n "${alarms}" ]]; then run etcdctl_timed alarm disarm; fi
 }
 
 stop_restored_etcd() {
@@ -192,6 +196,22 @@ stop_restored_etcd() {
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
 # Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
+
+# == consequences.sh
+# On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
+# script observes and announces them again, and stops at the first one that the operator has not confirmed.
+
+# Succeeds if the operator has confirmed this script's own screen. That of phase 1 also covers phases 2 to 4, and every
+# screen covers the scripts that its script starts.
+is_held_to_confirmation() {
+  is_interviewing && ! is_step_of_another_script && grep -qxF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+}
+
+# Prints a step or a command of a dry run. On a terminal, recover.sh keeps it until the operator types `show`.
+print_detail() {
+  local text="$1"
+  if is_interviewing; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+}
 
 # == data-directory.sh
 
@@ -325,13 +345,16 @@ get_url_at() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
-is_listening() {
+# Opens a TCP connection to a URL or HOST:PORT, and closes it again.
+try_connection() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
   # shellcheck disable=SC2016  # expanded by the inner bash
-  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
+  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}"
 }
+
+# Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
+is_listening() { try_connection "$@" 2>/dev/null; }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
 get_listening() (
@@ -427,6 +450,17 @@ debug() {
   log "${text}"
 }
 
+# Under recover.sh, a warning is shown once, however many dry runs and scripts come across it.
+warn() {
+  local text="$1"
+  if is_guided && grep -qsxF -- "WARNING: ${text}" /dev/fd/8; then
+    debug "WARNING: ${text}"
+  else
+    info "WARNING: ${text}"
+    add_to_summary "WARNING: ${text}"
+  fi
+}
+
 # Succeeds under recover.sh, which ends the whole run with one summary. It collects that on descriptor 8.
 is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
@@ -434,6 +468,9 @@ add_to_summary() {
   local text="$1"
   if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
+
+# Succeeds if recover.sh has an operator whom it can ask.
+is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 
 # Shows what recover.sh would say in its summary, unless it is there to say it.
 advise() {
@@ -663,7 +700,7 @@ show_changes() {
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
-    print_line "    ${change}"
+    print_detail "    ${change}"
   done <<<"${listing}"
 }
 
@@ -1413,10 +1450,16 @@ probe_remote_service() {
 # own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
 # Sets: PREFLIGHT, RECOVERY_ID, RUN_DIR
-# State in $RUN_DIR: before, id, source
+# State in $RUN_DIR: before, current, id, source
 # State in plan-recovery/, on disk or in etcd: seal
 
 # == preflight-record.sh
+
+# Has phase 3 hold every node with replicas, even if it has run before.
+revoke_data_currency() {
+  if is_dry_run || ! has_marker current || has_started; then return 0; fi
+  run rm -f -- "${RUN_DIR}"/*-rewrite-on-*.done "${RUN_DIR}/current"
+}
 
 # Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
 # Reads the preflight record into PREFLIGHT, and sets RUN_DIR and RECOVERY_ID from it.
@@ -1716,6 +1759,7 @@ require_no_leader() {
   fi
   assess_survey
   host="${QUORUM_HOSTS%% *}"
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then revoke_data_currency; fi # that cluster may promote a replica
   if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
     die 78 "${host} has a leader: continuing would cause split brain" \
       "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
@@ -1916,7 +1960,7 @@ jq_list_replicated_nodes() {
 # A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
 # itself has shown which one has the most commits.
 #
-# State in $RUN_DIR: nodes
+# State in $RUN_DIR: current, nodes
 # State in plan-recovery/, on disk or in etcd: holds, quarantine
 
 # == promotion-hold.sh
@@ -1945,7 +1989,7 @@ hold_promotions() {
   done <<<"${nodes}"
 }
 
-is_restored_data_current() { [[ "${PREFLIGHT[current]:-}" == 'yes' ]] && ! is_from_backup; }
+is_restored_data_current() { [[ "${PREFLIGHT[current]:-}" == 'yes' ]] && has_marker current && ! is_from_backup; }
 
 get_fenced_servers() {
   local host
@@ -2053,8 +2097,8 @@ step() {
   # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
-    print_line "  ${title}"
-    for line in "${plan[@]}"; do print_line "    ${line}"; done
+    print_detail "  ${title}"
+    for line in "${plan[@]}"; do print_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
     print_line "${title}"
@@ -2151,6 +2195,15 @@ start_log() {
   cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
 }
 
+# The header says what a script may be unable to undo. One that recover.sh asks about says what is true of this run.
+assess_consequences() {
+  if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
+  if is_dry_run || is_held_to_confirmation; then
+    IRREVERSIBLE=''
+    describe_consequences
+  fi
+}
+
 main() {
   parse_options "$@"
   if [[ -n "${OPTIONS[--json]:-}" ]]; then exec 3>&2; fi
@@ -2174,11 +2227,13 @@ main() {
   use_bundled_tools
   load_new_addresses .
   preflight
+  assess_consequences
 
   if is_dry_run; then
-    info 'Preflight checks passed. With --apply, this script will:'
+    print_detail 'Preflight checks passed. With --apply, this script will:'
     apply
-    if [[ -n "${IRREVERSIBLE}" ]]; then info "Cannot be undone: ${IRREVERSIBLE}"; fi
+    if [[ -n "${IRREVERSIBLE}" ]]; then print_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
+    add_to_summary "Irreversible: ${IRREVERSIBLE}"
     exit 3
   fi
   start_log "$*"

@@ -5,6 +5,7 @@
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 #
 # If a database node is held, its last step starts if-needed/promote-on-host-1.sh.
+# If the Swarm has lost its leader since, another run revives it, which restarts every container on this host.
 # Cannot be undone: any promotion, and starting the restored cluster: it accepts writes, which a rollback would lose.
 #
 # Options:
@@ -21,6 +22,9 @@
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   revive_again:  [rarely, if the Swarm has lost its leader again]
+#       ss --kill --tcp state established ...  (connections to the Swarm's manager port)  @close_manager_connections:8
+#     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @revive_swarm:17
 #   start_restored_service:
 #       docker service update --replicas 1 ... control-plane_host-1  @start_service:2
 #   gate_returning_servers:
@@ -58,6 +62,7 @@ readonly PREVIOUS_SCRIPT='03-rewrite-on-host-1.sh'
 readonly UNDO_SCRIPT='undo/undo-on-host-1.sh'
 readonly PROMOTE_SCRIPT='if-needed/promote-on-host-1.sh'
 declare NEXT='05-reattach-on-host-2.sh, on host-2 (192.168.104.2)'
+readonly CLUSTER='acme'
 readonly PLAN='acme-host-1-06c4b23ddce6'
 readonly RECOVERY_HOST='host-1'
 declare RECOVERY_API='http://192.168.104.1:3000'
@@ -72,6 +77,7 @@ readonly DEADLINE_FRESH='90'
 readonly -a API_TLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
+readonly -a SERVER_ADDRESSES=('192.168.104.1' '192.168.104.2' '192.168.104.3')
 declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
 declare -A API_URL_OF=(
   ['host-1']='http://192.168.104.1:3000'
@@ -113,7 +119,8 @@ declare IRREVERSIBLE='any promotion, and starting the restored cluster: it accep
 
 preflight() {
   load_preflight_record
-  exit_if_done
+  SWARM_ACTION='keep'
+  if has_started && needs_revival; then SWARM_ACTION='revive'; else exit_if_done; fi
   require_own_host
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
   # Once the service may have run, a reboot or a long pause changes nothing: the way out is forward.
@@ -122,6 +129,10 @@ preflight() {
     require_swarm_quorum
     require_previous_phase
     require_no_rival_recovery
+  elif [[ "${SWARM_ACTION}" == 'revive' ]]; then
+    load_docker_info
+    load_swarm_settings
+    require_no_autolock
   else
     require_swarm_leader
   fi
@@ -130,6 +141,8 @@ preflight() {
 }
 
 apply() {
+  # Rarely: the Swarm has lost its leader again
+  if [[ "${SWARM_ACTION}" == 'revive' ]]; then step "4.1 Revive the Swarm with ${HOST} as its only manager" revive_again; fi
   step "4.1, 4.2 Start ${SERVICE}, and wait for the API at ${API_URL}" start_restored_service
   if ! is_gate_open; then
     step "4.3, 4.4 Verify that etcd is healthy, with ${HOST} as its only voting member" verify_restored_etcd
@@ -147,6 +160,32 @@ apply() {
     step '4.4 Look for databases that were created or deleted after the backup' report_database_drift
   fi
   step "4.4 If a database node is held, start ${PROMOTE_SCRIPT}" start_promotions
+}
+
+describe_consequences() {
+  announce_swarm_action
+  if [[ "${SWARM_ACTION}" == 'revive' ]]; then
+    announce_consequence Swarm 'splits in two if its silent managers are running behind a network partition'
+    add_irreversible "every container on ${HOST} restarts"
+  fi
+  announce_consequence "${HOST}" 'serves the restored cluster. Nothing is restored again'
+  if ! has_started; then add_irreversible 'starting the restored cluster: it accepts writes, which a rollback would lose'; fi
+  announce_held_nodes "$(compgen -G 'plan-recovery/holds/*' || true)"
+}
+
+# Docker stops the old container in the background, and its API must not be taken for that of the new one.
+revive_again() {
+  local container
+  container=$(get_containers)
+  revive_swarm
+  wait_for "${DEADLINE_SWARM}" "Docker to stop the old container of ${SERVICE}" gone probe_container "${container}"
+}
+
+probe_container() {
+  local container="$1"
+  local running
+  running=$(get_containers) || return
+  if is_listed "${container}" "${running}"; then echo running; else echo gone; fi
 }
 
 start_restored_service() {
@@ -182,7 +221,7 @@ publish_recovery() {
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
-# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
+# Sets: BUNDLED_TOOLS_DIR, IRREVERSIBLE, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
 
 # == child-scripts.sh
 # Promotion and row repair are scripts of their own, which other scripts start as one of their steps.
@@ -206,6 +245,44 @@ stop_child_scripts() {
     if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
     timeout "${DEADLINE_FRESH}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
   done
+}
+
+# == consequences.sh
+# On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
+# script observes and announces them again, and stops at the first one that the operator has not confirmed.
+
+# The subject is a host, a database or DATABASE/NODE. Subjects with the same outcome share a line on the screen.
+announce_consequence() {
+  local subject="$1" outcome="$2"
+  if is_dry_run; then
+    add_to_summary "Consequence: ${subject} ${outcome}"
+  elif ! is_held_to_confirmation; then
+    return 0
+  elif grep -qxF -- "Confirmed: ${subject} ${outcome}" /dev/fd/8; then
+    log "Confirmed: ${subject} ${outcome}"
+  else
+    info "This has changed since you confirmed: ${subject} ${outcome}"
+    request_option --confirm ''
+    exit 75
+  fi
+}
+
+# Succeeds if the operator has confirmed this script's own screen. That of phase 1 also covers phases 2 to 4, and every
+# screen covers the scripts that its script starts.
+is_held_to_confirmation() {
+  is_interviewing && ! is_step_of_another_script && grep -qxF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+}
+
+# Adds to what this run cannot undo.
+add_irreversible() {
+  local effect="$1"
+  IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
+}
+
+# Prints a step or a command of a dry run. On a terminal, recover.sh keeps it until the operator types `show`.
+print_detail() {
+  local text="$1"
+  if is_interviewing; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
 }
 
 # == data-directory.sh
@@ -328,13 +405,16 @@ get_url_at() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
-is_listening() {
+# Opens a TCP connection to a URL or HOST:PORT, and closes it again.
+try_connection() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
   # shellcheck disable=SC2016  # expanded by the inner bash
-  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
+  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}"
 }
+
+# Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
+is_listening() { try_connection "$@" 2>/dev/null; }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
 get_listening() (
@@ -458,6 +538,15 @@ add_to_summary() {
   local text="$1"
   if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
+
+# Succeeds if recover.sh has an operator whom it can ask.
+is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
+
+# Has recover.sh ask for an option once this script has exited.
+request_option() {
+  local flag="$1" suggestion="$2"
+  add_to_summary "Request: ${flag} ${suggestion}"
+}
 
 # Shows what recover.sh would say in its summary, unless it is there to say it.
 advise() {
@@ -673,7 +762,7 @@ show_changes() {
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
-    print_line "    ${change}"
+    print_detail "    ${change}"
   done <<<"${listing}"
 }
 
@@ -1287,6 +1376,15 @@ probe_replicas() {
     | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers' || echo unknown
 } 2>/dev/null
 
+# Prints all nodes as a JSON array.
+get_nodes() {
+  local listing
+  local -a ids
+  listing=$(docker_retry node ls --quiet)
+  mapfile -t ids <<<"${listing}"
+  docker_retry node inspect "${ids[@]}"
+}
+
 probe_swarm_leader() {
   if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
 }
@@ -1513,10 +1611,16 @@ jq_settings_before_gate() {
 # own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
 # Sets: PREFLIGHT, RECOVERY_ID, RUN_DIR
-# State in $RUN_DIR: before, id, source
+# State in $RUN_DIR: before, current, id, source
 # State in plan-recovery/, on disk or in etcd: joined, seal
 
 # == preflight-record.sh
+
+# Has phase 3 hold every node with replicas, even if it has run before.
+revoke_data_currency() {
+  if is_dry_run || ! has_marker current || has_started; then return 0; fi
+  run rm -f -- "${RUN_DIR}"/*-rewrite-on-*.done "${RUN_DIR}/current"
+}
 
 # Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
 # Reads the preflight record into PREFLIGHT, and sets RUN_DIR and RECOVERY_ID from it.
@@ -1818,6 +1922,7 @@ require_no_leader() {
   fi
   assess_survey
   host="${QUORUM_HOSTS%% *}"
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then revoke_data_currency; fi # that cluster may promote a replica
   if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
     die 78 "${host} has a leader: continuing would cause split brain" \
       "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
@@ -1902,14 +2007,71 @@ jq_assess_survey() {
     | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"' "$@"
 }
 
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+#
+# State in plan-recovery/, on disk or in etcd: snapshots
+
+# == archive.sh
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db.
+# A bare etcd snapshot is a backup too, but holds no certificates or configuration.
+
+# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
+# their names, because the clock may have been wrong.
+list_archives() {
+  local candidate
+  for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${candidate}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${candidate}"
+    fi
+  done | sort -rn | cut -f 2-
+}
+
+# == files.sh
+# The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
+# host's archive.
+
+# Prints values that the opened backup has recorded about the running Control Plane, given as a jq filter. Bare
+# snapshots and archives of earlier releases have none.
+get_recorded() {
+  local filter="$1"
+  local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
+  if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
+}
+
+# == share.sh
+# Backups may be on a network share, which the outage that took the servers can take too.
+
+# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
+# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
+is_responding() {
+  local path="$1"
+  local status=0 killed=137
+  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
+  ((status != killed))
+} >/dev/null 2>&1
+
 # ==== 8. Swarm ========================================================================================================
 # Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
 # etcd's data, but does not undo these changes to the Swarm.
 #
+# Sets: SWARM_SETTINGS
 # State in $RUN_DIR: pins
-# State in plan-recovery/, on disk or in etcd: new-swarm
+# State in plan-recovery/, on disk or in etcd: new-swarm, snapshots
 
 # == revival.sh
+
+announce_swarm_action() {
+  case "${SWARM_ACTION}" in
+    revive)
+      announce_consequence Swarm "is revived, which restarts every container on ${HOST}"
+      announce_consequence Swarm 'also restarts the containers of any worker that takes over 30 s to reconnect'
+      ;;
+    keep) announce_consequence Swarm 'has a leader, so no database container restarts' ;;
+    *) announce_consequence Swarm "is created anew on ${HOST}. Every other host has to join it, which restarts its containers" ;;
+  esac
+}
 
 # Requires that the Swarm has kept its quorum since phase 1.
 # A lost manager that returns to the revived Swarm is a manager again, so losing it again can cost the quorum.
@@ -1922,6 +2084,23 @@ require_swarm_quorum() {
     die 78 "the Swarm has lost quorum since phase 1: ${reachable} of its ${others} other managers are up" \
       "run ${PREPARE_SCRIPT} again; it revives the Swarm and keeps the work done so far"
   fi
+}
+
+# Succeeds if this machine is a manager, and most of the others do not answer.
+has_too_few_managers() {
+  local DOCKER_INFO counts
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1
+  jq -ne input.Swarm.ControlAvailable <<<"${DOCKER_INFO}" >/dev/null 2>&1 || return 1
+  counts=$(count_other_managers)
+  ! is_manager_majority "${counts% *}" "${counts#* }"
+}
+
+# A revival restarts containers, so it takes both signs: a manager that is just returning has no open port yet.
+needs_revival() {
+  local leader
+  has_too_few_managers || return 1
+  leader=$(probe_swarm_leader)
+  [[ "${leader}" != 'elected' ]]
 }
 
 # Prints how many of the other managers are reachable, and how many there are. Docker cannot be asked instead: for
@@ -1940,6 +2119,70 @@ count_other_managers() {
 is_manager_majority() {
   local reachable="$1" others="$2"
   ((2 * (reachable + 1) > others + 1))
+}
+
+# Requires that a Swarm which has to be revived is not autolocked.
+# Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
+require_no_autolock() {
+  local docker_root
+  docker_root=$(get_docker_info .DockerRootDir)
+  if [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
+    || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
+    die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
+      'revive the Swarm yourself, unless it is autolocked: docker swarm init --force-new-cluster; then run this script again'
+  elif grep -q ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
+    die 78 'this Swarm is autolocked, so it cannot be revived' \
+      'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
+  fi
+}
+
+require_no_foreign_mark() {
+  local own_node marks
+  own_node=$(get_docker_info .Swarm.NodeID)
+  marks=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
+    | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
+  if [[ -n "${marks}" ]]; then
+    die 78 "another host of this Swarm is being recovered: ${marks}" \
+      'continue with its bundle; if that recovery is over: docker node update --label-rm plan.recovery NODE'
+  fi
+}
+
+# Makes this machine the only manager, with the network settings that it had.
+revive_swarm() {
+  local docker_root address interface listing is_revived='yes'
+  local -a settings
+  docker_root=$(get_docker_info .DockerRootDir)
+  address=$(get_docker_info .Swarm.NodeAddr)
+  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
+  interface=$(get_address_behind_nat "${address}")
+  listing=$(
+    jq_revival_addresses -r --arg address "${address}" --arg interface "${interface}" \
+      "${docker_root}/swarm/docker-state.json"
+    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # Raft keeps the others
+  )
+  mapfile -t settings <<<"${listing}"
+  close_manager_connections "${docker_root}"
+  # A revival that timed out may still take effect, and a second one would restart the containers again.
+  # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
+  if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
+    warn "the revival did not succeed: $(<"${SCRATCH}/output")"
+    is_revived='no'
+  fi
+  wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
+  load_docker_info
+  # The leader may be another operator's recovery host, whose Control Plane this script would stop next.
+  if [[ "${is_revived}" == 'no' ]]; then require_no_foreign_mark; fi
+}
+
+# Docker waits 8 s for the lost nodes to close their connections to its manager port. This only saves that time, and
+# not every kernel supports it. Nodes that are up reconnect.
+close_manager_connections() {
+  local docker_root="$1"
+  local port
+  port=$(jq -r '.ListenAddr // "" | (capture(":(?<port>[1-9][0-9]*)$").port // 2377)' \
+    "${docker_root}/swarm/docker-state.json")
+  # Change: ss --kill --tcp state established ... (connections to the Swarm's manager port)
+  run ss --kill --tcp state established "sport = :${port}" || true
 }
 
 # Requires that Docker's overlay networking is not down.
@@ -1965,6 +2208,73 @@ probe_overlay_networking() {
   fi
 }
 
+# Docker advertises only IP addresses. Debian resolves a machine's own name to loopback, so fall back to the
+# address from which it reaches a server.
+get_advertise_address() {
+  local address ip_address
+  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
+    for ip_address in $(get_ip_addresses "${address}" || true); do
+      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
+      if [[ "${address}" == "${ADDRESS}" ]]; then
+        echo "${ip_address}"
+      else
+        get_source_address "${ip_address}"
+      fi
+      return
+    done
+  done
+  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
+}
+
+# Prints the address from which this machine reaches another.
+get_source_address() {
+  local ip_address="$1"
+  ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+}
+
+# == settings.sh
+# A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
+
+# Prints the settings that Docker knows now, as JSON.
+get_swarm_settings() {
+  local docker_root state
+  docker_root=$(get_docker_info .DockerRootDir)
+  state=$(jq -c objects "${docker_root}/swarm/docker-state.json" 2>/dev/null) || state=''
+  jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
+}
+
+# Sets SWARM_SETTINGS. From the least to the most trusted, they come from this host's newest archive, the backup that is
+# being restored, the Swarm that this recovery has left, and Docker.
+load_swarm_settings() {
+  SWARM_SETTINGS=$(
+    {
+      get_archived_swarm_settings
+      get_recorded .swarm
+      cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings" 2>/dev/null || true
+      get_swarm_settings
+    } | jq -sc add
+  )
+}
+
+get_archived_swarm_settings() {
+  local archive
+  is_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
+  archive=$(list_archives | sed -n 1p)
+  if [[ -z "${archive}" ]]; then return 0; fi
+  timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' || true
+} 2>/dev/null
+
+get_swarm_setting() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
+}
+
+# Prints the address of the interface if an address is translated to it. Docker refuses to choose among several.
+get_address_behind_nat() {
+  local address="$1"
+  if is_own_address "${address}" && ! has_address "${address}"; then get_source_address "${address}"; fi
+}
+
 # == stack.sh
 
 # Prints NAME NODE_ID for each service of the stack that is pinned to a node.
@@ -1982,6 +2292,72 @@ record_pins() {
   if has_marker pins; then return; fi
   if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_pins); fi # in a new Swarm, every node is new
   run write_file "${RUN_DIR}/pins" <<<"${pins}"
+}
+
+# == revival-addresses.jq
+
+# Reads this node's docker-state.json, and prints the options that keep its addresses in a revival, one word per line.
+# A node that has recorded none advertises $address. Unless $interface is empty, it listens there instead of everywhere.
+jq_revival_addresses() {
+  jq '
+    if $interface == "" then . else .ListenAddr |= (. // "0.0.0.0:2377" | sub("^0\\.0\\.0\\.0"; $interface)) end
+    | with_entries(select(.value | IN("", "0.0.0.0:2377") | not))
+    | {
+      "--advertise-addr": (.AdvertiseAddr // .LocalAddr // $address),
+      "--listen-addr": .ListenAddr,
+      "--data-path-addr": .DataPathAddr
+    }
+    | to_entries[] | select(.value) | .key, .value' "$@"
+}
+
+# == swarm-init-options.jq
+
+# Reads a Swarm's settings, and prints the options of "docker swarm init" for those that hold on every node and differ
+# from Docker's defaults, one word per line.
+jq_swarm_init_options() {
+  jq '
+    def option($name; $default): values | select(. != $default) | $name, .;
+    def duration: values | "\(. / 1e6 | floor)ms";
+
+    (.dataPathPort | option("--data-path-port"; 4789)),
+    (select(.addressPools[0] and (.addressPools != ["10.0.0.0/8"] or (.subnetSize // 24) != 24))
+      | (.addressPools[] | "--default-addr-pool", .), "--default-addr-pool-mask-length", .subnetSize // 24),
+    (.taskHistoryLimit | option("--task-history-limit"; 5)),
+    (.heartbeat | duration | option("--dispatcher-heartbeat"; "5000ms")),
+    (.certificateExpiry | duration | option("--cert-expiry"; "7776000000ms")),
+    (.snapshotInterval | option("--snapshot-interval"; 10000)),
+    (.maxSnapshots | option("--max-snapshots"; 0))' "$@"
+}
+
+# == swarm-settings.jq
+
+# Reads "docker info" and then this node's docker-state.json, and prints what they say about how the Swarm was set up.
+# Only a manager with a leader reports the cluster's settings, and only the node that created it keeps some on disk.
+jq_swarm_settings() {
+  jq '
+    def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
+
+    input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster
+    | ([$swarm.RemoteManagers[]?] | sort_by(.NodeID != $swarm.NodeID)[0].Addr | endpoint // {}) as $manager
+    | ($node.ListenAddr | endpoint // {}) as $listen
+    | {
+      managerPort: $manager.port,
+      listenAddress: $listen.address,
+      listenPort: $listen.port,
+      advertiseAddress: $swarm.NodeAddr,
+      dataPathAddress: $node.DataPathAddr,
+      dataPathPort: ($cluster.DataPathPort // $node.DataPathPort),
+      addressPools: ($cluster.DefaultAddrPool // $node.DefaultAddressPool),
+      subnetSize: ($cluster.SubnetSize // $node.SubnetSize),
+      taskHistoryLimit: $cluster.Spec.Orchestration.TaskHistoryRetentionLimit,
+      heartbeat: $cluster.Spec.Dispatcher.HeartbeatPeriod,
+      certificateExpiry: $cluster.Spec.CAConfig.NodeCertExpiry,
+      snapshotInterval: $cluster.Spec.Raft.SnapshotInterval,
+      maxSnapshots: $cluster.Spec.Raft.KeepOldSnapshots,
+      notKept: (($cluster.Spec | values | [(select(.EncryptionConfig.AutoLockManagers) | "autolock"),
+        (.CAConfig.ExternalCAs[0] | values | "external CA"), (.TaskDefaults.LogDriver | values | "default log driver")]) // null)
+    }
+    | del(.dataPathPort, .subnetSize | select(. == 0)) | del(.[] | select(. == null or . == ""))' "$@"
 }
 
 # ==== 10. Databases ===================================================================================================
@@ -2275,6 +2651,20 @@ jq_build_swarm_requests() {
 # Sets: EXIT_HOOKS
 # State in plan-recovery/, on disk or in etcd: holds, stopped
 
+# == consequences.sh
+# What the promote script may do, for its own screen and for those of the scripts that start it.
+
+# Takes scopes, or the paths of their holds.
+announce_held_nodes() {
+  local holds="$1"
+  local hold scope
+  for hold in ${holds}; do
+    scope="${hold##*/}"
+    announce_consequence "${scope/://}" 'has no primary. Its most advanced instance is promoted, unless it has to wait for one'
+  done
+  if [[ -n "${holds}" ]]; then add_irreversible 'promoting a replica'; fi
+}
+
 # == promote-script.sh
 # Promotion is a script of its own. The scripts that restore quorum only start it, and only if it may have work.
 
@@ -2315,8 +2705,8 @@ step() {
   # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
-    print_line "  ${title}"
-    for line in "${plan[@]}"; do print_line "    ${line}"; done
+    print_detail "  ${title}"
+    for line in "${plan[@]}"; do print_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
     print_line "${title}"
@@ -2413,6 +2803,15 @@ start_log() {
   cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
 }
 
+# The header says what a script may be unable to undo. One that recover.sh asks about says what is true of this run.
+assess_consequences() {
+  if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
+  if is_dry_run || is_held_to_confirmation; then
+    IRREVERSIBLE=''
+    describe_consequences
+  fi
+}
+
 main() {
   parse_options "$@"
   if [[ -n "${OPTIONS[--json]:-}" ]]; then exec 3>&2; fi
@@ -2436,11 +2835,13 @@ main() {
   use_bundled_tools
   load_new_addresses .
   preflight
+  assess_consequences
 
   if is_dry_run; then
-    info 'Preflight checks passed. With --apply, this script will:'
+    print_detail 'Preflight checks passed. With --apply, this script will:'
     apply
-    if [[ -n "${IRREVERSIBLE}" ]]; then info "Cannot be undone: ${IRREVERSIBLE}"; fi
+    if [[ -n "${IRREVERSIBLE}" ]]; then print_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
+    add_to_summary "Irreversible: ${IRREVERSIBLE}"
     exit 3
   fi
   start_log "$*"

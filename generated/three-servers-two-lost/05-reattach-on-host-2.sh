@@ -47,6 +47,9 @@
 #       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  @repin_database_services:10
 #   report_database_drift:  [rarely, if a backup is restored]
 #       etcdctl put plan-recovery/repairs/<instance> ...  @note_unknown_instances:11
+#   clear_dropped_instances:  [rarely, if this host is back after its instances were dropped]
+#       mv <an old instance's directory> <next to it>/.before-$RECOVERY_ID/...  @set_instances_aside:12
+#       etcdctl put plan-recovery/cleared/host-2  @record_cleared_host:3
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -103,6 +106,11 @@ declare -A PEER_URL_OF=(
   ['host-1']='https://192.168.104.1:2380'
   ['host-2']='https://192.168.104.2:2380'
   ['host-3']='https://192.168.104.3:2380'
+)
+readonly -A DATA_DIR_OF=(
+  ['host-1']='/data/pgedge/control-plane'
+  ['host-2']='/data/pgedge/control-plane'
+  ['host-3']='/data/pgedge/control-plane'
 )
 readonly -a BUNDLED_TOOLS=()
 readonly -A OPTION_SYNTAX=(
@@ -167,7 +175,16 @@ apply() {
     # Rarely: a backup is restored
     step '6.1f Look for databases that were created or deleted after the backup' report_database_drift
   fi
+  # Rarely: this host is back after its instances were dropped
+  if must_clear_host; then step '6.1f Set the data of dropped instances aside' clear_dropped_instances; fi
   step "6.1f If a database node or instance is waiting, start ${PROMOTE_SCRIPT}" start_promotions
+}
+
+describe_consequences() {
+  announce_consequence "${HOST}" 'rejoins as a voting member. Its Control Plane restarts, and its old etcd data is set aside'
+  announce_swarm_membership
+  if is_new_node; then announce_node_replacement "${HOST}"; fi
+  announce_returning_instances
 }
 
 exit_if_back() {
@@ -263,7 +280,7 @@ start_member() {
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
-# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
+# Sets: BUNDLED_TOOLS_DIR, IRREVERSIBLE, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
 
 # == child-scripts.sh
 # Promotion and row repair are scripts of their own, which other scripts start as one of their steps.
@@ -287,6 +304,53 @@ stop_child_scripts() {
     if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
     timeout "${DEADLINE_FRESH}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
   done
+}
+
+# == consequences.sh
+# On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
+# script observes and announces them again, and stops at the first one that the operator has not confirmed.
+
+# The subject is a host, a database or DATABASE/NODE. Subjects with the same outcome share a line on the screen.
+announce_consequence() {
+  local subject="$1" outcome="$2"
+  if is_dry_run; then
+    add_to_summary "Consequence: ${subject} ${outcome}"
+  elif ! is_held_to_confirmation; then
+    return 0
+  elif grep -qxF -- "Confirmed: ${subject} ${outcome}" /dev/fd/8; then
+    log "Confirmed: ${subject} ${outcome}"
+  else
+    info "This has changed since you confirmed: ${subject} ${outcome}"
+    request_option --confirm ''
+    exit 75
+  fi
+}
+
+# Takes a line of SUBJECT OUTCOME for each.
+announce_consequences() {
+  local consequences="$1"
+  local subject outcome
+  while read -r subject outcome; do
+    if [[ -n "${subject}" ]]; then announce_consequence "${subject}" "${outcome}"; fi
+  done <<<"${consequences}"
+}
+
+# Succeeds if the operator has confirmed this script's own screen. That of phase 1 also covers phases 2 to 4, and every
+# screen covers the scripts that its script starts.
+is_held_to_confirmation() {
+  is_interviewing && ! is_step_of_another_script && grep -qxF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+}
+
+# Adds to what this run cannot undo.
+add_irreversible() {
+  local effect="$1"
+  IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
+}
+
+# Prints a step or a command of a dry run. On a terminal, recover.sh keeps it until the operator types `show`.
+print_detail() {
+  local text="$1"
+  if is_interviewing; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
 }
 
 # == data-directory.sh
@@ -421,13 +485,16 @@ get_url_at() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
-is_listening() {
+# Opens a TCP connection to a URL or HOST:PORT, and closes it again.
+try_connection() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
   # shellcheck disable=SC2016  # expanded by the inner bash
-  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
+  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}"
 }
+
+# Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
+is_listening() { try_connection "$@" 2>/dev/null; }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
 get_listening() (
@@ -551,6 +618,15 @@ add_to_summary() {
   local text="$1"
   if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
+
+# Succeeds if recover.sh has an operator whom it can ask.
+is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
+
+# Has recover.sh ask for an option once this script has exited.
+request_option() {
+  local flag="$1" suggestion="$2"
+  add_to_summary "Request: ${flag} ${suggestion}"
+}
 
 # Shows what recover.sh would say in its summary, unless it is there to say it.
 advise() {
@@ -766,7 +842,7 @@ show_changes() {
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
-    print_line "    ${change}"
+    print_detail "    ${change}"
   done <<<"${listing}"
 }
 
@@ -2020,7 +2096,7 @@ assess_swarm_membership() {
     locked) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
     *)
       die 75 "Docker has not reconnected to the Swarm of ${RECOVERY_HOST}: its state is ${SWARM_MEMBERSHIP}" \
-        'systemctl restart docker, wait a minute, then run this script again. If that does not help: docker swarm leave --force'
+        "systemctl restart docker, wait a minute, then run this script again. If docker node ls fails on ${RECOVERY_HOST}, first run bash recover.sh on ${RECOVERY_HOST}, to revive the Swarm. If that does not help: docker swarm leave --force"
       ;;
   esac
 }
@@ -2076,7 +2152,7 @@ require_swarm_token() {
     return
   elif [[ "${file}" == '-' ]] || [[ -z "${file}" && -t 0 ]]; then
     info "Paste the line with the Swarm's join token (${how}):"
-    read -rs SWARM_TOKEN || true
+    read -rst 3600 SWARM_TOKEN || true
   elif [[ -r "${file}" ]]; then
     SWARM_TOKEN=$(<"${file}")
   fi
@@ -2086,6 +2162,21 @@ require_swarm_token() {
   fi
   SWARM_TOKEN="${BASH_REMATCH[1]}"
   SWARM_MANAGER="${BASH_REMATCH[3]}"
+}
+
+announce_swarm_membership() {
+  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
+    announce_consequence "${HOST}" "leaves its Swarm for that of ${RECOVERY_HOST}, which stops its containers"
+    add_irreversible 'leaving that Swarm'
+  elif [[ "${SWARM_MEMBERSHIP}" == 'none' ]]; then
+    announce_consequence "${HOST}" "joins the Swarm of ${RECOVERY_HOST}"
+  fi
+}
+
+announce_node_replacement() {
+  local host="$1"
+  announce_consequence "${host}" 'takes the place of its former node in the Swarm'
+  add_irreversible "removing the former node of ${host} from the Swarm"
 }
 
 # This calls Docker's socket, because its CLI takes the token only as an argument, which any user can read.
@@ -2111,7 +2202,7 @@ join_swarm() {
   poll_until "${DEADLINE_SWARM}" 'Docker to join the Swarm' 'member .*|none|error' probe_swarm_membership || true
   if [[ "${LAST_STATE}" != member* ]]; then
     die 75 "could not join the Swarm at ${SWARM_MANAGER}: ${error}" \
-      "give the whole line with the token and the manager's address, and check ports ${SWARM_MANAGER##*:} and 7946; or run docker swarm join yourself. Then run this script again"
+      "give the whole line with the token and the manager's address, and check ports ${SWARM_MANAGER##*:} and 7946; or run docker swarm join yourself. Then run this script again. If the join has timed out, the manager may be busy: wait a minute, and if it happens again, restart Docker here"
   fi
 }
 
@@ -2425,6 +2516,14 @@ get_instances() {
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
 }
 
+# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
 # == relocation.sh
 # What a host needs when it, or the recovery host, has a new address.
 
@@ -2607,7 +2706,41 @@ jq_build_swarm_requests() {
 # itself has shown which one has the most commits.
 #
 # Sets: EXIT_HOOKS
-# State in plan-recovery/, on disk or in etcd: holds, stopped
+# State in plan-recovery/, on disk or in etcd: holds, promotions, quarantine, stopped
+
+# == consequences.sh
+# What the promote script may do, for its own screen and for those of the scripts that start it.
+
+# Takes scopes, or the paths of their holds.
+announce_held_nodes() {
+  local holds="$1"
+  local hold scope
+  for hold in ${holds}; do
+    scope="${hold##*/}"
+    announce_consequence "${scope/://}" 'has no primary. Its most advanced instance is promoted, unless it has to wait for one'
+  done
+  if [[ -n "${holds}" ]]; then add_irreversible 'promoting a replica'; fi
+}
+
+announce_unfinished_promotions() {
+  local keys key scope
+  keys=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
+  for key in ${keys}; do
+    scope="${key##*/}"
+    announce_consequence "${scope/://}" 'has a new primary, to which the other nodes subscribe as they return'
+  done
+  if [[ -n "${keys}" ]]; then add_irreversible 'changing where those subscriptions resume'; fi
+}
+
+announce_promotion_work() {
+  local holds rejoining
+  holds=$(list_recorded_holds)
+  announce_held_nodes "${holds}"
+  announce_unfinished_promotions
+  rejoining=$(get_quarantined_instances | jq -r --arg host "${HOST}" 'select(.host == $host) | .scope
+    | "\(sub(":"; "/")) gets its replica on \($host) back. If that has commits of its own, its data is set aside"')
+  announce_consequences "${rejoining}"
+}
 
 # == promote-script.sh
 # Promotion is a script of its own. The scripts that restore quorum only start it, and only if it may have work.
@@ -2635,9 +2768,104 @@ run_promote_script() {
   if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`
 }
 
+# == promotion-hold.sh
+# Keeps Patroni from promoting an instance on the word of an etcd that may predate a failover.
+#
+# A node is held while its leader key names a member that does not exist. Every instance then runs as a replica and
+# serves reads, and none is promoted or rewound. The key has no lease, so a hold outlasts reboots.
+
+# Prints the scopes that etcd or this host's disk lists as held.
+list_recorded_holds() {
+  local file
+  {
+    get_keys_below plan-recovery/holds/ | jq -r 'keys[]' || return
+    for file in plan-recovery/holds/*:*; do
+      if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
+    done
+  } | sort -u
+}
+
+# == quarantine.sh
+# Keeps an instance that missed a promotion from being rewound before its WAL has been checked.
+#
+# A quarantined instance has lost its etcd role. Patroni does not start Postgres until it can read etcd, so the data
+# stays as it is, however the host comes back. A script on that host then checks it, and gives the role back.
+
+# Prints each quarantined instance with its record. One that was removed and added again has the same id, but is new.
+get_quarantined_instances() {
+  local records
+  records=$(get_keys_below plan-recovery/quarantine/) || return
+  if [[ "${records}" == '{}' ]]; then return 0; fi
+  { echo "${records}" && get_instances; } | jq -c '. as $records | input[] | $records[.id] as $record
+    | select($record and $record.created_at == .created_at) | . + $record'
+}
+
 # ==== 13. Hosts =======================================================================================================
 # Lets a new or emptied machine join the cluster as a host, with what was left of its old instances set aside. That also works in a
 # cluster that has kept its quorum.
+#
+# State in plan-recovery/, on disk or in etcd: cleared, removed, restore
+
+# == cleared-hosts.sh
+# The recovery host cannot see another host's disk. So a host that has lost instances gets none back until it has
+# recorded, under plan-recovery/cleared/, that their data is out of the way. Each removal deletes that record.
+
+record_cleared_host() {
+  local host="$1"
+  # Change: etcdctl put plan-recovery/cleared/${host}
+  run etcdctl_timed put "plan-recovery/cleared/${host}" <<<yes
+}
+
+# Prints the databases that are waiting to put an instance on this host again, unless it has been cleared.
+list_databases_to_clear() {
+  local keys
+  keys=$(read_etcd get --prefix --keys-only plan-recovery/) || return
+  if [[ "${keys}" == *plan-recovery/removed/* ]] && ! is_listed "plan-recovery/cleared/${HOST}" "${keys}"; then
+    { get_keys_below plan-recovery/removed/ && get_keys_below plan-recovery/restore/; } \
+      | jq_list_waiting_databases -nr --arg host "${HOST}"
+  fi
+}
+
+# The recovery host needs no record, because the re-add script looks at its disk.
+list_clearing_work() {
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then list_dropped_directories; else list_databases_to_clear; fi
+}
+
+must_clear_host() {
+  local work
+  work=$(list_clearing_work) || exit 75
+  [[ -n "${work}" ]]
+}
+
+# A removal is recorded before it is sent, so only the current spec tells whether an instance was really dropped.
+list_dropped_directories() {
+  local databases database directories spec
+  databases=$(list_databases_to_clear) || return
+  for database in ${databases}; do
+    directories=$(list_instance_directories)
+    spec=$(get_stored_value "/database_specs/${database}") || die_unreadable "${database}"
+    jq_list_dropped_directories -r --arg host "${HOST}" --arg id "${database}" --arg directories "${directories}" \
+      <<<"${spec:-null}" || return
+  done
+}
+
+announce_dropped_instances() {
+  local directories
+  if ! must_clear_host; then return 0; fi
+  directories=$(list_dropped_directories)
+  announce_old_instances "${directories}"
+  announce_consequence "${HOST}" 'is recorded as ready for new copies of its dropped instances, which is a later step'
+}
+
+clear_dropped_instances() {
+  local directories RECOVERY_ID RUN_DIR
+  RECOVERY_ID=$(read_etcd get --print-value-only plan-recovery)
+  RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
+  directories=$(list_dropped_directories)
+  if [[ -n "${directories}" ]]; then run mkdir -p -- "${RUN_DIR}"; fi
+  set_instances_aside "${directories}"
+  record_cleared_host "${HOST}"
+}
 
 # == join.sh
 
@@ -2663,6 +2891,102 @@ report_split_brain() {
   info "Data loss: whatever the old cluster accepted on ${host}. It remains in the etcd/ that is set aside there"
 }
 
+# == old-instances.sh
+# A removed host's instances belong to nodes that have been dropped. The Control Plane would start a node that is added
+# again on whatever it finds in the same directory, instead of copying it.
+
+announce_old_instances() {
+  local directories="$1"
+  local consequences
+  consequences=$(sed 's|.*/||; /./s/$/ has been dropped. Its data here is set aside, not deleted/' <<<"${directories}")
+  announce_consequences "${consequences}"
+}
+
+# They stay next to where they were, because databases often have a file system of their own.
+set_instances_aside() {
+  local listing="$1"
+  local directory target
+  local -a directories
+  mapfile -t directories < <(printf '%s' "${listing}")
+  for directory in "${directories[@]}"; do
+    target="${directory%/*}/.before-${RECOVERY_ID}"
+    stop_old_instance "${directory##*/}"
+    if [[ -e "${directory}" ]]; then
+      run mkdir -p -- "${target}"
+      # Change: mv <an old instance's directory> <next to it>/.before-${RECOVERY_ID}/...
+      run mv -T --backup=numbered -- "${directory}" "${target}/${directory##*/}"
+      info "Moved ${directory} to ${target}"
+    fi
+    forget_old_instance "${directory##*/}"
+  done
+}
+
+# == returning-instances.sh
+
+announce_returning_instances() {
+  local consequences
+  consequences=$(get_instances | jq -r --arg host "${HOST}" \
+    '.[] | select(.host == $host).scope | "\(sub(":"; "/")) keeps its instance on \($host)"')
+  announce_consequences "${consequences}"
+  announce_repointing
+  announce_dropped_instances
+  announce_promotion_work
+}
+
+announce_repointing() {
+  if must_repoint_instances; then announce_consequence "${HOST}" 'restarts its database instances with the new addresses'; fi
+}
+
+# == swarm/old-instances.sh
+
+list_instance_directories() {
+  local directory
+  for directory in "${DATA_DIR_OF["${HOST}"]}"/instances/*; do
+    if [[ -d "${directory}" ]]; then echo "${directory}"; fi
+  done
+}
+
+# The removal has deleted its service. One that still runs belongs to a database that the cluster does not know.
+stop_old_instance() {
+  local instance="$1"
+  if ! poll_until "${DEADLINE_STOP}" "instance ${instance} to stop" stopped probe_instance_container "${instance}"; then
+    die 75 "instance ${instance} is ${LAST_STATE} here, although it has been dropped" \
+      "save its data if you need it. On a manager: docker service ls -qf label=pgedge.instance.id=${instance} | xargs -r docker service rm; then run this script again"
+  fi
+}
+
+probe_instance_container() {
+  local instance="$1"
+  local containers
+  containers=$(docker_once ps --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+# Nothing on a Swarm host would start an instance by itself.
+forget_old_instance() { :; }
+
+# == list-dropped-directories.jq
+
+# Reads the stored spec of database $id, and prints those of its $directories on $host that the spec has no instance for.
+# An instance is named DATABASE-NODE-HASH.
+jq_list_dropped_directories() {
+  jq '
+    [.nodes[]? | select(IN(.host_ids[]; $host)).name] as $kept
+    | $directories / "\n" | .[]
+    | select(capture("/(?<database>[^/]+)-(?<node>n[0-9]+)-[^-/]+$")
+      | .database == $id and (IN(.node; $kept[]) | not))' "$@"
+}
+
+# == list-waiting-databases.jq
+
+# Reads the removal records and the orders to restore, and prints the databases that have lost an instance on $host.
+jq_list_waiting_databases() {
+  jq '
+    input as $removed | input as $restored
+    | ($removed | map_values(.hosts[$host])) + ($restored | map_values(.request.spec))
+    | to_entries[] | select(.value | IN(.nodes[]?.host_ids[]; $host) and (.is_rebuilt | not)).key' "$@"
+}
+
 # ---- runtime: the same in every script
 
 # Announces a step and calls its function. A dry run only lists it, with the changes that it may make. If the title has
@@ -2677,8 +3001,8 @@ step() {
   # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
-    print_line "  ${title}"
-    for line in "${plan[@]}"; do print_line "    ${line}"; done
+    print_detail "  ${title}"
+    for line in "${plan[@]}"; do print_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
     print_line "${title}"
@@ -2775,6 +3099,15 @@ start_log() {
   cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
 }
 
+# The header says what a script may be unable to undo. One that recover.sh asks about says what is true of this run.
+assess_consequences() {
+  if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
+  if is_dry_run || is_held_to_confirmation; then
+    IRREVERSIBLE=''
+    describe_consequences
+  fi
+}
+
 main() {
   parse_options "$@"
   if [[ -n "${OPTIONS[--json]:-}" ]]; then exec 3>&2; fi
@@ -2798,11 +3131,13 @@ main() {
   use_bundled_tools
   load_new_addresses .
   preflight
+  assess_consequences
 
   if is_dry_run; then
-    info 'Preflight checks passed. With --apply, this script will:'
+    print_detail 'Preflight checks passed. With --apply, this script will:'
     apply
-    if [[ -n "${IRREVERSIBLE}" ]]; then info "Cannot be undone: ${IRREVERSIBLE}"; fi
+    if [[ -n "${IRREVERSIBLE}" ]]; then print_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
+    add_to_summary "Irreversible: ${IRREVERSIBLE}"
     exit 3
   fi
   start_log "$*"

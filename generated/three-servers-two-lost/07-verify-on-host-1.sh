@@ -140,7 +140,7 @@ preflight() {
   require_silent_former_addresses
   require_hosts_back
   require_healthy_voters
-  require_swarm_leader
+  require_working_swarm
   require_overlay_networking
   select_restarts 'rolling'
   assess_stack_file
@@ -176,6 +176,15 @@ apply() {
   if [[ -e plan-recovery/new-swarm ]]; then
     step '8.3 Mark the new Swarm as complete' run rm -- plan-recovery/new-swarm
   fi
+}
+
+describe_consequences() {
+  local host
+  for host in "${RESTARTS[@]}"; do
+    announce_consequence "${host}" 'restarts its Control Plane, one host at a time. Postgres keeps running'
+  done
+  announce_unfinished_promotions
+  announce_consequence databases 'are verified. If rows need a repair, you see its plan and are asked again'
 }
 
 # Requires that no server outside the restored cluster is running the old one.
@@ -235,7 +244,7 @@ report_cluster() {
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
-# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
+# Sets: BUNDLED_TOOLS_DIR, IRREVERSIBLE, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
 
 # == child-scripts.sh
 # Promotion and row repair are scripts of their own, which other scripts start as one of their steps.
@@ -261,12 +270,59 @@ stop_child_scripts() {
   done
 }
 
+# == consequences.sh
+# On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
+# script observes and announces them again, and stops at the first one that the operator has not confirmed.
+
+# The subject is a host, a database or DATABASE/NODE. Subjects with the same outcome share a line on the screen.
+announce_consequence() {
+  local subject="$1" outcome="$2"
+  if is_dry_run; then
+    add_to_summary "Consequence: ${subject} ${outcome}"
+  elif ! is_held_to_confirmation; then
+    return 0
+  elif grep -qxF -- "Confirmed: ${subject} ${outcome}" /dev/fd/8; then
+    log "Confirmed: ${subject} ${outcome}"
+  else
+    info "This has changed since you confirmed: ${subject} ${outcome}"
+    request_option --confirm ''
+    exit 75
+  fi
+}
+
+# Succeeds if the operator has confirmed this script's own screen. That of phase 1 also covers phases 2 to 4, and every
+# screen covers the scripts that its script starts.
+is_held_to_confirmation() {
+  is_interviewing && ! is_step_of_another_script && grep -qxF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+}
+
+# Adds to what this run cannot undo.
+add_irreversible() {
+  local effect="$1"
+  IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
+}
+
+# Prints a step or a command of a dry run. On a terminal, recover.sh keeps it until the operator types `show`.
+print_detail() {
+  local text="$1"
+  if is_interviewing; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+}
+
 # == data-directory.sh
 
 get_existing_parent() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
   printf '%s\n' "${path:-/}"
+}
+
+# Succeeds if one of the paths exists. They may come from patterns that have matched nothing.
+has_any_file() {
+  local path
+  for path in "$@"; do
+    if [[ -e "${path}" ]]; then return 0; fi
+  done
+  return 1
 }
 
 # Writes standard input to a file, which appears complete or not at all, even across a power cut.
@@ -337,13 +393,16 @@ get_url_at() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
-is_listening() {
+# Opens a TCP connection to a URL or HOST:PORT, and closes it again.
+try_connection() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
   # shellcheck disable=SC2016  # expanded by the inner bash
-  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
+  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}"
 }
+
+# Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
+is_listening() { try_connection "$@" 2>/dev/null; }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
 get_listening() (
@@ -467,6 +526,15 @@ add_to_summary() {
   local text="$1"
   if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
+
+# Succeeds if recover.sh has an operator whom it can ask.
+is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
+
+# Has recover.sh ask for an option once this script has exited.
+request_option() {
+  local flag="$1" suggestion="$2"
+  add_to_summary "Request: ${flag} ${suggestion}"
+}
 
 # Shows what recover.sh would say in its summary, unless it is there to say it.
 advise() {
@@ -704,7 +772,7 @@ show_changes() {
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
-    print_line "    ${change}"
+    print_detail "    ${change}"
   done <<<"${listing}"
 }
 
@@ -1406,6 +1474,11 @@ docker_retry() {
 # For probes. Docker itself takes 20 s to give up on finding a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
 get_service_names() { docker_retry service ls --format '{{.Name}}'; }
 
 # Prints a value of a service's spec, given as a jq filter, or nothing.
@@ -1578,7 +1651,35 @@ wait_for_service() {
 # Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
 # so a file that someone has deleted does not turn the recovery back. The files of earlier releases count too.
 
-# Prints how many seconds ago the recovery in RUN_DIR began, or the first one of the day before that.
+# Prints the furthest stage that the recovery in a directory has reached, even if it was given up later.
+#   on the recovery host   none, begun, restored, started (it may have accepted writes), finished
+#   on any other host      none, begun, cleared (it has given up its old membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
+    echo finished
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+    echo started
+  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Only the recovery host has the file `source`.
+has_opened_own_gate() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Prints how many seconds ago the recovery in RUN_DIR began. Attempts in the preceding 24 hours count as the same incident.
 get_incident_age() {
   local now current first file began
   now=$(date +%s)
@@ -1590,6 +1691,15 @@ get_incident_age() {
   done
   echo "$((now > first ? now - first : 0))"
 }
+
+# Succeeds if the furthest stage of the recovery in RUN_DIR is one of these.
+has_stage() {
+  local stage
+  stage=$(get_recovery_stage "${RUN_DIR}")
+  is_one_of "${stage}" "$@"
+}
+
+has_started() { has_stage started finished; }
 
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
@@ -1738,6 +1848,42 @@ probe_new_task() {
 }
 
 # == revival.sh
+
+# Succeeds if this machine is a manager, and most of the others do not answer.
+has_too_few_managers() {
+  local DOCKER_INFO counts
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1
+  jq -ne input.Swarm.ControlAvailable <<<"${DOCKER_INFO}" >/dev/null 2>&1 || return 1
+  counts=$(count_other_managers)
+  ! is_manager_majority "${counts% *}" "${counts#* }"
+}
+
+# Requires that the Swarm has a leader and a majority of its managers. The Control Plane needs it to update a database.
+require_working_swarm() {
+  if has_started && has_too_few_managers; then
+    die 75 'the Swarm has lost its quorum again' \
+      'start its other managers, or wait a minute and run recover.sh again, which will revive the Swarm'
+  fi
+  require_swarm_leader
+}
+
+# Prints how many of the other managers are reachable, and how many there are. Docker cannot be asked instead: for
+# half a minute after losing quorum, it answers as if it had a leader.
+count_other_managers() {
+  local listing reachable
+  local -a other_managers
+  # shellcheck disable=SC2016  # a jq variable
+  listing=$(get_docker_info '.Swarm | .NodeID as $own
+    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")')
+  read -ra other_managers <<<"${listing}"
+  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) # allows for one lost packet
+  echo "${reachable} ${#other_managers[@]}"
+}
+
+is_manager_majority() {
+  local reachable="$1" others="$2"
+  ((2 * (reachable + 1) > others + 1))
+}
 
 # Requires that Docker's overlay networking is not down.
 # A revival sometimes leaves Docker without its network agent, for good (moby/moby#36860). The Control Plane uses the
@@ -2039,7 +2185,7 @@ ask_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
   local answer error_file="${SCRATCH}/error.${BASHPID}"
   if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
-    && jq -nc input <<<"${answer##*$'\n'}" 2>/dev/null; then
+    && tail -n 1 <<<"${answer}" | jq -nc input 2>/dev/null; then
     return 0
   fi
   debug "could not query ${instance}: $(<"${error_file}")"
@@ -2587,6 +2733,7 @@ SQL
 #   slot           its slot on the provider
 #   lsn            the position in the provider's WAL at which its subscription would resume. WAL replay does not move
 #                  it, so on a replica and after a crash it is too low until the next change arrives
+#   replayed_lsn   the highest position that WAL replay has seen, even of a node that has since been replaced
 #   recorded_lsn   the position according to spock.progress, which keeps that of a node that has since been replaced
 #   committed_at   the last commit according to spock.progress, which can miss the final second
 #   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
@@ -2601,6 +2748,7 @@ sql_progress() {
         WHERE current_setting('track_commit_timestamp')::boolean GROUP BY 1)
     SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
       'slot', s.sub_slot_name, 'lsn', coalesce(o.remote_lsn, '0/0') - '0/0',
+      'replayed_lsn', (SELECT remote_lsn - '0/0' FROM pg_replication_origin_status WHERE local_id = n.node_id),
       'recorded_lsn', coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn - '0/0',
       'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text,
       'received_at_least', coalesce(extract(epoch FROM coalesce(a.at,
@@ -2774,7 +2922,9 @@ jq_compare_schemas() {
     def describe($subject): group_by(.value) | select(length > 1)
       | "\($subject) is " + (map("\(.[0].value // "missing") on \(map(.node) | join(" and "))") | join(", but "));
 
-    (([.[].schema | keys[]] | unique) - [.[].local[]])[] as $object
+    INDEX(.[].local[]; .) as $local
+    | select(.[0].schema as $first | any(.schema != $first))
+    | ([.[].schema | keys[]] | unique[] | select($local[.] | not)) as $object
     | map({node, value: .schema[$object]})
     | if map(.value) | unique | length == 1 then empty
       elif any(.value == null) then map(.value |= if . then "present" else null end) | describe($object)
@@ -2822,6 +2972,24 @@ sql_describe_schema() {
           CASE attgenerated WHEN '' THEN 'DEFAULT ' ELSE 'GENERATED AS ' END || translate(pg_get_expr(adbin, adrelid), '()', ''))
         FROM relations JOIN pg_attribute ON attrelid = id AND attnum > 0 AND NOT attisdropped
         LEFT JOIN pg_attrdef ON (adrelid, adnum) = (id, attnum) WHERE relkind <> 'v'
+        UNION ALL SELECT name, format('option %s of column %I', option_name, attname), option_value
+        FROM relations JOIN pg_attribute ON attrelid = id AND attoptions IS NOT NULL AND NOT attisdropped,
+          pg_options_to_table(attoptions) WHERE option_name !~ '^(n_distinct|pg_attver)'
+        UNION ALL SELECT name, 'replica identity', CASE relreplident WHEN 'f' THEN 'FULL' WHEN 'n' THEN 'NOTHING' ELSE (
+          SELECT substring(pg_get_indexdef(indexrelid) FROM ' USING (.*)')
+          FROM pg_index WHERE indrelid = id AND indisreplident) END
+        FROM relations WHERE relkind = 'r' AND relreplident <> 'd'
+        UNION ALL SELECT name, 'partition key', pg_get_partkeydef(id) FROM relations WHERE relkind = 'p'
+        UNION ALL SELECT name, format('parent %s', inhparent::regclass), coalesce(pg_get_expr(relpartbound, 0), 'present')
+        FROM relations JOIN pg_inherits ON inhrelid = id
+        UNION ALL SELECT name, format('replication of column %I', attname), 'turned off'
+        FROM relations JOIN spock.replication_set_table ON set_reloid = id AND set_att_list IS NOT NULL
+        JOIN pg_attribute ON attrelid = id AND attnum > 0 AND NOT attisdropped AND attgenerated = ''
+        WHERE attname <> ALL (set_att_list)
+        UNION ALL SELECT format('the replication set %s', set_name), NULL, 'for ' || concat_ws(', ',
+          CASE WHEN replicate_insert THEN 'INSERT' END, CASE WHEN replicate_update THEN 'UPDATE' END,
+          CASE WHEN replicate_delete THEN 'DELETE' END, CASE WHEN replicate_truncate THEN 'TRUNCATE' END)
+        FROM spock.replication_set WHERE set_name IN ('default', 'default_insert_only', 'ddl_sql')
         UNION ALL SELECT name, 'constraint ' || pg_get_constraintdef(c.oid), 'present'
         FROM (SELECT id, name FROM relations UNION ALL SELECT oid, name FROM types) AS parents
         JOIN pg_constraint AS c ON id = greatest(conrelid, contypid) WHERE contype NOT IN ('n', 't')
@@ -2870,6 +3038,7 @@ SQL
 # A commit's time then appears again after later ones. Spock also repeats the latest time whenever it saves its progress,
 # so for the last commit before a crash, only the WAL can tell. Postgres remembers only its latest crash, so every repeat
 # since the incident began is suspect. The node's own commits say when that was: the others carry another clock's time.
+# With delta-apply columns, a time also comes back after any conflict, so it counts only if the crash lies in between.
 sql_find_irregularities() {
   fill_sql "$@" <<'SQL'
     WITH since AS (SELECT coalesce(nullif(:'checked', '')::timestamptz, '-infinity') AS at),
@@ -2893,8 +3062,9 @@ sql_find_irregularities() {
         FROM commits WHERE roident IN (SELECT node_id FROM spock.node) GROUP BY roident, timestamp HAVING count(*) > 1),
       suspects AS (
         SELECT first, last FROM repeated, crash, own
-        WHERE has_come_back OR (is_recent AND last > coalesce(last_before, 0)
-          AND (timestamp <= at OR first < first_after OR first_after IS NULL)))
+        WHERE has_come_back AND NOT EXISTS (SELECT FROM pg_attribute WHERE attoptions::text ~ 'delta_apply_function')
+          OR (is_recent OR has_come_back) AND last > coalesce(last_before, 0)
+            AND (timestamp <= at OR is_recent AND (first < first_after OR first_after IS NULL)))
     SELECT jsonb_build_object(
       'has_discards', EXISTS (SELECT FROM spock.exception_log, since WHERE retry_errored_at > at),
       'recent_from', (SELECT greatest(began, at) FROM incident, since),
@@ -2927,6 +3097,19 @@ jq_list_reasons() {
 #
 # Sets: EXIT_HOOKS
 # State in plan-recovery/, on disk or in etcd: promotions, quarantine
+
+# == consequences.sh
+# What the promote script may do, for its own screen and for those of the scripts that start it.
+
+announce_unfinished_promotions() {
+  local keys key scope
+  keys=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
+  for key in ${keys}; do
+    scope="${key##*/}"
+    announce_consequence "${scope/://}" 'has a new primary, to which the other nodes subscribe as they return'
+  done
+  if [[ -n "${keys}" ]]; then add_irreversible 'changing where those subscriptions resume'; fi
+}
 
 # == promote-script.sh
 # Promotion is a script of its own. The scripts that restore quorum only start it, and only if it may have work.
@@ -3323,7 +3506,7 @@ build_database_report() {
 
 # Prints the final table from DATABASE_ROWS.
 report_databases() {
-  local table line down database
+  local table line down database undecided
   if [[ -z "${DATABASE_ROWS}" ]]; then
     advise 'The cluster has no databases'
     add_to_summary 'Databases: none'
@@ -3341,6 +3524,8 @@ report_databases() {
   jq_list_remarks -sr <<<"${DATABASE_ROWS}" | while read -r line; do info "${line}"; done
   line=$(jq_summarize_databases -sr <<<"${DATABASE_ROWS}")
   add_to_summary "Databases: ${line}"
+  undecided=$(jq -sr 'map(select(.needs_repair).id) | join(", ")' <<<"${DATABASE_ROWS}")
+  if [[ -n "${undecided}" ]]; then add_to_summary "Decision: ${undecided}"; fi
 }
 
 # A database looks healthy again once the cause is fixed, but the rows that were written meanwhile stay missing.
@@ -3795,8 +3980,8 @@ step() {
   # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
-    print_line "  ${title}"
-    for line in "${plan[@]}"; do print_line "    ${line}"; done
+    print_detail "  ${title}"
+    for line in "${plan[@]}"; do print_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
     print_line "${title}"
@@ -3893,6 +4078,15 @@ start_log() {
   cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
 }
 
+# The header says what a script may be unable to undo. One that recover.sh asks about says what is true of this run.
+assess_consequences() {
+  if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
+  if is_dry_run || is_held_to_confirmation; then
+    IRREVERSIBLE=''
+    describe_consequences
+  fi
+}
+
 main() {
   parse_options "$@"
   if [[ -n "${OPTIONS[--json]:-}" ]]; then exec 3>&2; fi
@@ -3916,11 +4110,13 @@ main() {
   use_bundled_tools
   load_new_addresses .
   preflight
+  assess_consequences
 
   if is_dry_run; then
-    info 'Preflight checks passed. With --apply, this script will:'
+    print_detail 'Preflight checks passed. With --apply, this script will:'
     apply
-    if [[ -n "${IRREVERSIBLE}" ]]; then info "Cannot be undone: ${IRREVERSIBLE}"; fi
+    if [[ -n "${IRREVERSIBLE}" ]]; then print_detail "Cannot be undone: ${IRREVERSIBLE}"; fi
+    add_to_summary "Irreversible: ${IRREVERSIBLE}"
     exit 3
   fi
   start_log "$*"

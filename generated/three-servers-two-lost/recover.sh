@@ -2,8 +2,8 @@
 # recover.sh: run this host's part of the recovery
 #
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on any host, starting with host-1.
-# It dry-runs this host's next script, asks for confirmation, applies it, and says where to continue. Each part of the
-# review, such as promotion or row repair, is named before it begins.
+# It dry-runs this host's next script, shows the consequences, applies it once you confirm, and says where to continue.
+# Each part of the review, such as promotion or row repair, is named before it begins.
 #
 # On a terminal it needs no options: it asks which hosts are off, what will happen to them, and for a backup and its key.
 #
@@ -28,13 +28,13 @@
 #   --from FILE   restore this backup instead of this host's data, losing every change made since
 #   --identity FILE   the age private key for an encrypted backup
 #   --hold-promotions   compare the instances of every node before any is promoted; use it if the others ran on without this host
+#   --also HOST,HOST   other hosts that are permanently lost
 #
 # Replacing hosts, also if the cluster has kept its quorum:
 #   --replace HOST,HOST   on the recovery host: remove hosts whose disks are lost for good, for new machines to take their names. This cannot be undone
 #   --retire HOST,HOST   like --replace, for hosts that no machine will replace
 #   --reattach HOST,HOST   on the recovery host: drop the etcd membership of servers whose etcd data alone is bad
 #   --join HOST,HOST   on the recovery host: join client hosts that have set their old credentials aside
-#   --also HOST,HOST   other hosts that are permanently lost
 #   --swarm-token-file FILE   the join token, if this machine is not in the recovery host's Swarm; - to paste it
 #
 # New addresses:
@@ -116,11 +116,11 @@ readonly -A OPTION_SYNTAX=(
   ['--from']='FILE'
   ['--identity']='FILE'
   ['--hold-promotions']=''
+  ['--also']='HOST,HOST'
   ['--replace']='HOST,HOST'
   ['--retire']='HOST,HOST'
   ['--reattach']='HOST,HOST'
   ['--join']='HOST,HOST'
-  ['--also']='HOST,HOST'
   ['--swarm-token-file']='FILE'
   ['--host']='HOST'
   ['--address']='ADDRESS'
@@ -145,7 +145,7 @@ readonly -A OPTION_SYNTAX=(
 )
 readonly JOIN_COMMAND='bash recover.sh'
 readonly -a SCRIPTS=( # SCRIPT ROLE HOST SUBJECT WHEN FLAG...
-  '01-prepare-on-host-1.sh prepare host-1 host-1 always --fenced --from --identity --hold-promotions'
+  '01-prepare-on-host-1.sh prepare host-1 host-1 always --fenced --from --identity --hold-promotions --also'
   '02-restore-on-host-1.sh restore host-1 host-1 always'
   '03-rewrite-on-host-1.sh rewrite host-1 host-1 always'
   '04-start-on-host-1.sh start host-1 host-1 always --also'
@@ -165,18 +165,16 @@ main() {
   open_summary
   if [[ ! -f "${CALLER_DIR}/recover.sh" ]]; then info "To paste the commands that follow, first run: cd ${PWD@Q}"; fi
   require_own_bundle
-  if [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_attended; then
-    if has_host_options; then warn_of_unused_answers; else interview; fi
-  fi
+  trap 'finish_interrupted 130' INT
+  trap 'finish_interrupted 143' TERM
+  if is_attended && ! is_status_only; then interview; fi
   keep_piped_identity
   require_valid_host_options
   OPTIONS[--all]='yes' OPTIONS['--no-verification']='yes'
   if is_status_only; then OPTIONS['--skip-rows']='yes'; elif [[ -z "${OPTIONS[--yes]:-}" ]]; then OPTIONS[--ask]='yes'; fi
-  trap 'finish_interrupted 130' INT
-  trap 'finish_interrupted 143' TERM
   observe_this_host
   warn_of_late_hold
-  run_pending_promotions
+  if [[ "${NEEDS_REVIVAL}" == 'no' ]]; then run_pending_promotions; fi # otherwise phase 4 does, once it can
   while true; do
     observe_cluster
     decide
@@ -245,38 +243,47 @@ keep_piped_identity() {
 
 # ---- ask: these functions get from the operator what cannot be observed.
 
-# An option that names other hosts takes the place of all questions, and of the earlier answers.
+# An option that names other hosts takes the place of the questions about their fate.
 has_host_options() {
   local given
   given=$(list_given_options --fenced --replace --retire --reattach --join)
   [[ -n "${given}" ]]
 }
 
-# Sets the options that the operator's answers stand for. --status uses the earlier answers, and asks nothing.
+# Sets the options that the operator's answers stand for. Phase 1 has more questions.
 interview() {
-  local host silent reattachable='' has_quorum='no'
+  local host lost reattachable=''
+  PLAN_GUIDED='interview'
+  if has_host_options; then return; fi
   if is_api_serving && HOST_ENTRIES=$(get_host_entries); then
-    has_quorum='yes'
     learn_new_addresses "${HOST_ENTRIES}"
-    silent=$(list_lost_hosts)
-    for host in ${silent}; do
+    lost=$(list_lost_hosts)
+    ABSENT_VOTERS=$(list_absent_voters "${lost}")
+    if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return; fi
+    if [[ -n "${ABSENT_VOTERS}" ]]; then info "Quorum is intact without ${ABSENT_VOTERS}, and the API is up."; fi
+    for host in ${lost}; do
       if can_reattach "${host}"; then reattachable+=" ${host}"; fi
     done
-  else
-    silent=$(list_silent_hosts)
+    ask_about_hosts "${lost}" "${reattachable}"
+  elif [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
+    lost=$(list_silent_hosts)
+    ask_about_hosts "${lost}" ''
   fi
-  load_answers "${silent}" "${has_quorum}"
-  if ((${#ANSWERS[@]} > 0)); then
-    show_answers
-    if ! is_status_only; then confirm_answers; fi
-    apply_answers
-  fi
-  if is_status_only; then return; fi
-  PLAN_GUIDED='interview'
-  save_answers
-  ask_about_hosts "${silent}" "${reattachable}"
-  # Without quorum, phase 1 has more questions.
-  if [[ "${has_quorum}" == 'yes' ]]; then show_equivalent_command "${TYPED_OPTIONS[@]}"; fi
+}
+
+# Prints those of the lost hosts that are servers, provided that every server is still a voting member.
+list_absent_voters() {
+  local lost="$1"
+  local voters host absent='' REGISTERED_HOSTS
+  REGISTERED_HOSTS=$(list_registered_hosts)
+  if [[ -z "${lost}" ]] || ! load_credentials "${DATA_DIR_OF["${HOST}"]}" 2>/dev/null; then return 0; fi
+  voters=$(get_known_voters "${PEER_URL_OF["${RECOVERY_HOST}"]}") || return 0
+  for host in "${SERVERS[@]}"; do
+    if ! is_registered "${host}"; then continue; fi
+    if ! is_listed "${host}" "${voters}"; then return 0; fi
+    if is_listed "${host}" "${lost}"; then absent+="${absent:+, }${host}"; fi
+  done
+  echo "${absent}"
 }
 
 # Prints the cluster's other hosts that are down. The API takes 30 s to notice, but a server's ports tell at once.
@@ -293,21 +300,47 @@ list_lost_hosts() {
   done
 }
 
-# Phase 1 has stopped for lack of a backup or a key. Its dry run is shown again, because it will now do something else.
-retry_with_answer() {
-  local script="$1" role="$2" flags="$3"
-  answer_request "${CALLER_DIR}"
-  keep_piped_identity
-  run_script "${script}" "${role}" "${flags}"
+# Succeeds if the latest script has asked for this flag with request_option.
+has_request() {
+  local flag="$1"
+  local requested
+  requested=$(read_summary Request | cut -d ' ' -f 1)
+  is_listed "${flag}" "${requested}"
+}
+
+# Asks for the backup or the key for which phase 1 has stopped.
+ask_for_backup() {
+  local suggestion path
+  if has_request --from; then
+    suggestion=$(read_summary Request | sed -n 's/^--from //p')
+    path=$(ask_for_file 'The backup to restore' "${suggestion}" "${CALLER_DIR}")
+    record_answer --from "${path}"
+  elif has_request --identity; then
+    path=$(ask_for_file 'The path of its age private key, or Enter to be asked for the key itself' - "${CALLER_DIR}")
+    record_answer --identity "${path}"
+    keep_piped_identity
+  fi
+}
+
+# Asks what phase 1 cannot know about the servers that do not answer.
+ask_about_silence() {
+  local servers
+  servers=$(read_summary Request | sed -n 's/^--fenced //p')
+  if [[ -n "${servers}" ]]; then
+    confirm_fencing "${servers}" 'run bash recover.sh again'
+    record_answer --fenced "${servers// /,}"
+  fi
+  if has_request --hold-promotions; then ask_about_partition; fi
 }
 
 # ---- observe: these functions read this host and the cluster, and change nothing.
 
 # Sets FINISHED_PHASES to the roles that need no dry run, because the cluster that they restored is serving.
 # Sets --quorum-intact if a host is being replaced in a cluster that needs no phases 1 to 4.
+# Sets NEEDS_REVIVAL if the Swarm has lost its leader since phase 4.
 observe_this_host() {
   local RUN_DIR
-  FINISHED_PHASES=''
+  FINISHED_PHASES='' NEEDS_REVIVAL='no'
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return; fi
   RUN_DIR=$(locate_run select_latest_run) || return 0
   if may_have_kept_quorum && is_api_serving; then
@@ -317,7 +350,8 @@ observe_this_host() {
   RUN_DIR=$(locate_run select_current_run)
   if is_in_state started finished && is_api_serving; then
     FINISHED_PHASES='prepare restore rewrite'
-    if has_finished_start; then FINISHED_PHASES+=' start'; fi
+    if needs_revival; then NEEDS_REVIVAL='yes'; fi
+    if [[ "${NEEDS_REVIVAL}" == 'no' ]] && has_finished_start; then FINISHED_PHASES+=' start'; fi
   fi
 }
 
@@ -434,8 +468,9 @@ get_promotion_work() {
   cd -- "${DATA_DIR_OF["${HOST}"]}" && load_credentials . || return
   # Without quorum the API does not fail but hangs, while the databases are read-only.
   has_leader=$(probe_leader "${RECOVERY_ETCD}")
-  [[ "${has_leader}" != 'no' ]] && HOST_ENTRIES=$(get_host_entries) \
-    && has_joined "${HOST}" "${API_URL_OF["${HOST}"]}" && ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" list_promotion_work
+  [[ "${has_leader}" != 'no' ]] && HOST_ENTRIES=$(get_host_entries) || return
+  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
+  has_joined "${HOST}" "${API_URL_OF["${HOST}"]}" && list_promotion_work && list_clearing_work
 }
 
 # Succeeds if the recovery that this host led last is being rolled back, or has been.
@@ -455,6 +490,7 @@ is_rolled_back() {
 #   any other     the run ends: see `act`
 readonly TRANSITIONS='
   STAGE      OBSERVATION                NEXT STEP
+  outage     is_waiting_for_voters      wait
   removal    is_ready_to_reattach       hand-over
   quorum     needs_quorum               run prepare restore rewrite start
   return     is_returning               run reattach client-restart
@@ -509,6 +545,14 @@ select_script() {
       if [[ -n "${LAST_APPLIED}" ]]; then MUST_HAND_OVER='yes'; fi
     fi
   done
+}
+
+# Succeeds if the cluster has quorum, and the servers that are down will return. These options ask for
+# something that may not have to wait for them.
+is_waiting_for_voters() {
+  local requested
+  requested=$(list_given_options --replace --reattach --also --database --compare --approve --promote --rebuild)
+  [[ -n "${ABSENT_VOTERS}" && -z "${requested}" && "${NEEDS_REVIVAL}:${HAS_CREDENTIALS}" == 'no:yes' ]]
 }
 
 # Succeeds if the last script has dropped the membership of a server that --reattach names.
@@ -656,6 +700,7 @@ act() {
     run) run_row "${ROW}" ;;
     skip) FINISHED+=("${ROW%% *}") ;;
     hand-over) hand_over "${ROW}" ;;
+    wait) finish_outage ;;
     inconclusive)
       finish 75 stopped 'Could not tell what is left, because the cluster does not answer. Run recover.sh again.'
       ;;
@@ -666,24 +711,21 @@ act() {
       finish 3 here 'Other databases may still lack instances. To continue, run recover.sh without --database.'
       ;;
     unrestored) finish 3 here 'The recovery is not finished. Follow the warnings above, then run recover.sh again.' ;;
-    finished) finish 0 finished 'The recovery is finished.' ;;
+    finished) finish_with_verdict ;;
     *) die 69 "unknown action ${ACTION}" 'copy the reviewed bundle again' ;;
   esac
 }
 
 run_row() {
   local row="$1"
-  local script role subject flags
-  read -r script role _ subject _ flags <<<"${row}"
+  local script role flags
+  read -r script role _ _ _ flags <<<"${row}"
   if [[ "${role}" == 're-add' ]]; then
     restore_redundancy "${script}" "${flags}"
   else
     run_script "${script}" "${role}" "${flags}"
   fi
   if [[ "${script}" != "${POSTPONED}" ]]; then FINISHED+=("${script}"); fi
-  if is_one_of "${role}" start remove; then forget_restore_answers; fi
-  # The next machine of that name is not the one that the operator has given up.
-  if [[ "${role}" == 'remove' ]]; then forget_answers " ${subject}\$"; fi
   # Phase 4 and reattach have started the promote script, but not with these decisions of the operator.
   if [[ "${LAST_APPLIED}" != "${script}" ]]; then return; fi
   if [[ "${role}" == 'start' && -n "${OPTIONS[--promote]:-}" ]] \
@@ -692,7 +734,7 @@ run_row() {
   fi
 }
 
-# Runs the promote script if a node is held, or if an instance on this host is waiting to rejoin.
+# Runs the promote script if a node is held, or if an instance on this host is waiting to rejoin or has been dropped.
 run_pending_promotions() {
   local work
   work=$(get_promotion_work 2>/dev/null 3>&2) || return 0
@@ -722,6 +764,11 @@ run_script() {
       handle_failure "${status}" "${script}" "${role}" "${flags}"
       return
     fi
+    ask_about_silence
+    if has_request --hold-promotions && [[ -n "${OPTIONS['--hold-promotions']:-}" ]]; then
+      run_script "${script}" "${role}" "${flags}" # that answer has other consequences
+      return
+    fi
     confirm_script "${script}" "${role}"
     status=0
   fi
@@ -744,12 +791,20 @@ start_script() {
   local -a accepted options
   read -ra accepted <<<"--address --moved --incident --verbose ${flags}"
   mapfile -t options < <(list_given_options "${accepted[@]}")
+  SUMMARY_START=$(wc -l </dev/fd/8)
   bash "${script}" "${arguments[@]}" "${options[@]}" >&2 9<<<"${IDENTITY}"
+}
+
+# Prints the lines of one kind that the latest script has added to the summary.
+read_summary() {
+  local kind="$1"
+  sed -n "$((SUMMARY_START + 1)),\$s/^${kind}: //p" /dev/fd/8
 }
 
 # A node that stays held does not stop the recovery, which may bring back the instance that it is waiting for.
 is_tolerated() {
   local role="$1" status="$2"
+  if has_request --confirm; then return 1; fi
   [[ "${role}" == 'promote' && "${status}" == 75 && -z "${OPTIONS[--promote]:-}" ]] && ! is_rolled_back
 }
 
@@ -759,8 +814,9 @@ get_log_size() { stat -c %s -- "${DATA_DIR_OF["${HOST}"]}/plan-recovery/log" 2>/
 handle_failure() {
   local status="$1" script="$2" role="$3" flags="$4"
   if ((status == 130 || status == 143)); then finish_interrupted "${status}"; fi
-  if ((status == 78)) && has_request --from --identity; then
-    retry_with_answer "${script}" "${role}" "${flags}"
+  if has_request --from || has_request --identity || has_request --confirm; then
+    ask_for_backup
+    run_script "${script}" "${role}" "${flags}"
     return
   fi
   if [[ "${role}" == 're-add' ]] && ((status == 78)); then
@@ -770,6 +826,7 @@ handle_failure() {
   fi
   if [[ "${role}" == 'promote' ]] && ((status == 75)) && ! is_status_only; then hand_over_held_nodes; fi
   if [[ -n "${POSTPONED}" ]]; then info "First follow the advice of ${POSTPONED}, further up."; fi
+  if ((status == 1 || status == 75)); then offer_next_remedy "${role}"; fi
   finish "${status}" stopped "${script} stopped. Follow its advice, then run recover.sh again." "${script}" "${HOST}"
 }
 
@@ -792,37 +849,88 @@ is_confirmed() {
   [[ -n "${OPTIONS[--yes]:-}" ]] || { [[ -n "${LAST_APPLIED}" ]] && is_restore_phase "${role}"; }
 }
 
+# Returns once the operator has confirmed the consequences that the dry run has announced.
 confirm_script() {
   local script="$1" role="$2"
-  local question="Apply ${script}" typed
   if is_status_only; then finish 3 here "Next: ${script}, here on ${HOST}" "${script}" "${HOST}"; fi
   if [[ ! -t 0 ]]; then die 64 "cannot ask whether to apply ${script}" 'run recover.sh in a terminal, or add --yes'; fi
-  if [[ "${role}" == 'prepare' ]]; then
-    show_restore_phases
-    if has_request --fenced; then answer_request "${CALLER_DIR}"; fi
-    show_equivalent_command "${TYPED_OPTIONS[@]}"
-    info 'Cannot be undone: the restored cluster then accepts writes, and a rollback would lose them.'
-    question+=' and phases 2 to 4'
+  if [[ "${role}" == 'prepare' ]]; then list_restore_phases; fi
+  # Each host has a removal script of its own, but the first one has named them all.
+  if [[ "${role}" != 'remove' ]] || has_new_consequences; then
+    if is_one_of "${role}" prepare remove; then show_equivalent_command "${TYPED_OPTIONS[@]}"; fi
+    show_consequences false
+    ask_to_apply "${script}" "${role}"
   fi
-  read -rp "${question} on ${HOST} now? Type yes: " typed || true
-  if [[ "${typed}" != 'yes' ]]; then finish 3 here "${script} was not applied. To continue, run recover.sh again."; fi
+  read_summary Consequence | sed 's/^/Confirmed: /' >&8
+  add_to_summary "Confirmed script: ${script##*/}"
 }
 
-# Their dry runs need the preflight record of phase 1, so this shows the changes that their headers list.
-show_restore_phases() {
+has_new_consequences() {
+  local consequences consequence
+  consequences=$(read_summary Consequence)
+  while IFS= read -r consequence; do
+    if ! grep -qxF -- "Confirmed: ${consequence}" /dev/fd/8; then return 0; fi
+  done <<<"${consequences}"
+  return 1
+}
+
+show_consequences() {
+  local all="$1"
+  local irreversible
+  printf '\nWhat happens:\n'
+  read_summary Consequence | jq_format_consequences -Rnr --argjson all "${all}"
+  irreversible=$(read_summary Irreversible | tail -n 1)
+  if [[ -n "${irreversible}" ]]; then printf '\nCannot be undone: %s\n' "${irreversible}"; else echo; fi
+} >&3
+
+# A removal is confirmed with the names of its hosts, in any order, so that a habitual `yes` drops nothing.
+ask_to_apply() {
+  local script="$1" role="$2"
+  local hosts question typed
+  hosts=$(read_summary 'Hosts to remove')
+  question=$(get_question "${role}" "${hosts}")
+  echo 'Type show to see every node and command, or no to stop here. Stopping is safe.' >&3
+  while read -rt 3600 -p "${question}? Type ${hosts:-yes}: " typed; do
+    if has_same_items "${typed}" "${hosts:-yes}"; then
+      return
+    elif [[ "${typed}" == 'show' ]]; then
+      read_summary Detail >&3
+      show_consequences true
+    elif [[ "${typed}" == 'yes' ]]; then
+      echo 'To confirm, type the name of every host.' >&3
+    else
+      break
+    fi
+  done
+  finish 3 here "${script} was not applied. To continue, or to answer differently, run recover.sh again."
+}
+
+get_question() {
+  local role="$1" hosts="$2"
+  case "${role}" in
+    prepare) echo "Restore quorum on ${HOST}" ;;
+    reattach | join) echo "Bring ${HOST} into the cluster" ;;
+    re-add) echo 'Update the databases' ;;
+    verify) echo 'Verify the cluster' ;;
+    *) if [[ -n "${hosts}" ]]; then echo "Remove ${hosts//,/ and }"; else echo "Go ahead on ${HOST}"; fi ;;
+  esac
+}
+
+# Their dry runs need the preflight record of phase 1, so `show` has the changes that their headers list.
+list_restore_phases() {
   local row script role
   # shellcheck disable=SC2034  # read by show_changes
   local RUN_DIR="plan-recovery/${PLAN}-<n>" RECOVERY_ID="${PLAN}-<n>.<random>" title
-  info 'Phases 2 to 4 follow without a pause:'
+  print_detail 'Phases 2 to 4 follow without a pause:'
   for row in "${SCRIPTS[@]}"; do
     read -r script role _ <<<"${row}"
     if ! is_one_of "${role}" restore rewrite start; then continue; fi
     if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
     title=$(sed -n '2s/^# //p' -- "${script}")
-    info "  ${title}"
+    print_detail "  ${title}"
     show_changes "${script}"
   done
-  info "  If a database node is held, if-needed/promote-on-${HOST}.sh then promotes its most advanced instance."
+  print_detail "  If a database node is held, if-needed/promote-on-${HOST}.sh then promotes its most advanced instance."
 }
 
 # ---- report: these functions say what has been done, and where to continue.
@@ -900,7 +1008,10 @@ record_achievement() {
   done
   case "${role}" in
     prepare | restore | rewrite) return ;;
-    start) achievement='restored quorum' ;;
+    start)
+      achievement='restored quorum'
+      if [[ "${NEEDS_REVIVAL}" == 'yes' ]]; then achievement='revived the Swarm'; fi
+      ;;
     remove)
       achievement="removed ${subject}"
       if is_listed "${subject}" "${OPTIONS[--reattach]:-}"; then achievement+=' from etcd'; fi
@@ -922,6 +1033,7 @@ print_summary() {
     printf -v achieved ', %s' "${ACHIEVEMENTS[@]}"
     info "Done: ${achieved#, }"
   fi
+  report_dropped_nodes
   if [[ -z "${REGISTERED_HOSTS:-}" ]]; then return; fi
   cluster=$(sed -n 's/^Cluster: //p' /dev/fd/8 | tail -n 1)
   databases=$(sed -n 's/^Databases: //p' /dev/fd/8 | tail -n 1)
@@ -931,6 +1043,15 @@ print_summary() {
   report_closed_nodes
   reminder=$(sed -n 's/^Reminder: //p' /dev/fd/8 | tail -n 1)
   if [[ -n "${reminder}" ]]; then info "Reminder: ${reminder}"; fi
+}
+
+# The Control Plane goes on with an update after the script that has sent it has stopped.
+report_dropped_nodes() {
+  local -a dropped unfinished
+  mapfile -t dropped < <(sed -n 's/^Dropped: \(.\)/\1/p' /dev/fd/8 | sort -u || true)
+  mapfile -t unfinished < <(sed -nE 's/^Dropp(ing|ed): (.)/\2/p' /dev/fd/8 | sort | uniq -u || true)
+  if ((${#dropped[@]} > 0)); then info "Dropped: $(abridge_list "${dropped[@]}" || true)"; fi
+  if ((${#unfinished[@]} > 0)); then info "Possibly dropped, by an unfinished update: $(abridge_list "${unfinished[@]}" || true)"; fi
 }
 
 report_closed_nodes() {
@@ -954,6 +1075,41 @@ get_repair_plans() {
     | jq -sc 'map(select(.findings != []) | {(.database): {changes, questions, findings}}) | add // {}'
 }
 
+# A script's own advice is often to run it again.
+offer_next_remedy() {
+  local role="$1"
+  local remedy restart='restart Docker here'
+  case "${role}" in
+    prepare | restore | rewrite | start)
+      if [[ -n "${FINISHED_PHASES}" ]]; then
+        remedy="${restart}"
+      else
+        remedy="roll back (see rollback.md), then recover on another server, or from a backup (see damaged-data.md)"
+      fi
+      ;;
+    reattach | client-restart | client-swarm)
+      remedy="${restart}. The last resort, which drops its database nodes, is to power it off and replace it (see replacing-hosts.md)"
+      ;;
+    join | client-clear) remedy="${restart}, or use another machine. To go on without one, see retiring-a-host.md" ;;
+    remove | re-add) remedy='see Stuck tasks in replacing-hosts.md' ;;
+    promote) remedy='choose the primary yourself (see no-primary.md)' ;;
+    *) remedy='look the message up in errors.md' ;;
+  esac
+  info "If this step keeps failing: ${remedy}"
+}
+
+finish_outage() {
+  info "Only if a disk is lost or damaged, run bash recover.sh on ${RECOVERY_HOST}, and answer replace, retire or reattach"
+  info 'If a recovery is unfinished, run bash recover.sh again once every server is up'
+  finish 0 elsewhere "Quorum is intact. Start ${ABSENT_VOTERS}, which rejoins without any script. Stop no other server until then."
+}
+
+finish_with_verdict() {
+  local undecided
+  undecided=$(sed -n 's/^Decision: //p' /dev/fd/8 | tail -n 1)
+  finish 0 finished "The recovery is finished.${undecided:+ But ${undecided} still needs your decision: see the table above.}"
+}
+
 finish_interrupted() {
   local status="$1"
   trap - INT TERM # a second one cuts the summary short
@@ -964,7 +1120,6 @@ finish() {
   local status="$1" state="$2" text="$3" next_script="${4:-}" next_host="${5:-${HOST}}"
   local left repairs='{}'
   left=$(printf '%s\n' "${LEFT[@]}")
-  if [[ "${state}" == 'finished' ]]; then forget_answers '.'; fi
   if [[ "${state}" == 'stopped' ]] && has_moved "${RECOVERY_HOST}"; then
     info "On any other host, add:$(get_moved_option '' || true)"
   fi
@@ -990,6 +1145,16 @@ finish() {
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
 # Sets: BUNDLED_TOOLS_DIR, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
+
+# == consequences.sh
+# On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
+# script observes and announces them again, and stops at the first one that the operator has not confirmed.
+
+# Prints a step or a command of a dry run. On a terminal, recover.sh keeps it until the operator types `show`.
+print_detail() {
+  local text="$1"
+  if is_interviewing; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+}
 
 # == data-directory.sh
 
@@ -1020,6 +1185,25 @@ is_listed() {
   local -a items
   read -ra items <<<"${list//[,$'\n']/ }"
   is_one_of "${wanted}" "${items[@]}"
+}
+
+# Prints its arguments with commas between them, or the first few of many.
+abridge_list() {
+  local shown
+  printf -v shown ', %s' "${@:1:4}"
+  if (($# > 4)); then shown+=" and $(($# - 4)) more"; fi
+  printf '%s\n' "${shown#, }"
+}
+
+# Succeeds if two lists have the same items, in any order.
+has_same_items() {
+  local first="$1" second="$2"
+  local item
+  local -a items
+  read -ra items <<<"${first//,/ } ${second//,/ }"
+  for item in "${items[@]}"; do
+    if ! is_listed "${item}" "${first}" || ! is_listed "${item}" "${second}"; then return 1; fi
+  done
 }
 
 # == network.sh
@@ -1054,13 +1238,16 @@ has_address() {
   return 1
 }
 
-# Succeeds if a URL or HOST:PORT accepts a TCP connection. A failure never proves that a host is off.
-is_listening() {
+# Opens a TCP connection to a URL or HOST:PORT, and closes it again.
+try_connection() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
   # shellcheck disable=SC2016  # expanded by the inner bash
-  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>/dev/null
+  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}"
 }
+
+# Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
+is_listening() { try_connection "$@" 2>/dev/null; }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
 get_listening() (
@@ -1181,6 +1368,9 @@ add_to_summary() {
   local text="$1"
   if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
+
+# Succeeds if recover.sh has an operator whom it can ask.
+is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 
 # Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
 # tell a reported error from a command that failed silently.
@@ -1328,7 +1518,7 @@ show_changes() {
   while IFS= read -r change; do
     if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
     change=$(fill_in_variables "${change}")
-    print_line "    ${change}"
+    print_detail "    ${change}"
   done <<<"${listing}"
 }
 
@@ -1591,6 +1781,14 @@ get_key_root() {
   printf '%s\n' "${key%"${suffix}"}"
 }
 
+# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+get_stored_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_key_root)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
 # == members.sh
 
 # Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
@@ -1609,6 +1807,14 @@ probe_leader() {
     *'RAFT NO LEADER'*) echo no ;;
     *) echo unknown ;;
   esac
+}
+
+# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
 }
 
 # ==== 4. Service ======================================================================================================
@@ -1773,6 +1979,20 @@ get_hosts_by_address() (
   wait
 )
 
+# == swarm/docker.sh
+
+# For probes. Docker itself takes 20 s to give up on finding a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+probe_swarm_leader() {
+  if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
+}
+
 # ==== 5. State ========================================================================================================
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
 # own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
@@ -1894,7 +2114,7 @@ confirm_fencing() {
   for host in ${servers}; do
     machine="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
     info "Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
-    read -r typed || true
+    read -rt 3600 typed || true
     if [[ "${typed}" != "${host}" ]]; then
       die 78 "${host} is not confirmed as fenced" "power it off or isolate it, then ${retry}"
     fi
@@ -1914,7 +2134,7 @@ read_identity() {
   local key=''
   if [[ "${identity}" == '-' && -t 0 ]]; then
     info 'Paste the age private key:'
-    while read -rs key && [[ "${key}" == '#'* ]]; do :; done # a key file begins with comments
+    while read -rst 3600 key && [[ "${key}" == '#'* ]]; do :; done # a key file begins with comments
     printf '%s' "${key}"
   elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
     cat -- "${identity}"
@@ -1936,9 +2156,58 @@ is_responding() {
   ((status != killed))
 } >/dev/null 2>&1
 
+# ==== 8. Swarm ========================================================================================================
+# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
+# etcd's data, but does not undo these changes to the Swarm.
+
+# == revival.sh
+
+# Succeeds if this machine is a manager, and most of the others do not answer.
+has_too_few_managers() {
+  local DOCKER_INFO counts
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1
+  jq -ne input.Swarm.ControlAvailable <<<"${DOCKER_INFO}" >/dev/null 2>&1 || return 1
+  counts=$(count_other_managers)
+  ! is_manager_majority "${counts% *}" "${counts#* }"
+}
+
+# A revival restarts containers, so it takes both signs: a manager that is just returning has no open port yet.
+needs_revival() {
+  local leader
+  has_too_few_managers || return 1
+  leader=$(probe_swarm_leader)
+  [[ "${leader}" != 'elected' ]]
+}
+
+# Prints how many of the other managers are reachable, and how many there are. Docker cannot be asked instead: for
+# half a minute after losing quorum, it answers as if it had a leader.
+count_other_managers() {
+  local listing reachable
+  local -a other_managers
+  # shellcheck disable=SC2016  # a jq variable
+  listing=$(get_docker_info '.Swarm | .NodeID as $own
+    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")')
+  read -ra other_managers <<<"${listing}"
+  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) # allows for one lost packet
+  echo "${reachable} ${#other_managers[@]}"
+}
+
+is_manager_majority() {
+  local reachable="$1" others="$2"
+  ((2 * (reachable + 1) > others + 1))
+}
+
 # ==== 10. Databases ===================================================================================================
 # Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
 # may be out of date, so evidence about the data itself comes from Postgres.
+
+# == api.sh
+# Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
+
+die_unreadable() {
+  local database="$1"
+  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
+}
 
 # == patroni.sh
 # Reads what etcd stores about Postgres instances. Each node of a database is one Patroni cluster, or scope.
@@ -2043,6 +2312,39 @@ jq_list_due_promotions() {
 # ==== 13. Hosts =======================================================================================================
 # Lets a new or emptied machine join the cluster as a host, with what was left of its old instances set aside. That also works in a
 # cluster that has kept its quorum.
+#
+# State in plan-recovery/, on disk or in etcd: cleared, removed, restore
+
+# == cleared-hosts.sh
+# The recovery host cannot see another host's disk. So a host that has lost instances gets none back until it has
+# recorded, under plan-recovery/cleared/, that their data is out of the way. Each removal deletes that record.
+
+# Prints the databases that are waiting to put an instance on this host again, unless it has been cleared.
+list_databases_to_clear() {
+  local keys
+  keys=$(read_etcd get --prefix --keys-only plan-recovery/) || return
+  if [[ "${keys}" == *plan-recovery/removed/* ]] && ! is_listed "plan-recovery/cleared/${HOST}" "${keys}"; then
+    { get_keys_below plan-recovery/removed/ && get_keys_below plan-recovery/restore/; } \
+      | jq_list_waiting_databases -nr --arg host "${HOST}"
+  fi
+}
+
+# The recovery host needs no record, because the re-add script looks at its disk.
+list_clearing_work() {
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then list_dropped_directories; else list_databases_to_clear; fi
+}
+
+# A removal is recorded before it is sent, so only the current spec tells whether an instance was really dropped.
+list_dropped_directories() {
+  local databases database directories spec
+  databases=$(list_databases_to_clear) || return
+  for database in ${databases}; do
+    directories=$(list_instance_directories)
+    spec=$(get_stored_value "/database_specs/${database}") || die_unreadable "${database}"
+    jq_list_dropped_directories -r --arg host "${HOST}" --arg id "${database}" --arg directories "${directories}" \
+      <<<"${spec:-null}" || return
+  done
+}
 
 # == join.sh
 
@@ -2056,121 +2358,60 @@ has_joined() {
   [[ "${api_state}" == 'serving' ]]
 }
 
+# == swarm/old-instances.sh
+
+list_instance_directories() {
+  local directory
+  for directory in "${DATA_DIR_OF["${HOST}"]}"/instances/*; do
+    if [[ -d "${directory}" ]]; then echo "${directory}"; fi
+  done
+}
+
+# == list-dropped-directories.jq
+
+# Reads the stored spec of database $id, and prints those of its $directories on $host that the spec has no instance for.
+# An instance is named DATABASE-NODE-HASH.
+jq_list_dropped_directories() {
+  jq '
+    [.nodes[]? | select(IN(.host_ids[]; $host)).name] as $kept
+    | $directories / "\n" | .[]
+    | select(capture("/(?<database>[^/]+)-(?<node>n[0-9]+)-[^-/]+$")
+      | .database == $id and (IN(.node; $kept[]) | not))' "$@"
+}
+
+# == list-waiting-databases.jq
+
+# Reads the removal records and the orders to restore, and prints the databases that have lost an instance on $host.
+jq_list_waiting_databases() {
+  jq '
+    input as $removed | input as $restored
+    | ($removed | map_values(.hosts[$host])) + ($restored | map_values(.request.spec))
+    | to_entries[] | select(.value | IN(.nodes[]?.host_ids[]; $host) and (.is_rebuilt | not)).key' "$@"
+}
+
 # ==== 20. Interview ===================================================================================================
 # On a terminal, recover.sh asks what it cannot observe. Each answer stands for an option, so the scripts behave exactly
-# as if it had been typed, and they still show their dry runs and ask before they apply.
+# as if it had been typed. Nothing is remembered between runs, so no answer can outlive the situation that it was about.
 #
-# Sets: ANSWERS
+# Sets: ANSWERS, OPTIONS
 
 # == answers.sh
-# ANSWERS has a line for each answer, such as "replace host-2". Apart from `return`, its first word names an option.
-
-get_answers_file() { echo "/run/plan-${PLAN}.answers"; }
+# An answer sets an option for this run, and is never saved. ANSWERS has the options that were set in this way.
 
 record_answer() {
-  local kind="$1" value="$2"
-  apply_answer "${kind}" "${value}"
-  ANSWERS+=("${kind} ${value}")
-  save_answers
+  local flag="$1" value="$2"
+  set_option "${flag}" "${value}"
+  ANSWERS["${flag}"]+="${ANSWERS["${flag}"]:+,}${value}"
 }
 
-apply_answer() {
-  local kind="$1" value="$2"
-  if [[ "${kind}" != 'return' ]]; then set_option "--${kind}" "${value}"; fi
-}
-
-apply_answers() {
-  local answer
-  for answer in "${ANSWERS[@]}"; do apply_answer "${answer%% *}" "${answer#* }"; done
-}
-
-save_answers() (
-  local file
-  file=$(get_answers_file)
-  umask 077
-  printf '%s\n' "${ANSWERS[@]}" >"${file}" || warn 'your answers could not be saved, so the next run will ask again'
-)
-
-# Sets ANSWERS to the saved ones that still matter. A backup or a key on the command line takes precedence.
-load_answers() {
-  local silent="$1" has_quorum="$2"
-  local file stale kind value
-  local -a outdated=()
-  file=$(get_answers_file)
-  ANSWERS=()
-  if [[ ! -f "${file}" ]]; then return 0; fi
-  stale=$(find "${file}" -mmin +60) # it is saved whenever the operator has confirmed it
-  if [[ -n "${stale}" || "${has_quorum}" == 'yes' ]]; then outdated+=(fenced from identity); fi
-  if [[ -n "${OPTIONS[--from]:-}" ]]; then outdated+=(from identity); fi
-  if [[ -n "${OPTIONS[--identity]:-}" ]]; then outdated+=(identity); fi
-  while read -r kind value; do
-    if is_one_of "${kind}" "${outdated[@]}" || [[ "${value}" == '-' ]]; then continue; fi # a pasted key is not saved
-    if is_one_of "${kind}" from identity || is_listed "${value}" "${silent}"; then ANSWERS+=("${kind} ${value}"); fi
-  done <"${file}"
-}
-
-# Advice often has an option for one host, and would otherwise drop what the operator has said about another.
-warn_of_unused_answers() {
-  local named="${OPTIONS[--replace]:-},${OPTIONS[--retire]:-},${OPTIONS[--reattach]:-}" file silent kind host
-  file=$(get_answers_file)
-  if [[ ! -f "${file}" ]]; then return 0; fi
-  silent=$(list_silent_hosts)
-  while read -r kind host; do
-    if ! is_one_of "${kind}" replace retire reattach || is_listed "${host}" "${named}"; then continue; fi
-    if is_listed "${host}" "${silent}"; then
-      warn "options that name hosts override your earlier answers. If you still want to ${kind} ${host}, add --${kind} ${host}"
-    fi
-  done <"${file}"
-}
-
-# Deletes the saved answers that match a regular expression.
-forget_answers() {
-  local pattern="$1"
-  local file
-  file=$(get_answers_file)
-  if is_status_only || [[ ! -f "${file}" ]]; then return 0; fi
-  sed -Ei "/${pattern}/d" -- "${file}" || rm -f -- "${file}"
-}
-
-# The next loss of quorum must not find a backup chosen, or a server confirmed as fenced.
-forget_restore_answers() { forget_answers '^(fenced|from|identity) '; }
-
-has_fate() {
-  local host="$1"
-  local fate
-  for fate in return replace retire reattach; do
-    if is_one_of "${fate} ${host}" "${ANSWERS[@]}"; then return 0; fi
-  done
-  return 1
-}
-
-show_answers() {
-  local answer value
-  info 'Your earlier answers:'
-  for answer in "${ANSWERS[@]}"; do
-    value="${answer#* }"
-    case "${answer%% *}" in
-      return) info "  ${value} returns with its disk" ;;
-      replace) info "  ${value} will be removed, and a new machine will take its name" ;;
-      retire) info "  ${value} will be removed, and no machine will replace it" ;;
-      reattach) info "  ${value} has damaged etcd data, and will be reattached" ;;
-      fenced) info "  ${value} is powered off or isolated" ;;
-      from) info "  the backup is ${value}" ;;
-      *) info "  its key is ${value}" ;;
-    esac
-  done
-}
-
-# Says how to give the same answers as options, after those that were typed. Lists are joined as set_option joins them.
+# Says how to give the same answers as options, after those that were typed.
 show_equivalent_command() {
-  local typed=("$@")
-  local -A OPTIONS=()
-  local -a answered
-  apply_answers
-  mapfile -t answered < <(list_given_options --fenced --from --identity --replace --retire --reattach)
-  if ((${#answered[@]} == 0)); then return 0; fi
-  typed=("${typed[@]}" "${answered[@]}")
-  info "Equivalent command: bash recover.sh $(quote_words "${typed[@]}")"
+  local words=("$@")
+  local flag
+  for flag in --fenced --hold-promotions --from --identity --replace --retire --reattach; do
+    if is_one_of "${flag}" "${!ANSWERS[@]}"; then words+=("${flag}" ${ANSWERS["${flag}"]:+"${ANSWERS["${flag}"]}"}); fi
+  done
+  if ((${#words[@]} > $#)); then info "Equivalent command: bash recover.sh $(quote_words "${words[@]}")"; fi
 }
 
 # Unlike printf %q, this leaves commas alone.
@@ -2188,11 +2429,11 @@ is_attended() { [[ -t 0 && -z "${OPTIONS[--yes]:-}${OPTIONS[--json]:-}" ]]; }
 
 is_status_only() { [[ -n "${OPTIONS[--status]:-}${OPTIONS[--json]:-}" ]]; }
 
-# Prints what the operator types, or the default.
+# Prints what the operator types, or the default. After an hour, the earlier answers may no longer be true.
 ask() {
   local question="$1" default="${2:-}"
   local typed
-  read -rp "${question}${default:+ [${default}]}: " typed \
+  read -rt 3600 -p "${question}${default:+ [${default}]}: " typed \
     || die 64 'a question was not answered' 'run recover.sh again, or give the answers as options: see --help'
   printf '%s\n' "${typed:-${default}}"
 }
@@ -2200,11 +2441,12 @@ ask() {
 # Asks until the answer is one of the choices.
 ask_to_choose() {
   local question="$1" default="$2" choices=("${@:3}")
-  local typed
+  local typed listed
+  printf -v listed ', %s' "${choices[@]}"
   while true; do
     typed=$(ask "${question}" "${default}") || return
     if is_one_of "${typed}" "${choices[@]}"; then break; fi
-    info "Type one of: ${choices[*]}"
+    info "Type one of: ${listed#, }"
   done
   printf '%s\n' "${typed}"
 }
@@ -2239,22 +2481,16 @@ list_silent_hosts() {
   done
 }
 
-confirm_answers() {
-  local typed
-  typed=$(ask_to_choose 'Is all of that still true? Type yes, or no to answer again' '' yes no)
-  if [[ "${typed}" == 'no' ]]; then ANSWERS=(); fi
-}
-
-# Asks about each silent host whose fate is not known from an earlier answer or from the inventory.
+# Asks about each silent host whose fate the inventory does not state.
 ask_about_hosts() {
   local silent="$1" reattachable="$2"
   local host fate
   local -a open=() fates
   for host in ${silent}; do
-    if ! has_fate "${host}" && ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
+    if ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
   done
   if ((${#open[@]} == 0)); then return 0; fi
-  info "Not answering: ${open[*]}. Say what will happen to each. Nothing changes before you confirm a dry run."
+  info "Not answering: ${open[*]}. Say what will happen to each. Nothing changes before you have seen the consequences."
   info '  return     the machine or its Control Plane is down, but its disk is intact. If unsure, choose this: you can change it later'
   info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
   info '  retire     it stays off for good, and no machine replaces it'
@@ -2263,41 +2499,34 @@ ask_about_hosts() {
     fates=(return replace retire)
     if is_listed "${host}" "${reattachable}"; then fates+=(reattach); fi
     fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" return "${fates[@]}")
-    record_answer "${fate}" "${host}"
+    if [[ "${fate}" != 'return' ]]; then record_answer "--${fate}" "${host}"; fi
   done
 }
 
-# Prints the flag and the suggestion of the latest request_option that has not been answered, or nothing.
-get_request() { sed -n 's/^Request: //p' /dev/fd/8 | tail -n 1; }
-
-# Succeeds if one of these flags has been requested.
-has_request() {
-  local request
-  request=$(get_request)
-  is_one_of "${request%% *}" "$@"
+ask_about_partition() {
+  local typed
+  info "Could the other servers have kept running after ${HOST} lost contact with them?"
+  info '  no         they went down at that moment, as in a power cut, and have been off since. Surviving primaries go on'
+  info '  yes        a replica may have taken over there. Nodes with replicas stay read-only until all instances are compared'
+  info '  not sure   the same as yes. It can prolong the outage, but loses no commit'
+  typed=$(ask_to_choose 'Could they have kept running?' 'not sure' no yes 'not sure')
+  if [[ "${typed}" != 'no' ]]; then OPTIONS['--hold-promotions']='yes' ANSWERS['--hold-promotions']=''; fi
 }
 
-# Asks for what phase 1 has requested. Paths are relative to a directory.
-answer_request() {
-  local directory="$1"
-  local request flag suggestion host path
-  request=$(get_request)
-  read -r flag suggestion <<<"${request}"
-  add_to_summary 'Request: '
-  case "${flag}" in
-    --fenced)
-      confirm_fencing "${suggestion}" 'run bash recover.sh again'
-      for host in ${suggestion}; do record_answer fenced "${host}"; done
-      ;;
-    --from)
-      path=$(ask_for_file 'The backup to restore' "${suggestion}" "${directory}")
-      record_answer from "${path}"
-      ;;
-    *)
-      path=$(ask_for_file 'The path of its age private key, or Enter to be asked for the key itself' "${suggestion}" "${directory}")
-      record_answer identity "${path}"
-      ;;
-  esac
+# == format-consequences.jq
+
+# Reads lines of SUBJECT OUTCOME, and prints them as a table. Unless $all is true, subjects with the same outcome share a
+# row once there are too many for one screen.
+jq_format_consequences() {
+  jq '
+    def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
+    def abridge: if length > 3 then "\(.[:2] | join(", ")) and \(length - 2) more" else join(", ") end;
+
+    [inputs | capture("^(?<subject>[^ ]+) (?<outcome>.*)")] | in_order_by(.) | map(first) | [in_order_by(.subject)[][]]
+    | if $all or length <= 14 then .
+      else in_order_by(.outcome) | map({subject: (map(.subject) | abridge), outcome: .[0].outcome}) end
+    | (map(.subject | length) | max) as $width
+    | .[] | "  \(.subject)\(" " * ($width + 2 - (.subject | length)))\(.outcome)"' "$@"
 }
 
 set -euo pipefail
@@ -2306,7 +2535,6 @@ trap '' HUP PIPE # a dropped SSH session must not stop the recovery between two 
 SELF=$(readlink -f -- "$0")
 CALLER_DIR="${PWD}"
 TYPED_OPTIONS=("$@")
-ANSWERS=()
 IDENTITY='' # the key for a backup, if it is not in a file
 POSITION=0 # the first row of SCRIPTS that this run has not dealt with
 FINISHED=()
@@ -2314,5 +2542,7 @@ ACHIEVEMENTS=() # in words, for the summary
 LEFT=() # what keeps the cluster from being as redundant as before
 POSTPONED=''
 LAST_APPLIED=''
-declare -A OPTIONS=()
+SUMMARY_START=0 # how many lines the summary had when the latest script started
+ABSENT_VOTERS='' # the servers that only need to be started
+declare -A OPTIONS=() ANSWERS=()
 main "$@"

@@ -7,7 +7,7 @@ load case
   allowed "${prepare}" "${fenced[@]}"
   assert_output --partial "snapshot of /${data}/etcd"
   assert_output --partial 'Stop control-plane_host-1'
-  assert_line --partial 'Cannot be undone: reviving a Swarm'
+  assert_line --partial 'Cannot be undone: every container on host-1 restarts'
   refute_output --regexp '\$[{(]|run: '
 }
 

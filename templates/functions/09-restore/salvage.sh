@@ -89,7 +89,10 @@ require_known_stored_servers() {
 # Phase 3 disarms every alarm. Only this copy still has the member's old ID, by which an alarm names it.
 require_no_own_corruption() {
   local alarms member
-  alarms=$(retry_once etcdctl_timed alarm list)
+  if ! alarms=$(retry_once etcdctl_timed alarm list); then
+    shut_down_temporary_etcd # which reports it if etcd has died
+    die 75 'could not list the alarms of the temporary etcd' 'run this script again'
+  fi
   if [[ "${alarms}" != *CORRUPT* ]]; then return 0; fi
   member=$(get_members | awk '{ print $1 }')
   printf -v member '%u' "0x${member}"
