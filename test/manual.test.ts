@@ -206,7 +206,7 @@ describe('against the scripts', async () => {
       .map((line) => line.replace(/(?<=Type yes:).*| \[\w+\]:.*/u, ''));
     // Names, numbers and paths vary, and punctuation joins the parts of a message.
     const phrases = messages.flatMap((message) =>
-      message.split(/\S*(?:[\d/_]|\.\w)\S*|[,.:;()] ?| {2,}/u),
+      message.split(/\S*(?:[\d/_]|\.\w)\S*|[,.:;?()] ?| {2,}/u),
     );
     // A phrase may be put together from two texts, such as a wait and its subject.
     const isPrinted = (phrase: string) =>

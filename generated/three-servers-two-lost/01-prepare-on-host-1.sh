@@ -1860,7 +1860,7 @@ jq_readdress_environment() {
 # own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
 # Sets: RECOVERY_ID, RUN_DIR
-# State in $RUN_DIR: attempt, before, copying, current, id
+# State in $RUN_DIR: attempt, before, copying, id
 # State in plan-recovery/, on disk or in etcd: joined, seal
 
 # == preflight-record.sh
@@ -1891,12 +1891,6 @@ get_surviving_servers() {
     if [[ "${state}" == 'unreachable' ]] && has_marker id; then state=$(probe_remote_service "${host}"); fi
     if is_one_of "${state}" running stopped; then echo "${host}"; fi
   done | paste -sd ' '
-}
-
-# Has phase 3 hold every node with replicas, even if it has run before.
-revoke_data_currency() {
-  if is_dry_run || ! has_marker current || has_started; then return 0; fi
-  run rm -f -- "${RUN_DIR}"/*-rewrite-on-*.done "${RUN_DIR}/current"
 }
 
 # == progress.sh
@@ -2268,10 +2262,9 @@ require_no_leader() {
   fi
   assess_survey
   host="${QUORUM_HOSTS%% *}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then revoke_data_currency; fi # that cluster may promote a replica
   if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
     die 78 "${host} has a leader: continuing would cause split brain" \
-      "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
+      "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run bash recover.sh --hold-promotions, because a replica may have taken over there"
   elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
     die 78 "${host} has a leader: quorum is not lost" \
       "start the hosts that are down, or replace a destroyed one with bash recover.sh --replace HOST. If ${host} was recovered, run the recover.sh of its bundle here"
@@ -3730,8 +3723,9 @@ was_data_current() {
 record_data_currency() {
   if [[ "${IS_DATA_CURRENT}" == 'yes' ]]; then
     run write_file "${RUN_DIR}/current" <"${RUN_DIR}/revision"
-  else
-    revoke_data_currency
+  elif has_marker current; then
+    # Phase 3 may have trusted the primaries already, and has to run again to hold them.
+    run rm -f -- "${RUN_DIR}"/*-rewrite-on-*.done "${RUN_DIR}/current"
   fi
 }
 

@@ -1200,16 +1200,10 @@ probe_remote_service() {
 # own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
 # Sets: PREFLIGHT, RECOVERY_ID, RUN_DIR
-# State in $RUN_DIR: attempt, before, copying, current, id
+# State in $RUN_DIR: attempt, before, copying, id
 # State in plan-recovery/, on disk or in etcd: seal
 
 # == preflight-record.sh
-
-# Has phase 3 hold every node with replicas, even if it has run before.
-revoke_data_currency() {
-  if is_dry_run || ! has_marker current || has_started; then return 0; fi
-  run rm -f -- "${RUN_DIR}"/*-rewrite-on-*.done "${RUN_DIR}/current"
-}
 
 # Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
 # Reads the preflight record into PREFLIGHT, and sets RUN_DIR and RECOVERY_ID from it.
@@ -1527,10 +1521,9 @@ require_no_leader() {
   fi
   assess_survey
   host="${QUORUM_HOSTS%% *}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then revoke_data_currency; fi # that cluster may promote a replica
   if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
     die 78 "${host} has a leader: continuing would cause split brain" \
-      "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
+      "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run bash recover.sh --hold-promotions, because a replica may have taken over there"
   elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
     die 78 "${host} has a leader: quorum is not lost" \
       "start the hosts that are down, or replace a destroyed one with bash recover.sh --replace HOST. If ${host} was recovered, run the recover.sh of its bundle here"

@@ -69,7 +69,6 @@ const harmless = [
 /** Functions that only a test in the fake world can judge: hesitation.bats shows that a dry run changes nothing. */
 const exempt = new Set([
   'read_state_to_restore', // restores and starts a copy below SCRATCH
-  'revoke_data_currency', // returns at once in a dry run
 ]);
 
 /** Changes that cannot go through `run`. */
@@ -129,8 +128,12 @@ const subcommand =
   /^(docker|etcd|etcdctl|etcdutl|systemctl|ss)(?:_within \S+|_[a-z]+)?((?: [a-z][a-z-]*){0,2})(?= |$)/u;
 
 function isOnlyForExempt(name: string, functions: Calls): boolean {
-  const isCalledBy = (caller: string) => functions.get(caller)?.some(({ words }) => words.includes(name));
-  return [...exempt].some(isCalledBy) && [...functions.keys()].filter(isCalledBy).every((caller) => exempt.has(caller));
+  const isCalledBy = (caller: string) =>
+    functions.get(caller)?.some(({ words }) => words.includes(name));
+  return (
+    [...exempt].some(isCalledBy) &&
+    [...functions.keys()].filter(isCalledBy).every((caller) => exempt.has(caller))
+  );
 }
 
 /** Finds the commands of a script that are missing from its list of changes, whether or not a test runs them. */

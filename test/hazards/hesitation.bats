@@ -186,16 +186,11 @@ world_with_replica() {
   assert_output --partial 'Holding app:n1'
 }
 
-@test "every node is held once the old cluster has been seen with a leader" {
-  world_with_replica "${three}" host-1 host-2
-  applied "${prepare}" "${fenced[@]}"
+@test "once the old cluster has had a leader, the advice is to hold every node" {
+  world_before "${restore}"
   set_control_plane host-2 intact
-  run_script "${restore}"
-  assert [ -e "$(run_dir host-1)/current" ]
-  fails 78 'host-2 has a leader' "${restore}"
-  switch_off host-2
-  recovered host-1 'Log in to host-2' "${fenced[@]}"
-  assert_output --partial 'Holding app:n1'
+  refused 78 'host-2 has a leader' "${restore}"
+  assert_fix 'bash recover.sh --hold-promotions'
 }
 
 @test "a Swarm that loses its leader again is revived before any removal" {

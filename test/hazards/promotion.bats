@@ -253,9 +253,9 @@ finish_recovery() {
   refused_with 64 '--promote names ap,' "${three}/if-needed/promote-on-host-1.sh" --promote ap
   allowed "${three}/if-needed/promote-on-host-1.sh" --finish-only
   assert_output --partial 'Cannot be undone: sequences may skip values'
-  refute_output --partial 'a promoted instance accepts writes'
+  refute_output --partial 'promoting a replica'
   allowed "${three}/if-needed/promote-on-host-1.sh" --promote app
-  assert_output --partial 'Cannot be undone: a promoted instance accepts writes'
+  assert_output --partial 'Cannot be undone: promoting a replica'
   assert_output --partial 'At risk: any commit that only app-n1-host2 on host-2 has'
   assert_held
   applied "${three}/if-needed/promote-on-host-1.sh" --promote app

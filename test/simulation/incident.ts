@@ -49,7 +49,8 @@ function compileBundle(text: string) {
 const compileSharedBundle = memoize(compileBundle);
 
 function writeBundle(scenario: Scenario, recoveryHost: string, directory: string): void {
-  const compile = scenario.isHesitant && !scenario.declaresFates ? compileSharedBundle : compileBundle;
+  const compile =
+    scenario.isHesitant && !scenario.declaresFates ? compileSharedBundle : compileBundle;
   for (const file of compile(JSON.stringify(createInventory(scenario, recoveryHost)))) {
     const path = join(directory, file.path);
     mkdirSync(dirname(path), { recursive: true });

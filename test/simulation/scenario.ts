@@ -96,7 +96,8 @@ export function createScenario(seed: number, isHesitant: boolean): Scenario {
     hosts,
     firstHost,
     condition,
-    declaresFates: condition !== 'new machine' && !keepsQuorum && chance('declared', isHesitant ? 15 : 50),
+    declaresFates:
+      condition !== 'new machine' && !keepsQuorum && chance('declared', isHesitant ? 15 : 50),
     hasStartGuard: orchestrator === 'systemd' && chance('guard', 40),
     hasDatabase,
     hasRepository: hasDatabase && chance('repository', 60),

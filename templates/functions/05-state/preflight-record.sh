@@ -26,12 +26,6 @@ get_surviving_servers() {
   done | paste -sd ' '
 }
 
-# Has phase 3 hold every node with replicas, even if it has run before.
-revoke_data_currency() {
-  if is_dry_run || ! has_marker current || has_started; then return 0; fi
-  run rm -f -- "${RUN_DIR}"/*-rewrite-on-*.done "${RUN_DIR}/current"
-}
-
 # Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
 # Reads the preflight record into PREFLIGHT, and sets RUN_DIR and RECOVERY_ID from it.
 load_preflight_record() {

@@ -91,10 +91,9 @@ require_no_leader() {
   fi
   assess_survey
   host="${QUORUM_HOSTS%% *}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]]; then revoke_data_currency; fi # that cluster may promote a replica
   if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
     die 78 "${host} has a leader: continuing would cause split brain" \
-      "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run this script again"
+      "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run bash recover.sh --hold-promotions, because a replica may have taken over there"
   elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
     die 78 "${host} has a leader: quorum is not lost" \
       "start the hosts that are down, or replace a destroyed one with bash recover.sh --replace HOST. If ${host} was recovered, run the recover.sh of its bundle here"

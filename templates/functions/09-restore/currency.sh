@@ -22,7 +22,8 @@ was_data_current() {
 record_data_currency() {
   if [[ "${IS_DATA_CURRENT}" == 'yes' ]]; then
     run write_file "${RUN_DIR}/current" <"${RUN_DIR}/revision"
-  else
-    revoke_data_currency
+  elif has_marker current; then
+    # Phase 3 may have trusted the primaries already, and has to run again to hold them.
+    run rm -f -- "${RUN_DIR}"/*-rewrite-on-*.done "${RUN_DIR}/current"
   fi
 }

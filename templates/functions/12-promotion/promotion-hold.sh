@@ -23,7 +23,7 @@ hold_promotions() {
   done <<<"${nodes}"
 }
 
-is_restored_data_current() { [[ "${PREFLIGHT[current]:-}" == 'yes' ]] && has_marker current && ! is_from_backup; }
+is_restored_data_current() { [[ "${PREFLIGHT[current]:-}" == 'yes' ]] && ! is_from_backup; }
 
 get_fenced_servers() {
   local host

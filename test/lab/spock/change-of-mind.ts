@@ -20,7 +20,8 @@ export async function changeMind(
   const interrupt = answerUntil(new RegExp(`remove-${found}-.*: dry run$`, 'u'), controlC);
 
   const first = await converse(survivor, 'bash recover.sh', decline, 3);
-  if (!/db1\/n1 .*Restore quorum on/su.test(first)) throw new Error('the first screen names no node');
+  if (!/db1\/n1 .*Restore quorum on/su.test(first))
+    throw new Error('the first screen names no node');
   const summary = await converse(survivor, 'bash recover.sh', interrupt, 130);
   if (!new RegExp(`Dropped: .*${found}`, 'u').test(summary))
     throw new Error(`the summary does not say what was dropped on ${found}`);
