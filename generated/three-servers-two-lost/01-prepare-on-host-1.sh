@@ -200,7 +200,7 @@ apply() {
 
 # recover.sh asks once for phases 1 to 4, so its screen covers all of them.
 describe_consequences() {
-  local restarted=''
+  local host restarted=''
   if is_one_of "${SWARM_ACTION}" revive replace; then
     restarted="${HOST}"
     add_irreversible "every container on ${HOST} restarts"
@@ -212,6 +212,9 @@ describe_consequences() {
   # The forecast follows from the data and the servers, so --apply need not prolong the outage to repeat it.
   if is_dry_run; then forecast_nodes "${restarted}"; fi
   announce_swarm_action
+  for host in "${CLIENTS[@]}"; do
+    announce_consequence "${host}" 'needs a restart of its Control Plane, which phase 4 does'
+  done
 }
 
 announce_other_servers() {
@@ -4232,7 +4235,7 @@ get_keys_below() {
 # == forecast.sh
 # Tells the operator, before phase 1, what phases 3 and 4 will do with each database node.
 
-# Takes the host whose containers restart, if any.
+# Takes the host whose instances restart, if any.
 forecast_nodes() {
   local restarted="$1"
   local state silent forecast lines

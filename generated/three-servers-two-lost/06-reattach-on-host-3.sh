@@ -2897,9 +2897,10 @@ report_split_brain() {
 
 announce_old_instances() {
   local directories="$1"
-  local consequences
-  consequences=$(sed 's|.*/||; /./s/$/ has been dropped. Its data here is set aside, not deleted/' <<<"${directories}")
-  announce_consequences "${consequences}"
+  local directory
+  while IFS= read -r directory && [[ -n "${directory}" ]]; do
+    announce_consequence "${directory##*/}" 'has been dropped. Its data here is set aside, not deleted'
+  done <<<"${directories}"
 }
 
 # They stay next to where they were, because databases often have a file system of their own.

@@ -1087,7 +1087,7 @@ offer_next_remedy() {
         remedy="roll back (see rollback.md), then recover on another server, or from a backup (see damaged-data.md)"
       fi
       ;;
-    reattach | client-restart | client-swarm)
+    reattach | client-swarm)
       remedy="${restart}. The last resort, which drops its database nodes, is to power it off and replace it (see replacing-hosts.md)"
       ;;
     join | client-clear) remedy="${restart}, or use another machine. To go on without one, see retiring-a-host.md" ;;

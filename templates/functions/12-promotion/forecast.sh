@@ -1,6 +1,6 @@
 # Tells the operator, before phase 1, what phases 3 and 4 will do with each database node.
 
-# Takes the host whose containers restart, if any.
+# Takes the host whose instances restart, if any.
 forecast_nodes() {
   local restarted="$1"
   local state silent forecast lines

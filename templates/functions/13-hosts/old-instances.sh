@@ -15,9 +15,10 @@ require_movable_instances() {
 
 announce_old_instances() {
   local directories="$1"
-  local consequences
-  consequences=$(sed 's|.*/||; /./s/$/ has been dropped. Its data here is set aside, not deleted/' <<<"${directories}")
-  announce_consequences "${consequences}"
+  local directory
+  while IFS= read -r directory && [[ -n "${directory}" ]]; do
+    announce_consequence "${directory##*/}" 'has been dropped. Its data here is set aside, not deleted'
+  done <<<"${directories}"
 }
 
 # For a host that joins as a new one, and so has no instance.

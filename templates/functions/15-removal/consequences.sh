@@ -64,10 +64,7 @@ report_signs_of_life() {
 find_sign_of_life() {
   local host="$1"
   local address url
-  if has_ready_node "${host}"; then
-    echo 'its old node is ready in the Swarm'
-    return
-  fi
+  if describe_ready_node "${host}"; then return; fi
   for address in ${ADDRESSES_OF["${host}"]:-} ${FORMER_ADDRESS_OF["${host}"]:-}; do
     url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
     if is_machine_answering "${url}"; then

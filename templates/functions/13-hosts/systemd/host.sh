@@ -11,4 +11,4 @@ get_instance_storage() {
 get_control_plane_utc_offset() { date +%z; }
 
 # systemd knows nothing about other machines.
-has_ready_node() { false; }
+describe_ready_node() { false; }
