@@ -95,6 +95,15 @@ world_with_replica() {
   assert_equal "$(list_placed_hosts)" 'host-1 host-3'
 }
 
+@test "a dropped instance on a file system of its own keeps its host from counting as cleared" {
+  world_after "${start}"
+  applied "${remove}" --also host-3
+  echo "$(data_path host-3 instances/app-n3-host3) $(get_state host/host-3/data)/instances/app-n3-host3" >"${WORLD}/mounts"
+  recover host-3 --yes
+  assert_fix 'unmount it'
+  assert_equal "$(find "${WORLD}/state/keys" -name '*cleared*')" ''
+}
+
 @test "a host that comes back without any script gets no node until its old data is out of the way" {
   compile_with_client
   WORLD_INTACT=yes build_world with-client

@@ -62,6 +62,7 @@ clear_dropped_instances() {
   RECOVERY_ID=$(read_etcd get --print-value-only plan-recovery)
   RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
   directories=$(list_dropped_directories)
+  exit_at_mount_point 1 "${directories}"
   if [[ -n "${directories}" ]]; then run mkdir -p -- "${RUN_DIR}"; fi
   set_instances_aside "${directories}"
   record_cleared_host "${HOST}"

@@ -3,11 +3,17 @@
 
 # Requires that no directory of a dropped database instance is a mount point.
 require_movable_instances() {
-  local directories directory
+  local directories
   directories=$(list_instance_directories)
+  exit_at_mount_point 78 "${directories}"
+}
+
+exit_at_mount_point() {
+  local status="$1" directories="$2"
+  local directory
   while IFS= read -r directory; do
     if [[ -n "${directory}" ]] && mountpoint -q -- "${directory}"; then
-      die 78 "${directory} holds a dropped database instance, and is a mount point" \
+      die "${status}" "${directory} holds a dropped database instance, and is a mount point" \
         'unmount it and remove the empty directory, then run this script again'
     fi
   done <<<"${directories}"

@@ -28,14 +28,15 @@ require_no_old_data() {
   if [[ -z "${resumed}" ]]; then require_cleared_hosts "${database}" "${hosts}"; fi
 }
 
-# An earlier release may have begun such a copy, which never finishes. Its Postgres is older than its instance, by more
-# than the clocks can differ.
+# A copy on old data never finishes. An earlier release may have begun one, or the disk was mounted after its host was
+# cleared. Its Postgres is then older than its instance, by more than the clocks can differ.
 cancel_copy_on_old_data() {
   local path="$1" database="$2"
-  local copies node host initialized created
+  local current copies node host initialized created
+  current=$(get_database "${database}" 3>/dev/null) || return 0 # the next report of progress looks again
   copies=$(jq -nr 'input as $copies | input as {$instances} | $copies[] | select(.initialized_at) as $copy
     | [$instances[]? | select(.node_name == $copy.node)] | min_by(.created_at) | values
-    | "\(.node_name) \(.host_id) \($copy.initialized_at) \(.created_at)"' "${SCRATCH}"/{copies,database}.json)
+    | "\(.node_name) \(.host_id) \($copy.initialized_at) \(.created_at)"' "${SCRATCH}/copies.json" - <<<"${current}")
   while read -r node host initialized created && [[ -n "${node}" ]]; do
     created=$(date -d "${created}" +%s) || continue
     if ((initialized > created - 60)); then continue; fi
