@@ -252,7 +252,7 @@ async function readLastLogs(machine: Machine): Promise<string> {
 }
 
 /** A new port for each boot, because the kernel releases the old one slowly. */
-const portOf = (machine: Machine): string =>
+export const portOf = (machine: Machine): string =>
   `p${machine.address.split(/[.:]/u).at(-1)}b${machine.power.boots}`;
 
 /**

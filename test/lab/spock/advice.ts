@@ -46,17 +46,19 @@ export async function followAdvice(
   const run = async (step: Step): Promise<Command> => {
     const ran = await takeStep(incident, step);
     transcript += ran.output;
+    if (ran.status === 0 && step.options.includes('--approve')) incident.resumeWrites();
     return ran;
   };
   const rules = listRules(incident, habits);
   const { stopsBefore } = habits;
-  await operate({ run, rules, maxCommands: 20, stopsBefore }, recoverOn(host, options));
+  await operate({ run, rules, maxCommands: 30, stopsBefore }, recoverOn(host, options));
   return transcript;
 }
 
 export function listRules(incident: Incident, habits: Habits): readonly Rule[] {
   const copyToken = async (manager: string, host: string): Promise<string> => {
-    await handOverToken(incident.cluster, manager, host, 'manager');
+    const role = hostOf(incident.cluster, host).mode === 'server' ? 'manager' : 'worker';
+    await handOverToken(incident.cluster, manager, host, role);
     return tokenFile;
   };
   const travel: Travel = async ({ step }, { step: { host: here }, output }) =>
@@ -69,6 +71,7 @@ export function listRules(incident: Incident, habits: Habits): readonly Rule[] {
     logIn(travel),
     typeRemedies(incident),
     visitMissingHost(({ step }) => [step]),
+    powerClientsOn(incident),
     fetchToken(copyToken),
     decideOnBalances(incident),
     acceptOption,
@@ -104,6 +107,19 @@ function promoteEarly({ commands }: Incident): Rule {
     const isAlone = commands.every(({ host }) => host === step.host);
     if (!isAlone || promotion === undefined || formatStep(step).includes(promotion)) return;
     return [recoverOn(step.host, promotion)];
+  };
+}
+
+/** A client host that returns needs no script, so the advice is only to start it. */
+function powerClientsOn({ stage, cluster }: Incident): Rule {
+  return async ({ step, output }) => {
+    const off = cluster.hosts
+      .filter(({ mode, machine }) => mode === 'client' && machine.power.pid === null)
+      .map(({ id }) => id);
+    const error = /ERROR: .*/u.exec(output)?.[0] ?? '';
+    if (!off.some((id) => error.includes(id))) return;
+    await returnHosts(stage, cluster, off);
+    return [step];
   };
 }
 

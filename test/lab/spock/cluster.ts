@@ -11,8 +11,8 @@ import { recordProcess } from '../state.ts';
 
 const imageName = 'pgedge-postgres:lab';
 
-/** Three server hosts that use the root file system in `PLAN_LAB_POSTGRES_IMAGE` for their databases. */
-export async function createSpockCluster(stage: Stage): Promise<Cluster> {
+/** Hosts that use the root file system in `PLAN_LAB_POSTGRES_IMAGE` for their databases. */
+export async function createSpockCluster(stage: Stage, hosts = servers(3)): Promise<Cluster> {
   const image = process.env.PLAN_LAB_POSTGRES_IMAGE;
   if (image === undefined || stage.controlPlane.name === 'stand-in') {
     throw new Error('this scenario needs PLAN_LAB_CONTROL_PLANE and PLAN_LAB_POSTGRES_IMAGE');
@@ -24,7 +24,7 @@ export async function createSpockCluster(stage: Stage): Promise<Cluster> {
   const cluster = await createCluster(
     { ...stage.network, engine: { ...engine, options } },
     { ...stage.controlPlane, image: await addVersionManifest(stage) },
-    servers(3),
+    hosts,
     {
       environment: {
         PGEDGE_DOCKER_SWARM__IMAGE_REPOSITORY_HOST: registry,
@@ -83,7 +83,7 @@ async function startNameServer(network: Network): Promise<string> {
 }
 
 /** Runs a program in the lab's network until the lab is cleaned up. */
-async function startServer(network: Network, argv: readonly string[]): Promise<void> {
+export async function startServer(network: Network, argv: readonly string[]): Promise<void> {
   const { pid } = spawn('nsenter', ['--target', String(network.pid), '--net', ...argv], {
     detached: true,
     stdio: 'ignore',

@@ -8,8 +8,9 @@ import { attempt, until } from '../machines.ts';
 import { type Bundle, dockerToRestart, transcripts } from '../operator.ts';
 import type { Stage } from '../stage.ts';
 import { countRowsPerInstance, type Database, query } from './databases.ts';
+import { ordinaryLoad } from './ordinary.ts';
 import { startPgbench } from './pgbench.ts';
-import { type Commit, plainLoad, startWriter } from './writer.ts';
+import { type Commit, plainLoad, startRetryingWriter, startWriter } from './writer.ts';
 
 export type Site = {
   readonly stage: Stage;
@@ -45,11 +46,18 @@ export async function startIncident(site: Site, name: string) {
   const nodes = databases.flatMap(({ id, nodes }) =>
     nodes.map((node) => ({ id, node, commits: [] as Commit[] })),
   );
-  const startWriters = () =>
-    nodes.flatMap(({ node, commits }) => [
+  const startWriters = () => [
+    ...(load === ordinaryLoad ? databases : []).map(({ id }) =>
+      startRetryingWriter(
+        cluster,
+        nodes.filter((one) => one.id === id),
+      ),
+    ),
+    ...nodes.flatMap(({ node, commits }) => [
       ...(load === null ? [] : [startWriter(cluster, node, commits, load)]),
       ...(site.hasPgbench === true ? [startPgbench(cluster, node)] : []),
-    ]);
+    ]),
+  ];
   const stopWriters = () => Promise.all(writers.map((writer) => writer.stop()));
   let writers = startWriters();
   const commands: Command[] = [];
@@ -121,6 +129,12 @@ export async function startIncident(site: Site, name: string) {
     await stopWriters();
   }
 
+  function resumeWrites(): void {
+    if (pausedAt === undefined) return;
+    pausedAt = undefined;
+    writers = startWriters();
+  }
+
   /** Runs `action` while nothing is in flight, so that a power cut in it loses no commit. */
   async function withoutWrites(action: () => Promise<void>): Promise<void> {
     await stopWriters();
@@ -173,6 +187,7 @@ export async function startIncident(site: Site, name: string) {
     type,
     converse,
     pauseWrites,
+    resumeWrites,
     withoutWrites,
     secondsToCommit,
     measure,

@@ -15,6 +15,7 @@ import { rootOf } from '../machines.ts';
 import { type Bundle, carry, compileHealthyBundle, readRecoveryLog } from '../operator.ts';
 import type { Stage } from '../stage.ts';
 import { followAdvice } from './advice.ts';
+import type { Database } from './databases.ts';
 import type { Draw } from './draw.ts';
 import { plantDrift, settleDrift } from './drift.ts';
 import { describeOutages, findGaps, type Incident, startIncident } from './incident.ts';
@@ -22,8 +23,19 @@ import type { Veteran } from './kept.ts';
 import { examineDatabase } from './oracle.ts';
 import { addEarlierWal, makeNodesEqual, ordinaryLoad } from './ordinary.ts';
 import { initializePgbench } from './pgbench.ts';
+import { recordProfile } from './profile.ts';
 import { followRecipe } from './recipe.ts';
-import { database, type Loss, listReplicas, type Replica, type Shape, shapes } from './shapes.ts';
+import { hasRegions, survivingRegion } from './regions.ts';
+import {
+  database,
+  type Loss,
+  listDatabases,
+  listReplicas,
+  type Replica,
+  regionalShapes,
+  type Shape,
+  shapes,
+} from './shapes.ts';
 import { takeBackup } from './situations.ts';
 import { measureTaskTime } from './task-time.ts';
 import { compareVerdicts, type Verdict } from './verdict.ts';
@@ -54,17 +66,25 @@ export async function playRecovery(
   const { cluster, recoveryHosts } = veteran;
   const shape = draw.shape === 'finish' ? undefined : shapes[draw.shape];
   const replicas = shape === undefined ? [] : await listReplicas(cluster);
-  const survivor = chooseSurvivor(draw, replicas, recoveryHosts.at(-1));
+  const databases = listDatabases(cluster);
+  if (
+    hasRegions(cluster) &&
+    !['return', 'destroyed', 'finish', ...regionalShapes].includes(draw.shape)
+  )
+    throw new Error(`${draw.shape} needs a cluster without --regions`);
+  const survivor = hasRegions(cluster)
+    ? survivingRegion[0]
+    : chooseSurvivor(draw, replicas, recoveryHosts.at(-1));
   result.survivor = survivor;
   if (shape !== undefined) {
     await updateStackFiles(cluster);
-    await addEarlierWal(cluster, database);
+    for (const each of databases) await addEarlierWal(cluster, each);
   }
   const { hasPgbench, hasDrift } = draw;
-  if (hasPgbench) await initializePgbench(cluster, database);
+  for (const each of hasPgbench ? databases : []) await initializePgbench(cluster, each);
   const bundle = await deliverBundle(cluster);
   const load = draw.isIdle || shape === undefined ? null : ordinaryLoad;
-  const site = { stage, cluster, bundle, databases: [database], load, hasPgbench, directory };
+  const site = { stage, cluster, bundle, databases, load, hasPgbench, directory };
   const incident = await startIncident(site, 'transcript');
   try {
     const roles = replicas.map(({ node, host }) => `${node.name} on ${host}`);
@@ -76,7 +96,8 @@ export async function playRecovery(
     const loss = (await shape?.strike(incident, survivor)) ?? { options: '', destroyed: [] };
     const recipe = draw.followsRecipe ? shape?.recipe : undefined;
     await recover(incident, { ...loss, survivor, replicas, shape, hasDrift, recipe }, result);
-    await repair(incident, survivor, result);
+    await recordProfile(incident, survivor);
+    for (const each of databases) await repair(incident, each, survivor, result);
   } finally {
     await incident.pauseWrites();
   }
@@ -145,18 +166,20 @@ async function recover(incident: Incident, aftermath: Aftermath, result: Result)
         : printed;
     if (isFinished) await incident.pauseWrites();
     await incident.withoutWrites(async () => {
-      const findings = await examineDatabase(
-        cluster,
-        database,
-        listSafeCommits(incident, aftermath),
-      );
-      const verdict = compareVerdicts(
-        database.id,
-        output,
-        findings.filter((text) => !isLocalLoss.test(text)),
-      );
-      result.verdicts.push(verdict);
-      for (const line of verdict.lines) await record(line);
+      for (const each of incident.databases) {
+        const findings = await examineDatabase(
+          cluster,
+          each,
+          listSafeCommits(incident, each, aftermath),
+        );
+        const verdict = compareVerdicts(
+          each.id,
+          output,
+          findings.filter((text) => !isLocalLoss.test(text)),
+        );
+        result.verdicts.push(verdict);
+        for (const line of verdict.lines) await record(line);
+      }
     });
   };
   try {
@@ -169,7 +192,10 @@ async function recover(incident: Incident, aftermath: Aftermath, result: Result)
   await incident.pauseWrites();
   if (result.verdicts.length === 0)
     throw new Error('the recovery finished without a table of databases');
-  result.earlyWrites = await countEarlyWrites(incident, aftermath);
+  const counts = await Promise.all(
+    incident.databases.map((each) => countEarlyWrites(incident, each, aftermath)),
+  );
+  result.earlyWrites = new Map(counts.flatMap((count) => [...count]));
 }
 
 async function followScripts(
@@ -210,36 +236,40 @@ async function interruptCopy({ cluster, type }: Incident, survivor: string): Pro
 /** Replication is asynchronous, so a primary whose disk is destroyed may take its last commits with it. */
 function listSafeCommits(
   { nodes, commands }: Incident,
+  { id: databaseId }: Database,
   { destroyed, replicas }: Aftermath,
 ): ReadonlyMap<string, readonly string[]> {
   const recoveryBegan = commands[0]?.at ?? 0;
   return new Map(
-    nodes.map(({ node, commits }) => {
-      const isReplica = (id: string) =>
-        replicas.some((one) => one.node === node && one.host === id);
-      const isPrimaryDestroyed = node.host_ids.some(
-        (id) => !isReplica(id) && destroyed.includes(id),
-      );
-      const safe = commits.filter(({ at }) => !isPrimaryDestroyed || at > recoveryBegan);
-      return [node.name, safe.map(({ id }) => id)];
-    }),
+    nodes
+      .filter(({ id }) => id === databaseId)
+      .map(({ node, commits }) => {
+        const isReplica = (id: string) =>
+          replicas.some((one) => one.node === node && one.host === id);
+        const isPrimaryDestroyed = node.host_ids.some(
+          (id) => !isReplica(id) && destroyed.includes(id),
+        );
+        const safe = commits.filter(({ at }) => !isPrimaryDestroyed || at > recoveryBegan);
+        return [node.name, safe.map(({ id }) => id)];
+      }),
   );
 }
 
 /** Gaps count from the operator's first command: what came before is not the scripts' doing. */
 async function measureGaps(
-  { nodes, commands, load, record }: Incident,
+  { cluster, nodes, commands, load, record }: Incident,
   survivor: string,
   destroyed: readonly string[],
 ): Promise<ReadonlyMap<string, number>> {
   const longest = new Map<string, number>();
   if (load === null || destroyed.includes(survivor)) return longest;
-  for (const { node, commits } of nodes.filter((one) => one.node.host_ids.includes(survivor))) {
+  for (const { id, node, commits } of nodes) {
+    if (!hasRegions(cluster) && !node.host_ids.includes(survivor)) continue;
     const gaps = findGaps(commits, commands[0]?.at ?? 0, Date.now())
       .filter(({ to }) => to > 0)
       .map(({ from, to }) => ({ from: Math.max(from, 0), to }));
-    longest.set(node.name, Math.max(...gaps.map(({ from, to }) => to - from)));
-    await record(`${node.name} was unwritable for ${describeOutages(gaps)}`);
+    longest.set(`${id}/${node.name}`, Math.max(...gaps.map(({ from, to }) => to - from)));
+    await record(`${id}/${node.name} was unwritable for ${describeOutages(gaps)}`);
   }
   return longest;
 }
@@ -249,9 +279,12 @@ type Task = { readonly type: string; readonly created_at: string; readonly compl
 /** A copied node is opened by the last update of the command that opens it, and a restored one by its first update. */
 async function countEarlyWrites(
   { cluster, nodes, commands, load }: Incident,
+  database: Database,
   { survivor, destroyed, restored }: Aftermath,
 ): Promise<ReadonlyMap<string, number>> {
-  const newNodes = nodes.filter(({ node }) => node.host_ids.every((id) => destroyed.includes(id)));
+  const newNodes = nodes.filter(
+    ({ id, node }) => id === database.id && node.host_ids.every((host) => destroyed.includes(host)),
+  );
   if (load === null || newNodes.length === 0) return new Map();
   const path = `/v1/databases/${database.id}/tasks?sort_order=desc`;
   const answer = await mustAnswer(cluster, hostOf(cluster, survivor), 'GET', path, [200]);
@@ -275,15 +308,20 @@ async function countEarlyWrites(
       const early = commits.filter(
         ({ at }) => at > (commands[0]?.at ?? 0) && at < Date.parse(opened),
       );
-      return [node.name, early.length];
+      return [`${database.id}/${node.name}`, early.length];
     }),
   );
 }
 
 /** The lab makes the nodes equal, the operator deletes the notes as the table says, and the verdict must then be `ok`. */
-async function repair(incident: Incident, survivor: string, { verdicts }: Result): Promise<void> {
+async function repair(
+  incident: Incident,
+  database: Database,
+  survivor: string,
+  { verdicts }: Result,
+): Promise<void> {
   const { cluster, commands, record, type } = incident;
-  const last = verdicts.at(-1);
+  const last = verdicts.findLast((verdict) => verdict.database === database.id);
   if (last?.status === 'ok' && last.agrees) return;
   if (last?.findings.some((finding) => !finding.includes('acknowledged rows')) === true) {
     await record('The lab makes the nodes equal.');

@@ -18,12 +18,15 @@ import { type Draw, drawAtRandom, everyShape, nameDraw, parseDraw } from './draw
 import { loadCluster, saveCluster, type Veteran } from './kept.ts';
 import { createDatabase } from './ordinary.ts';
 import { playRecovery, type Result } from './recovery.ts';
-import { database } from './shapes.ts';
+import { regionalHosts, separateRegions } from './regions.ts';
+import { listDatabases } from './shapes.ts';
 import { formatSummary, hasPassed, type Played } from './summary.ts';
 
 const usage = `usage: npm run lab:spock -- [OPTION...] [SHAPE[:idle][:no-backup][:drift][:pgbench][:recipe][:HOST]...]
-  SHAPE       return, destroyed, lagging, young, site, second, diverged, migrated, interrupted, cancelled, crashed or large.
-              finish continues a kept cluster's last recovery
+  SHAPE       return, destroyed, lagging, young, site, second, diverged, migrated, interrupted, cancelled, crashed, large,
+              reconsidered or together. finish continues a kept cluster's last recovery
+  --regions   build three regions with a server and a client each, for the shapes return, destroyed, together,
+              regions-return and regions-destroyed
   --all       the first six shapes, under load and idle
   --random N  then N incidents drawn at random
   --seed S    decides the draws, and the survivors that are not named (default 1)
@@ -38,6 +41,7 @@ async function main(): Promise<number> {
       all: { type: 'boolean', default: false },
       random: { type: 'string', default: '0' },
       seed: { type: 'string', default: '1' },
+      regions: { type: 'boolean', default: false },
       keep: { type: 'boolean', default: false },
       fresh: { type: 'boolean', default: false },
       help: { type: 'boolean', default: false },
@@ -76,7 +80,7 @@ async function main(): Promise<number> {
   const folder = join('spock', new Date().toISOString().replace(/\D/gu, '').slice(0, 14));
   try {
     for (let draw = draws.shift(); draw !== undefined; draw = draws.shift()) {
-      veteran ??= await buildCluster(state, keep);
+      veteran ??= await buildCluster(state, keep, values.regions);
       if (draw.shape === 'second' && veteran.recoveryHosts.length === 0) {
         draws.unshift({ ...draw, shape: 'return' }, draw);
         continue;
@@ -104,7 +108,7 @@ const stageOf = (
   note: (text) => console.log(`${new Date().toISOString().slice(11, 19)}  ${text}`),
 });
 
-async function buildCluster(state: State, keep: boolean): Promise<Veteran> {
+async function buildCluster(state: State, keep: boolean, hasRegions: boolean): Promise<Veteran> {
   await clearLane(state);
   const network = await createNetwork(
     state,
@@ -114,8 +118,9 @@ async function buildCluster(state: State, keep: boolean): Promise<Veteran> {
   );
   const stage = stageOf({ network, controlPlane: await controlPlane('0.9') }, lane);
   stage.note('== building a cluster');
-  const cluster = await createSpockCluster(stage);
-  await createDatabase(cluster, database);
+  const cluster = await createSpockCluster(stage, hasRegions ? regionalHosts : undefined);
+  await Promise.all(listDatabases(cluster).map((database) => createDatabase(cluster, database)));
+  if (hasRegions) await separateRegions(cluster);
   return { cluster, recoveryHosts: [] };
 }
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Cluster, hostOf } from '../cluster.ts';
 import { copyIn, partition, rootOf, until } from '../machines.ts';
-import { lose, replaceHost } from '../stage.ts';
+import { lose, replaceHost, returnHosts } from '../stage.ts';
 import { changeMind } from './change-of-mind.ts';
 import { pullPostgres } from './cluster.ts';
 import {
@@ -23,6 +23,7 @@ import { cancelCopy, crashCopy } from './faults.ts';
 import type { Incident } from './incident.ts';
 import { probeArchive } from './oracle.ts';
 import { addLargeTable, ordinaryLoad } from './ordinary.ts';
+import { hasRegions, regionalDatabases, survivingRegion } from './regions.ts';
 import { takeBackup } from './situations.ts';
 
 /** The instance ids sort as their hosts do, so n1 starts with its replica first, and n2 with its primary. */
@@ -30,6 +31,9 @@ const n1 = { name: 'n1', port: 5432, host_ids: ['host-3', 'host-2'] };
 const n2 = { name: 'n2', port: 5433, host_ids: ['host-1', 'host-3'] };
 export const n3 = { name: 'n3', port: 5434, host_ids: ['host-2'] };
 export const database: Database = { id: 'db1', nodes: [n1, n2, n3], spec: withBackups };
+
+export const listDatabases = (cluster: Cluster): readonly Database[] =>
+  hasRegions(cluster) ? regionalDatabases : [database];
 
 /** What a shape has done to the cluster. */
 export type Loss = {
@@ -69,11 +73,15 @@ export const shapes: Readonly<Record<ShapeName, Shape>> = {
   crashed: { strike: destroyOthers, fault: crashCopy },
   reconsidered: { strike: giveUpTooEarly },
   large: { strike: destroyWithLargeTable },
+  together: { strike: returnTogether },
+  'regions-return': { strike: cutPowerOfRegions },
+  'regions-destroyed': { strike: destroyRegions },
 };
 
-/** `--all` and `--random` take these. The others are variations of `destroyed`. */
+/** `--all` and `--random` take these. */
 export const basicShapes = ['return', 'destroyed', 'lagging', 'young', 'site', 'second'] as const;
 
+/** Of `destroyed`. */
 export const variations = [
   'diverged',
   'migrated',
@@ -84,13 +92,18 @@ export const variations = [
   'large',
 ] as const;
 
-export type ShapeName = (typeof basicShapes | typeof variations)[number];
+export const regionalShapes = ['together', 'regions-return', 'regions-destroyed'] as const;
+
+export type ShapeName = (typeof basicShapes | typeof variations | typeof regionalShapes)[number];
 
 /** By then, Swarm has noticed the loss, and nodes that have a replica are read-only. */
 const secondsToLogIn = 45;
 
 const othersOf = ({ hosts }: Cluster, survivor: string): readonly string[] =>
-  hosts.map(({ id }) => id).filter((id) => id !== survivor);
+  hosts.filter(({ id, mode }) => mode === 'server' && id !== survivor).map(({ id }) => id);
+
+const listDistantHosts = ({ hosts }: Cluster): readonly string[] =>
+  hosts.map(({ id }) => id).filter((id) => !survivingRegion.some((near) => near === id));
 
 const instanceOf = ({ name }: DatabaseNode, host: string) => ({
   databaseId: database.id,
@@ -109,6 +122,31 @@ async function destroyOthers(incident: Incident, survivor: string): Promise<Loss
   const destroyed = othersOf(incident.cluster, survivor);
   await destroy(incident, destroyed);
   return { options: `--fenced ${destroyed.join()} --replace ${destroyed.join()}`, destroyed };
+}
+
+async function cutPowerOfRegions({ stage, cluster }: Incident, survivor: string): Promise<Loss> {
+  await lose(stage, cluster, listDistantHosts(cluster));
+  await sleep(secondsToLogIn * 1000);
+  return { options: `--fenced ${othersOf(cluster, survivor).join()}`, destroyed: [] };
+}
+
+async function destroyRegions(incident: Incident, survivor: string): Promise<Loss> {
+  const { cluster } = incident;
+  const destroyed = listDistantHosts(cluster);
+  await destroy(incident, destroyed);
+  return {
+    options: `--fenced ${othersOf(cluster, survivor).join()} --replace ${destroyed.join()}`,
+    destroyed,
+  };
+}
+
+/** All power comes back right after phase 4. */
+async function returnTogether(incident: Incident, survivor: string): Promise<Loss> {
+  const { stage, cluster, type } = incident;
+  const { options } = await cutPowerOfRegions(incident, survivor);
+  await type(survivor, `bash recover.sh ${options} --yes`);
+  await returnHosts(stage, cluster, listDistantHosts(cluster));
+  return { options: '', destroyed: [] };
 }
 
 /** Only one of the two hosts is destroyed, but the nodes of both are dropped. */
@@ -255,7 +293,7 @@ export type Replica = { readonly node: DatabaseNode; readonly host: string };
 
 export async function listReplicas(cluster: Cluster): Promise<readonly Replica[]> {
   const replicas: Replica[] = [];
-  for (const node of database.nodes) {
+  for (const node of listDatabases(cluster).flatMap(({ nodes }) => nodes)) {
     for (const host of node.host_ids) {
       const [answer] = await queryInstance(cluster, node, host, 'SELECT pg_is_in_recovery()');
       if (answer === 't') replicas.push({ node, host });
