@@ -2760,6 +2760,7 @@ clean_up() {
   if ((status == 70)); then status=1; fi # see `die`
   for pid in $(jobs -p); do kill "${pid}"; done
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
+  for hook in $(compgen -G "${SCRATCH}/exit-hook.*"); do "${hook##*.}"; done # see add_exit_hook
   log "exit status ${status}"
   rm -rf -- "${SCRATCH:?}"
   exit "${status}"

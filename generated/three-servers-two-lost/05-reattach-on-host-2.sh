@@ -2862,6 +2862,7 @@ clear_dropped_instances() {
   RECOVERY_ID=$(read_etcd get --print-value-only plan-recovery)
   RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
   directories=$(list_dropped_directories)
+  exit_at_mount_point 1 "${directories}"
   if [[ -n "${directories}" ]]; then run mkdir -p -- "${RUN_DIR}"; fi
   set_instances_aside "${directories}"
   record_cleared_host "${HOST}"
@@ -2894,6 +2895,17 @@ report_split_brain() {
 # == old-instances.sh
 # A removed host's instances belong to nodes that have been dropped. The Control Plane would start a node that is added
 # again on whatever it finds in the same directory, instead of copying it.
+
+exit_at_mount_point() {
+  local status="$1" directories="$2"
+  local directory
+  while IFS= read -r directory; do
+    if [[ -n "${directory}" ]] && mountpoint -q -- "${directory}"; then
+      die "${status}" "${directory} holds a dropped database instance, and is a mount point" \
+        'unmount it and remove the empty directory, then run this script again'
+    fi
+  done <<<"${directories}"
+}
 
 announce_old_instances() {
   local directories="$1"
@@ -3064,6 +3076,7 @@ clean_up() {
   if ((status == 70)); then status=1; fi # see `die`
   for pid in $(jobs -p); do kill "${pid}"; done
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
+  for hook in $(compgen -G "${SCRATCH}/exit-hook.*"); do "${hook##*.}"; done # see add_exit_hook
   log "exit status ${status}"
   rm -rf -- "${SCRATCH:?}"
   exit "${status}"

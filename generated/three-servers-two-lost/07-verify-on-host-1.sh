@@ -32,8 +32,11 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
+#       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @disconnect_database:6
+#       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @create_client_service:14
+#       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_client_service:16
+#       docker service rm plan-recovery-query-<database>  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:13
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:15
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
 #   restart_hosts:
@@ -43,8 +46,11 @@
 #       POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]  @create_swarm_object:6
 #       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]  @repin_database_services:10
 #   verify_databases:
-#       docker service rm plan-recovery-query-<database>  [rarely, if the database has no instance on this host]  @run_beside_instance:14
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if the database has no instance on this host]  @run_beside_instance:16
+#       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @disconnect_database:6
+#       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @create_client_service:14
+#       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_client_service:16
+#       docker service rm plan-recovery-query-<database>  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:13
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:15
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
 #       etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]  @save_repair_notes:9
@@ -268,6 +274,12 @@ stop_child_scripts() {
     if ! read -r pid <"${pid_file}" || ! kill "${pid}"; then continue; fi
     timeout "${DEADLINE_FRESH}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
   done
+}
+
+# Like EXIT_HOOKS, for a subshell, whose variables the script never sees.
+add_exit_hook() {
+  local hook="$1"
+  : >"${SCRATCH%%/databases/*}/exit-hook.${hook}"
 }
 
 # == consequences.sh
@@ -2218,6 +2230,144 @@ report_moves() {
 finished, ${task}, and set up every server with the new bundle"
 }
 
+# == swarm/client-containers.sh
+# Where psql runs. Postgres admits its superuser only from the database's own network, to which only services can attach.
+
+# Prints a container on this host that is in the database's network, or nothing if there can be none.
+get_client_container() {
+  local database="$1" instance="$2"
+  local containers
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
+    --filter "label=pgedge.database.id=${database}") || return
+  # When: the database has no instance on this host
+  if [[ -n "${containers}" ]]; then echo "${containers%%$'\n'*}"; else open_client_service "${database}" "${instance}"; fi
+}
+
+# Prints the container of an idle service, which lasts until this script exits. After one failure, it prints nothing.
+open_client_service() (
+  local database="$1" instance="$2"
+  local client_file="${SCRATCH%%/databases/*}/client-service.${database}" service container lock
+  exec {lock}>>"${client_file}"
+  flock "${lock}" # instances are queried side by side
+  if [[ "$(<"${client_file}")" == 'failed' ]]; then return 0; fi
+  service=$(get_client_service_name "${database}")
+  container=$(find_service_container "${service}") || return
+  if [[ -z "${container}" || "${container}" != "$(<"${client_file}")" ]]; then
+    add_exit_hook close_client_services
+    container=$(start_client_container "${database}" "${instance}" "${service}") || container=''
+    echo "${container:-failed}" >"${client_file}"
+  fi
+  echo "${container}"
+)
+
+# A name has at most 63 characters.
+get_client_service_name() {
+  local database="$1"
+  local digest
+  digest=$(sha256sum <<<"${HOST} ${database}")
+  echo "plan-recovery-query-${digest:0:12}"
+}
+
+find_service_container() {
+  local service="$1"
+  docker_retry ps --quiet --latest --filter status=running --filter "label=com.docker.swarm.service.name=${service}"
+}
+
+# Prints the container once it has the superuser's certificates. A calling or a killed script may have started it.
+start_client_container() {
+  local database="$1" instance="$2" service="$3"
+  local container access path content
+  container=$(find_service_container "${service}") || return
+  if [[ -z "${container}" ]]; then
+    create_client_service "${database}" "${service}" || return
+    poll_until 30 "a connection to database ${database}" '.+' find_service_container "${service}" || return
+    container="${LAST_STATE}"
+  fi
+  access=$(get_instance_access "${database}" "${instance}") || return
+  jq -r '"\(.PeerSSLRootCert) \(.ca_cert)", "\(.PeerSSLCert) \(.superuser_cert)", "\(.PeerSSLKey) \(.superuser_key)"' \
+    <<<"${access}" | while read -r path content; do
+    # shellcheck disable=SC2016  # for the container's shell
+    base64 -d <<<"${content}" | docker_once exec --interactive "${container}" \
+      sh -c 'umask 077 && mkdir -p "${0%/*}" && cat >"$0"' "${path}" || exit
+  done || return
+  echo "${container}"
+}
+
+# It does not wait for a download, because applications may be waiting.
+create_client_service() {
+  local database="$1" service="$2"
+  local option_lines node
+  local -a options
+  option_lines=$(inspect_postgres_service "pgedge.database.id=${database}" \
+    | jq -r '.[0].Spec.TaskTemplate | "--network=\(.Networks[].Target)", .ContainerSpec.Image') || return
+  mapfile -t options <<<"${option_lines}"
+  if ! docker_once image inspect "${options[-1]}" >/dev/null; then
+    warn "queries of database ${database} are slow, because ${HOST} lacks its image. Run here: docker pull ${options[-1]}"
+    return 1
+  fi
+  node=$(docker_retry info --format '{{json .}}' | jq -r .Swarm.NodeID) || return
+  # Change: docker service rm plan-recovery-query-<id>
+  docker_once service rm "${service}" >/dev/null 2>&1 || true
+  # Change: docker service create --name plan-recovery-query-<id> ... (for psql, until this script exits; even in a dry run)
+  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
+    --restart-condition none --stop-signal KILL --constraint "node.id==${node}" \
+    --mount type=tmpfs,target=/opt/pgedge/certificates,tmpfs-mode=1777 --entrypoint sleep "${options[@]}" 2d >/dev/null
+}
+
+# Prints the first one with a label, or fails.
+inspect_postgres_service() {
+  local label="$1"
+  local services
+  services=$(docker_retry service ls --quiet --filter label=pgedge.component=postgres \
+    --filter "label=${label}") || return
+  [[ -n "${services}" ]] && docker_retry service inspect "${services%%$'\n'*}"
+}
+
+# Docker cannot remove the database's network while this service is attached to it.
+disconnect_database() {
+  local database="$1"
+  local service
+  service=$(get_client_service_name "${database}")
+  # Change: docker service rm plan-recovery-query-<id>
+  docker_once service rm "${service}" >/dev/null 2>&1 || true
+}
+
+close_client_services() {
+  local file
+  for file in "${SCRATCH}"/client-service.*; do disconnect_database "${file##*/client-service.}"; done
+}
+
+# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
+# and certificates but not its data.
+run_beside_instance() (
+  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
+  local service="plan-recovery-query-${database}" ended='Complete|Failed|Rejected'
+  local option_lines lock status=0
+  local -a options
+  option_lines=$(inspect_postgres_service "pgedge.instance.id=${instance}" | jq_list_query_options -r) || return
+  mapfile -t options <<<"${option_lines}"
+
+  exec {lock}>"${SCRATCH}/${service}.lock"
+  flock "${lock}" # a database's queries take turns with the one service
+  # Change: docker service rm ${service}
+  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
+  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
+  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
+    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
+  poll_until "${DEADLINE_SWARM}" "a container beside ${instance}" "Running|${ended}" probe_service_task "${service}" \
+    && poll_until "${query_seconds:-30}" "the query on ${instance}" "${ended}" probe_service_task "${service}" \
+    && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
+  docker_retry service rm "${service}" >/dev/null
+  return "${status}"
+)
+
+probe_service_task() {
+  local service="$1"
+  local state
+  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
+  echo "${state%% *}"
+}
+
 # == swarm/database-instances.sh
 # Finds and queries the Postgres instances of a Swarm cluster.
 
@@ -2246,15 +2396,6 @@ describe_stopping_instances() {
 
 can_query_database() { true; }
 
-# Prints the container of one of the database's instances on this host, or nothing.
-find_database_container() {
-  local database="$1"
-  local containers
-  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
-    --filter "label=pgedge.database.id=${database}") || return
-  echo "${containers%%$'\n'*}"
-}
-
 # Prints the result of a query on any host's instance. The superuser may only connect from the database's own
 # network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
@@ -2264,11 +2405,11 @@ query_instance() {
   connection=$(get_connection "${database}" "${instance}") || return
   settings=$(sql_configure_session)
   psql_command=(env "PGDATABASE=${database_name}" psql -XAtwq -d "${connection}" -c "${settings}" -c "${sql}")
-  container=$(find_database_container "${database}") || return
+  container=$(get_client_container "${database}" "${instance}") || return
   if [[ -n "${container}" ]]; then
     with_timeout "${query_seconds:-30}" 'docker' exec "${container}" "${psql_command[@]}"
   else
-    # Rarely: the database has no instance on this host
+    # Rarely: this host has neither an instance of the database nor its image
     run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
   fi
 }
@@ -2277,38 +2418,6 @@ get_connection() {
   local database="$1" instance="$2"
   get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
     + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert) user=pgedge connect_timeout=10"'
-}
-
-# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
-# and certificates but not its data. Ordinary containers cannot attach to a database's network.
-run_beside_instance() (
-  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
-  local service="plan-recovery-query-${database}" ended='Complete|Failed|Rejected'
-  local instance_service option_lines lock status=0
-  local -a options
-  instance_service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
-  option_lines=$(docker_retry service inspect "${instance_service}" | jq_list_query_options -r) || return
-  mapfile -t options <<<"${option_lines}"
-
-  exec {lock}>"${SCRATCH}/${service}.lock"
-  flock "${lock}" # a database's queries take turns with the one service
-  # Change: docker service rm ${service}
-  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
-  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
-  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
-    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
-  poll_until "${DEADLINE_SWARM}" "a container beside ${instance}" "Running|${ended}" probe_service_task "${service}" \
-    && poll_until "${query_seconds:-30}" "the query on ${instance}" "${ended}" probe_service_task "${service}" \
-    && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
-  docker_retry service rm "${service}" >/dev/null
-  return "${status}"
-)
-
-probe_service_task() {
-  local service="$1"
-  local state
-  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
-  echo "${state%% *}"
 }
 
 # == swarm/database-services.sh
@@ -2393,6 +2502,7 @@ describe_restarting_instance() {
 
 # Begins every session of these scripts, so that no setting of the user's applies to it. With the user's search path, a
 # function of theirs could also take the place of a built-in one, and run as the superuser.
+# Its own commits wait for no synchronous standby, which may be lost. Those of applications and of a row repair still do.
 sql_configure_session() {
   cat <<'SQL'
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
@@ -2404,7 +2514,7 @@ sql_configure_session() {
         ('idle_session_timeout', '0'), ('idle_in_transaction_session_timeout', '0'),
         ('default_transaction_read_only', 'off'), ('default_transaction_isolation', 'read committed'),
         ('standard_conforming_strings', 'on'), ('array_nulls', 'on'), ('DateStyle', 'ISO'),
-        ('client_min_messages', 'error'), ('jit', 'off'),
+        ('client_min_messages', 'error'), ('jit', 'off'), ('synchronous_commit', 'local'),
         ('spock.enable_ddl_replication', 'off'), ('event_triggers', 'off')) AS wanted (name, value) USING (name);
     END $$;
 SQL
@@ -2573,6 +2683,7 @@ SQL
 #   replicas     the instances that stream from it
 #   slots        the number of its logical replication slots
 #   is_read_only refuse-writes.sql is in force
+#   awaited_standbys   synchronous_standby_names, if commits on this primary are waiting for one to connect
 sql_instance_state() {
   cat <<'SQL'
     WITH xids AS (
@@ -2597,6 +2708,10 @@ sql_instance_state() {
       'slots', (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'logical'),
       'is_read_only', EXISTS (SELECT FROM pg_file_settings
         WHERE (name, setting) = ('default_transaction_read_only', 'on') AND sourcefile LIKE '%/postgresql.auto.conf'),
+      'awaited_standbys', (SELECT names FROM current_setting('synchronous_standby_names') AS names, pg_settings
+        WHERE names <> '' AND name = 'synchronous_commit' AND reset_val NOT IN ('off', 'local') AND NOT pg_is_in_recovery()
+          AND (SELECT count(*) FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum'))
+            < coalesce(substring(names, '(\d+) *\(')::int, 1)),
       'has_spock', to_regclass('spock.subscription') IS NOT NULL,
       'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
     FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline
@@ -4042,6 +4157,7 @@ clean_up() {
   if ((status == 70)); then status=1; fi # see `die`
   for pid in $(jobs -p); do kill "${pid}"; done
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
+  for hook in $(compgen -G "${SCRATCH}/exit-hook.*"); do "${hook##*.}"; done # see add_exit_hook
   log "exit status ${status}"
   rm -rf -- "${SCRATCH:?}"
   exit "${status}"

@@ -912,7 +912,7 @@ get_question() {
     reattach | join) echo "Bring ${HOST} into the cluster" ;;
     re-add) echo 'Update the databases' ;;
     verify) echo 'Verify the cluster' ;;
-    *) if [[ -n "${hosts}" ]]; then echo "Remove ${hosts//,/ and }"; else echo "Go ahead on ${HOST}"; fi ;;
+    *) if [[ -n "${hosts}" ]]; then echo "Remove ${hosts//,/ and }"; else echo 'Make these changes'; fi ;;
   esac
 }
 

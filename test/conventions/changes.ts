@@ -57,13 +57,14 @@ const harmless = [
   /^(edit_removal_record|attempt_update|observe_addition|save_request|take_first_backups|start_first_backup): > \$\{directory\}\/[\w${}]+\.json$/u,
   /^(write_archive_head|collect_stack_file): (>|truncate .*) (\$\{target\}|manifest\.sha256)$/u,
   /^call_tar: tar /u, // to standard output; its other uses go through run
-  /: > \$\{(samples|response|task|error|database|profiles|request|plan|verdict|pid)_file\}$/u,
+  /: > \$\{(samples|response|task|error|database|profiles|request|plan|verdict|pid|client)_file\}$/u,
   /^write_certificates: > \$\{prefix\}/u,
   /^run_client: rm -f -- "\$\{certificates\}/u,
   /^run_child_script: (bash \$\{script\} |rm -f -- \$\{pid_file\})/u, // it logs for itself, and a dry run passes no --apply
   /^get_instance_access: > \$\{access_file\}$/u,
   // The one real exception: a temporary Swarm service is the only way to query a database on another host.
-  /^run_beside_instance: docker(_once|_retry)? service (create|logs|rm) /u,
+  /^(run_beside_instance|create_client_service|disconnect_database): docker(_once|_retry)? service (create|logs|rm) /u,
+  /^start_client_container: docker_once exec --interactive /u,
 ];
 
 /** Functions that only a test in the fake world can judge: hesitation.bats shows that a dry run changes nothing. */

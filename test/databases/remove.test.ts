@@ -391,18 +391,39 @@ test.each([
   expectExit(await call('remove-host-2', query), 0, `waits: ${waits}`);
 });
 
-test('without a local instance, a temporary service runs the query', async () => {
+test('without a local instance, one service runs all queries, and is removed at the end', async () => {
   const { cluster, run } = await loseHost2();
+  const listCommands = (start: string) => cluster.commands.filter((line) => line.startsWith(`docker ${start}`));
+  storeCertificates(cluster);
   cluster.progress.n3 = { n2: 1000 };
   cluster.docker = {
+    'service ls': 'service',
+    'service inspect': JSON.stringify(readRecording('swarm-services')),
+    get 'ps --quiet --latest'() {
+      return listCommands('service create').length > 0 ? 'client' : '';
+    },
+  };
+  expectExit(await run('remove-host-2'), 3, 'n3 is the most complete');
+  expect(listCommands('service create')).toEqual([expect.stringContaining('type=tmpfs')]);
+  expect(listCommands('exec --interactive client')).toHaveLength(3);
+  expect(listCommands('exec client env')).toHaveLength(4);
+  expect(cluster.commands.at(-1)).toMatch(/^docker service rm plan-recovery-query-/u);
+});
+
+test('without the image either, each query gets a service beside its instance', async () => {
+  const { cluster, run } = await loseHost2();
+  cluster.failingCommand = 'image inspect';
+  cluster.progress.n3 = { n2: 1000 };
+  cluster.docker = {
+    'service ls': 'service',
     'service inspect': JSON.stringify(readRecording('swarm-services')),
     'service ps': 'Complete 1 second ago',
   };
-  expectExit(await run('remove-host-2'), 3, 'n3 is the most complete');
+  expectExit(await run('remove-host-2'), 3, 'n3 is the most complete', 'Run here: docker pull');
   const created = cluster.commands.find((command) => command.startsWith('docker service create'));
   expect(created).toContain('"target=/opt/pgedge/certificates","readonly"');
   expect(created).not.toContain('/opt/pgedge/data');
-  expect(cluster.commands.findLast((command) => command.startsWith('docker service'))).toBe(
+  expect(cluster.commands.findLast((command) => command.includes('query-db1'))).toBe(
     'docker service rm plan-recovery-query-db1',
   );
 });
@@ -410,6 +431,7 @@ test('without a local instance, a temporary service runs the query', async () =>
 test('a temporary service that never starts is given up, however long its query may take', async () => {
   const { cluster, call } = await loseHost2();
   cluster.docker = {
+    'service ls': 'service',
     'service inspect': JSON.stringify(readRecording('swarm-services')),
     'service ps': 'Pending 1 second ago',
   };

@@ -48,13 +48,17 @@ load case
 }
 
 # bats test_tags=exhaustive
-@test "systemd: a removed host disables its old Patroni units before it joins" {
+@test "systemd: a removed host disables its old Patroni and service units before it joins" {
   local script unit="${WORLD}/disk/host-2/etc/systemd/system/patroni-app-n2.service"
   script=$(cd "${GENERATED}" && echo systemd/if-needed/*-join-on-host-2.sh)
   world_before "${script}"
   mkdir -p "${unit%/*}" "$(data_path host-2 17/app-n2/data)"
   echo "ExecStart=/usr/bin/patroni $(get_state host/host-2/data)/17/app-n2/configs/patroni.yaml" >"${unit}"
+  echo 'ServiceInstanceID=app-mcp-host-2' >"${unit%/*}/mcp-app-mcp-host-2.service"
+  echo '[Service]' >"${unit%/*}/mcp-of-the-user.service"
   applied "${script}"
+  assert_regex "$(changes)" 'systemctl disable --now mcp-app-mcp-host-2.service'
+  refute_regex "$(changes)" 'mcp-of-the-user'
   assert_regex "$(changes)" 'systemctl disable --now patroni-app-n2.service'
   assert [ ! -e "${unit}" ]
   assert [ -d "$(data_path host-2 17)"/.before-*/app-n2/data ]

@@ -20,3 +20,9 @@ stop_child_scripts() {
     timeout "${DEADLINE_FRESH}" tail --pid "${pid}" --sleep-interval 0.1 --follow /dev/null
   done
 }
+
+# Like EXIT_HOOKS, for a subshell, whose variables the script never sees.
+add_exit_hook() {
+  local hook="$1"
+  : >"${SCRATCH%%/databases/*}/exit-hook.${hook}"
+}

@@ -6,6 +6,7 @@
 --   replicas     the instances that stream from it
 --   slots        the number of its logical replication slots
 --   is_read_only refuse-writes.sql is in force
+--   awaited_standbys   synchronous_standby_names, if commits on this primary are waiting for one to connect
 WITH xids AS (
     SELECT n, (n % 4294967296)::text AS id
     FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
@@ -28,6 +29,10 @@ SELECT jsonb_build_object(
   'slots', (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'logical'),
   'is_read_only', EXISTS (SELECT FROM pg_file_settings
     WHERE (name, setting) = ('default_transaction_read_only', 'on') AND sourcefile LIKE '%/postgresql.auto.conf'),
+  'awaited_standbys', (SELECT names FROM current_setting('synchronous_standby_names') AS names, pg_settings
+    WHERE names <> '' AND name = 'synchronous_commit' AND reset_val NOT IN ('off', 'local') AND NOT pg_is_in_recovery()
+      AND (SELECT count(*) FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum'))
+        < coalesce(substring(names, '(\d+) *\(')::int, 1)),
   'has_spock', to_regclass('spock.subscription') IS NOT NULL,
   'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
 FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline

@@ -27,6 +27,8 @@ lift_holds() {
     done
     if [[ -n "${scopes}" ]]; then sleep 0.3; fi
   done
+  # A replica that is copied from a read-only primary would inherit that setting. finish_promotions tries again.
+  if wait_for_openings; then readmit_instances; fi
 }
 
 # Prints the held nodes, the unfinished promotions, and the instances on this host that are waiting to be readmitted.
@@ -152,9 +154,7 @@ bash recover.sh again or, to promote it regardless, bash recover.sh --promote ${
   instances=$(jq -c '.left_out[] | {id, created_at}' <<<"${verdict}")
   for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
   hand_over_leader_key "${scope}" "${winner}"
-  # Before any replica is copied from it, and before the next node is waited for.
-  if is_read_only_until_promoted "${scope}"; then open_promoted_node "${scope}"; fi
-  readmit_instances
+  if is_read_only_until_promoted "${scope}"; then start_opening "${scope}"; fi
 }
 
 # Says what happens to a held node and why, or how to go on.

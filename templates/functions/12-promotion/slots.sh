@@ -110,6 +110,31 @@ open_promoted_node() {
   done
   record=$(jq -c '.is_promoted = true | .read_only = []' <<<"${record}")
   save_promotion "${scope}" "${record}"
+  report_awaited_standbys "${scope}" "${primary}"
+}
+
+report_awaited_standbys() {
+  local scope="$1" primary="$2"
+  local names
+  names=$(get_instance_state "${scope%%:*}" "${primary}" postgres | jq -r '.awaited_standbys // empty')
+  if [[ -n "${names}" ]]; then
+    warn "commits on ${scope} wait for a synchronous standby (${names}). Bring one back, or see no-primary.md"
+  fi
+}
+
+# Nodes are opened side by side, so that one that is slow or fails holds up no other.
+start_opening() {
+  local scope="$1"
+  open_promoted_node "${scope}" &
+  OPENINGS+=("$!")
+}
+
+# Returns the status of one that has failed, and has reported why.
+wait_for_openings() {
+  local pid status=0
+  for pid in "${OPENINGS[@]}"; do wait "${pid}" || status=$?; done
+  OPENINGS=()
+  return "${status}"
 }
 
 # Prints `primary` and the instance that has the leader key, once Postgres confirms it.

@@ -2,10 +2,18 @@
 
 # Does what can be done now for every promotion. A peer that is away is left for the script that brings it back.
 finish_promotions() {
-  local scopes scope pairs peer own theirs name
-  local -a RESUMED=()
+  local scopes scope status=0
   scopes=$(list_promotions)
-  for scope in ${scopes}; do open_promoted_node "${scope}"; done
+  for scope in ${scopes}; do start_opening "${scope}"; done
+  wait_for_openings || status=$?
+  resume_subscribers "${scopes}"
+  if ((status != 0)); then exit "${status}"; fi
+}
+
+resume_subscribers() {
+  local scopes="$1"
+  local scope pairs peer own theirs name
+  local -a RESUMED=()
   pairs=$(for scope in ${scopes}; do list_peers "${scope}"; done)
   for scope in ${scopes}; do advance_subscriptions "${scope}"; done
   if [[ -z "${pairs}" ]]; then return 0; fi

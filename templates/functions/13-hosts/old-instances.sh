@@ -40,6 +40,7 @@ set_old_instances_aside() {
   local directories
   directories=$(list_instance_directories)
   set_instances_aside "${directories}"
+  stop_old_services
 }
 
 # They stay next to where they were, because databases often have a file system of their own.

@@ -7,9 +7,10 @@ def blocking($text): {$text, is_blocking: true};
 def risk($text): {$text, is_blocking: false};
 
 input as {$id, $spec} | input as $hosts | [inputs | objects] as $answers
-| def judge_name: select($survivors > 1 and ($spec.database_name | is_valid_in_slot_name | not))
+| def judge_name: select($survivors > 1 and ($accepts_any_name | not))
+    | select($spec.database_name | is_valid_in_slot_name | not)
     | blocking("with the name \($spec.database_name), the Control Plane can add nodes only next to a single survivor: "
-      + "use a name of a-z, 0-9 and _, or replace the other node too with --rebuild \($id)=NODE");
+      + "upgrade it to 0.11, use a name of a-z, 0-9 and _, or replace the other node too with --rebuild \($id)=NODE");
 
   def judge_versions: ($spec | ., .nodes[] | .postgres_version | strings) as $version
     | $hosts[] | select(IN(.id; $spec.nodes[].host_ids[]) and .supported_pgedge_versions[0])

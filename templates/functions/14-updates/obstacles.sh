@@ -4,7 +4,7 @@
 # Prints {obstacles, needs}: see sql_find_obstacles. Only the instances on the hosts of the request are asked.
 get_obstacles() {
   local database_file="$1" request_file="$2" survivors="$3"
-  local database name instances='' instance sql has_scripts offset
+  local database name instances='' instance sql has_scripts offset accepts_any_name
   database=$(jq -r .id "${database_file}")
   name=$(jq -r .spec.database_name "${database_file}")
   if ((survivors > 0)) && can_query_database "${database_file}"; then
@@ -12,6 +12,7 @@ get_obstacles() {
       | input.instances[]? | select(IN([.node_name, .host_id]; $kept[])).id' "${request_file}" "${database_file}")
   fi
   has_scripts=$(api_query /v1/openapi.json 'any(.. | objects; has("post_init"))' 2>/dev/null) || has_scripts=null
+  accepts_any_name=$(get_behavior accepts-any-database-name) || return
   offset=$(get_control_plane_utc_offset)
   sql=$(sql_find_obstacles)
   {
@@ -19,7 +20,7 @@ get_obstacles() {
     echo "${HOST_ENTRIES}"
     for instance in ${instances}; do ask_instance "${database}" "${instance}" "${name}" "${sql}"; done
   } | jq_list_obstacles -nc --argjson survivors "${survivors}" --argjson has_scripts "${has_scripts}" \
-    --arg offset "${offset}" --arg host "${HOST}"
+    --arg offset "${offset}" --arg host "${HOST}" --argjson accepts_any_name "${accepts_any_name}"
 }
 
 # Reads the result of get_obstacles.

@@ -98,6 +98,7 @@ delete_database() {
 delete_database_entry() {
   local database="$1"
   local task
+  disconnect_database "${database}"
   # Irreversible: DELETE ${RECOVERY_API}/v1/databases/${database}?force=true
   task=$(run_api_task DELETE "/v1/databases/${database}?force=true")
   wait_for "${DEADLINE_TASK}" "the deletion of ${database}" 'absent|failed' probe_database_state "${database}"

@@ -207,10 +207,9 @@ wait_for_primaries() {
 # Since Control Plane 1.0, removing a host updates every database that can be modified, and so waits for all their hosts.
 require_removable_host() {
   local lost_hosts="$1"
-  local version database directory
-  version=$(api_query /v1/version -r '.version // "unknown"') \
-    || die 75 "could not read the Control Plane's version from ${RECOVERY_API}" 'run this script again'
-  if [[ ! "${version}" =~ ^v?[1-9][0-9]*\. ]]; then return 0; fi
+  local updates_databases database directory
+  updates_databases=$(get_behavior updates-databases-on-host-removal)
+  if [[ "${updates_databases}" == 'false' ]]; then return 0; fi
   load_databases
   for database in "${DATABASES[@]}"; do
     directory=$(get_database_directory "${database}")

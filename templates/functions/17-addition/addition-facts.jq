@@ -24,7 +24,7 @@ def half_added_hosts:
 def awaited_hosts:
   .request.spec as $spec | half_added_hosts as $half_added
   | def has_lost_node($host): any(.nodes[]?; IN(.host_ids[]; $host) and (IN(.name; $spec.nodes[].name) | not));
-  if returned_hosts == [] or ($spec.database_name | is_valid_in_slot_name) then []
+  if returned_hosts == [] or .accepts_any_name or ($spec.database_name | is_valid_in_slot_name) then []
   else [.record.hosts | to_entries[] | .key as $host
     | select(IN($host; $half_added[]) or (.value | has_lost_node($host))).key] - returned_hosts - .retired end;
 

@@ -3,4 +3,4 @@ def lines: . / "\n" - [""];
 
 {$api, $host, $now, candidates: ($candidates | lines), up: ($up | lines), voters: ($voters | lines),
   moves: ($moves | lines), retired: ($retired | lines | map(sub(".*/"; ""))),
-  $chosen_source, is_closing: ($writes_paused == "")}
+  $accepts_any_name, $chosen_source, is_closing: ($writes_paused == "")}

@@ -51,13 +51,15 @@ plan_additions() {
 # Prints the part of an observation that is the same for all databases.
 observe_hosts() {
   local candidates="$1"
-  local now up voters moves retired
+  local now up voters moves retired accepts_any_name
   now=$(date -u +%Y%m%d-%H%M%S)
   up=$(list_hosts_up)
   voters=$(get_voters)
   moves=$(list_moves)
   retired=$(read_etcd get --prefix --keys-only plan-recovery/retired/)
+  accepts_any_name=$(get_behavior accepts-any-database-name) || return
   jq_observe_hosts -nc --arg api "${RECOVERY_API}" --arg host "${HOST}" --arg now "${now}" --arg up "${up}" \
+    --argjson accepts_any_name "${accepts_any_name}" \
     --arg candidates "${candidates}" --arg voters "${voters}" --arg moves "${moves}" --arg retired "${retired}" \
     --arg chosen_source "${OPTIONS['--source-node']:-}" --arg writes_paused "${OPTIONS['--writes-paused']:-}"
 }

@@ -1,7 +1,18 @@
 # Records what each database node is like, so that one that is rebuilt after a loss can be made the same again.
 
-# A backup of etcd matters more than this, so a failure is only a warning, and the time is limited. With too many
-# databases for that, each backup takes others.
+# A backup of etcd matters more than this, and goes ahead after 15 s. What is recorded later is in the next backup.
+start_recording_baselines() {
+  mkdir -p -- "${SCRATCH}/databases/all"
+  SCRATCH="${SCRATCH}/databases/all" record_baselines &
+  BASELINE_JOB="$!"
+  if ! timeout --foreground 15 tail --pid "${BASELINE_JOB}" --sleep-interval 0.1 --follow /dev/null; then
+    info 'Some databases have not answered yet. The next backup will have their records'
+  fi
+}
+
+wait_for_baselines() { wait "${BASELINE_JOB}" || warn 'could not record every database, for the reason above'; }
+
+# With too many databases for its time limit, each backup takes others.
 record_baselines() {
   local databases database deadline
   deadline=$(($(get_uptime) + DEADLINE_FRESH))

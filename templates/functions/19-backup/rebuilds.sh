@@ -34,5 +34,8 @@ get_obstacles_of_any_loss() {
   local database_file="${SCRATCH}/rehearsed.json" survivors
   get_database "${database}" >"${database_file}" || return
   survivors=$(jq '.spec.nodes | length - 1' "${database_file}") || return
+  if jq -e '.spec | .locale and any(., .nodes[]; .backup_config)' "${database_file}" >/dev/null; then
+    warn "database ${database} has a locale, so --restore-database could not restore it: see errors.md"
+  fi
   get_obstacles "${database_file}" "${database_file}" "${survivors}"
 }

@@ -13,6 +13,9 @@ list_deployed_databases() { list_patroni_databases; }
 # The units of a lost database were lost with its hosts.
 remove_database_services() { :; }
 
+# No connection outlasts its query.
+disconnect_database() { :; }
+
 describe_stopping_instances() {
   local database="$1"
   echo "run \"systemctl stop 'patroni-${database}-n[0-9]*'\" on each of its hosts"

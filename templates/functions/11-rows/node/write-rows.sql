@@ -121,3 +121,6 @@ BEGIN
   END LOOP;
   UPDATE plan_recovery.changes SET is_undone = true WHERE repair = undone;
 END $$;
+
+-- Application rows get the durability that the user has configured.
+SET synchronous_commit TO DEFAULT;

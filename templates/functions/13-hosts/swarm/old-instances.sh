@@ -23,3 +23,6 @@ probe_instance_container() {
 
 # Nothing on a Swarm host would start an instance by itself.
 forget_old_instance() { :; }
+
+# The removal has deleted them.
+stop_old_services() { :; }

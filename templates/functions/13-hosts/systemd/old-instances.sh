@@ -21,3 +21,13 @@ forget_old_instance() {
   # Change: systemctl daemon-reload
   run systemctl daemon-reload
 }
+
+# A PostgREST, MCP or RAG server would start at every boot, with its old list of nodes. The Control Plane marks their
+# units, and enables them again when the host gets its services back.
+stop_old_services() {
+  local unit_file
+  for unit_file in /etc/systemd/system/{postgrest,mcp,rag}-*.service; do
+    # Change: systemctl disable --now <the unit of an old supporting service>
+    if grep -qs 'ServiceInstanceID=' -- "${unit_file}"; then run systemctl disable --now "${unit_file##*/}"; fi
+  done
+}

@@ -8,8 +8,13 @@ respond_for_postgres() {
   case "$1 $2" in
     'ps '*)
       load cluster
-      if runs_postgres "${WORLD_HOST}"; then printf 'postgres-%s\n' "${WORLD_HOST}"; fi
+      if [[ "$*" == *plan-recovery-query* ]]; then
+        if is "host/${WORLD_HOST}/query-service" running; then echo plan-recovery-query; fi
+      elif runs_postgres "${WORLD_HOST}"; then
+        printf 'postgres-%s\n' "${WORLD_HOST}"
+      fi
       ;;
+    'exec --interactive') cat >/dev/null ;;
     'exec --env')
       [[ "$*" == *'pg_ctl stop'*'; pg_ctl status' ]] || unsupported "$*"
       return 3 # not running
@@ -47,11 +52,21 @@ respond_for_postgres() {
       [[ "$*" =~ --constraint-add\ node.id==([^ ]+)\ postgres-(.*)$ ]] || unsupported "$*"
       put "database-service/${BASH_REMATCH[2]}" "${BASH_REMATCH[1]}"
       ;;
-    'service create') run_psql "$@" >"${STATE_DIR}/query-output" ;;
+    'service create')
+      if [[ "$*" == *'--entrypoint sleep'* ]]; then
+        put "host/${WORLD_HOST}/query-service" running
+      else
+        run_psql "$@" >"${STATE_DIR}/query-output"
+      fi
+      ;;
     'service ps') printf 'Complete 1 second ago\n' ;;
     'service logs') cat -- "${STATE_DIR}/query-output" ;;
     'service rm')
-      if [[ "$3" == postgres-* ]]; then rm -- "${STATE_DIR}/database-service/${3#postgres-}"; else rm -- "${STATE_DIR}/query-output"; fi
+      case "$3" in
+        postgres-*) rm -- "${STATE_DIR}/database-service/${3#postgres-}" ;;
+        plan-recovery-query-????????????) rm -- "${STATE_DIR}/host/${WORLD_HOST}/query-service" ;;
+        *) rm -- "${STATE_DIR}/query-output" ;;
+      esac
       ;;
     *) unsupported "$*" ;;
   esac

@@ -12,7 +12,7 @@ respond() {
     return
   fi
   take unit unit
-  if [[ "$*" == *.timer* || "$*" =~ ^(disable\ --now|try-restart)\ patroni- ]] || is orchestrator swarm; then return 0; fi
+  if [[ "$*" == *.timer* || "$*" =~ ^(disable\ --now|try-restart)\ (patroni|mcp)- ]] || is orchestrator swarm; then return 0; fi
   if [[ "${*: -1}" == patroni-app-n1-* && "${verb}" =~ ^(enable|disable|restart)$ ]]; then
     load_model
     verb="${verb/enable/start}" unit="${*: -1}"

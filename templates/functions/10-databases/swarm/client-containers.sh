@@ -1,0 +1,141 @@
+# Where psql runs. Postgres admits its superuser only from the database's own network, to which only services can attach.
+
+# Prints a container on this host that is in the database's network, or nothing if there can be none.
+get_client_container() {
+  local database="$1" instance="$2"
+  local containers
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
+    --filter "label=pgedge.database.id=${database}") || return
+  if [[ -n "${containers}" ]]; then
+    echo "${containers%%$'\n'*}"
+  else
+    # When: the database has no instance on this host
+    open_client_service "${database}" "${instance}"
+  fi
+}
+
+# Prints the container of an idle service, which lasts until this script exits. After one failure, it prints nothing.
+open_client_service() (
+  local database="$1" instance="$2"
+  local client_file="${SCRATCH%%/databases/*}/client-service.${database}" service container lock
+  exec {lock}>>"${client_file}"
+  flock "${lock}" # instances are queried side by side
+  if [[ "$(<"${client_file}")" == 'failed' ]]; then return 0; fi
+  service=$(get_client_service_name "${database}")
+  container=$(find_service_container "${service}") || return
+  if [[ -z "${container}" || "${container}" != "$(<"${client_file}")" ]]; then
+    add_exit_hook close_client_services
+    container=$(start_client_container "${database}" "${instance}" "${service}") || container=''
+    echo "${container:-failed}" >"${client_file}"
+  fi
+  echo "${container}"
+)
+
+# A name has at most 63 characters.
+get_client_service_name() {
+  local database="$1"
+  local digest
+  digest=$(sha256sum <<<"${HOST} ${database}")
+  echo "plan-recovery-query-${digest:0:12}"
+}
+
+find_service_container() {
+  local service="$1"
+  docker_retry ps --quiet --latest --filter status=running --filter "label=com.docker.swarm.service.name=${service}"
+}
+
+# Prints the container once it has the superuser's certificates. A calling or a killed script may have started it.
+start_client_container() {
+  local database="$1" instance="$2" service="$3"
+  local container access path content
+  container=$(find_service_container "${service}") || return
+  if [[ -z "${container}" ]]; then
+    create_client_service "${database}" "${service}" || return
+    poll_until "${DEADLINE_SWARM}" "a connection to database ${database}" '.+' \
+      find_service_container "${service}" || return
+    container="${LAST_STATE}"
+  fi
+  access=$(get_instance_access "${database}" "${instance}") || return
+  jq -r '"\(.PeerSSLRootCert) \(.ca_cert)", "\(.PeerSSLCert) \(.superuser_cert)", "\(.PeerSSLKey) \(.superuser_key)"' \
+    <<<"${access}" | while read -r path content; do
+    # shellcheck disable=SC2016  # for the container's shell
+    base64 -d <<<"${content}" | docker_once exec --interactive "${container}" \
+      sh -c 'umask 077 && mkdir -p "${0%/*}" && cat >"$0"' "${path}" || exit
+  done || return
+  echo "${container}"
+}
+
+# It does not wait for a download, because applications may be waiting.
+create_client_service() {
+  local database="$1" service="$2"
+  local option_lines node
+  local -a options
+  option_lines=$(inspect_postgres_service "pgedge.database.id=${database}" \
+    | jq -r '.[0].Spec.TaskTemplate | "--network=\(.Networks[].Target)", .ContainerSpec.Image') || return
+  mapfile -t options <<<"${option_lines}"
+  if ! docker_once image inspect "${options[-1]}" >/dev/null; then
+    warn "queries of database ${database} are slow, because ${HOST} lacks its image. Run here: docker pull ${options[-1]}"
+    return 1
+  fi
+  node=$(docker_retry info --format '{{json .}}' | jq -r .Swarm.NodeID) || return
+  # Change: docker service rm plan-recovery-query-<id>
+  docker_once service rm "${service}" >/dev/null 2>&1 || true
+  # Change: docker service create --name plan-recovery-query-<id> ... (for psql, until this script exits; even in a dry run)
+  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
+    --restart-condition none --stop-signal KILL --constraint "node.id==${node}" \
+    --mount type=tmpfs,target=/opt/pgedge/certificates,tmpfs-mode=1777 --entrypoint sleep "${options[@]}" 2d >/dev/null
+}
+
+# Prints the first one with a label, or fails.
+inspect_postgres_service() {
+  local label="$1"
+  local services
+  services=$(docker_retry service ls --quiet --filter label=pgedge.component=postgres \
+    --filter "label=${label}") || return
+  [[ -n "${services}" ]] && docker_retry service inspect "${services%%$'\n'*}"
+}
+
+# Docker cannot remove the database's network while this service is attached to it.
+disconnect_database() {
+  local database="$1"
+  local service
+  service=$(get_client_service_name "${database}")
+  # Change: docker service rm plan-recovery-query-<id>
+  docker_once service rm "${service}" >/dev/null 2>&1 || true
+}
+
+close_client_services() {
+  local file
+  for file in "${SCRATCH}"/client-service.*; do disconnect_database "${file##*/client-service.}"; done
+}
+
+# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
+# and certificates but not its data.
+run_beside_instance() (
+  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
+  local service="plan-recovery-query-${database}" ended='Complete|Failed|Rejected'
+  local option_lines lock status=0
+  local -a options
+  option_lines=$(inspect_postgres_service "pgedge.instance.id=${instance}" | jq_list_query_options -r) || return
+  mapfile -t options <<<"${option_lines}"
+
+  exec {lock}>"${SCRATCH}/${service}.lock"
+  flock "${lock}" # a database's queries take turns with the one service
+  # Change: docker service rm ${service}
+  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
+  # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
+  docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
+    --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
+  poll_until "${DEADLINE_SWARM}" "a container beside ${instance}" "Running|${ended}" probe_service_task "${service}" \
+    && poll_until "${query_seconds:-30}" "the query on ${instance}" "${ended}" probe_service_task "${service}" \
+    && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
+  docker_retry service rm "${service}" >/dev/null
+  return "${status}"
+)
+
+probe_service_task() {
+  local service="$1"
+  local state
+  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
+  echo "${state%% *}"
+}

@@ -1,0 +1,16 @@
+# All that depends on the Control Plane's version number. The manual's versions.md also lists what is detected otherwise.
+
+# Prints true if the running Control Plane behaves in this way, or false. A development build counts as an old one.
+get_behavior() {
+  local behavior="$1"
+  local version release first
+  local -A since=(
+    ['accepts-any-database-name']=0.11 # it lets Spock name the slots
+    ['updates-databases-on-host-removal']=1.0
+  )
+  version=$(api_query /v1/version -r '.version // "unknown"') \
+    || die 75 "could not read the Control Plane's version from ${RECOVERY_API}" 'run this script again'
+  release=$(get_release_number "${version}")
+  first=$(get_release_number "${since["${behavior}"]}")
+  if ((release >= first)); then echo true; else echo false; fi
+}
