@@ -55,13 +55,14 @@ list_silent_hosts() {
   done
 }
 
-# Asks about each silent host whose fate the inventory does not state.
+# Asks about each silent host whose fate the inventory does not state. The inventory speaks of a quorum loss, so it
+# says nothing about a server that still votes.
 ask_about_hosts() {
-  local silent="$1" reattachable="$2"
+  local silent="$1" reattachable="$2" voters="${3:-}"
   local host fate
   local -a open=() fates
   for host in ${silent}; do
-    if ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
+    if is_listed "${host}" "${voters}" || ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
   done
   if ((${#open[@]} == 0)); then return 0; fi
   info "Not answering: ${open[*]}. Say what will happen to each. Nothing changes before you have seen the consequences."
