@@ -49,11 +49,17 @@ async function run(directory: string, options: ReviewOptions, command: Command):
   if ((subject !== undefined || usual) && !digests)
     exitWithUsage(command, '--subject and --usual need --digests');
   const known = options.known ?? null;
-  const { formatDigests, formatReview, listSubjects } = await import('../review/format-review.ts');
+  const { expandSubject, formatDigests, formatReview, listSubjects } = await import(
+    '../review/format-review.ts'
+  );
   const { reviewBundle } = await import('../review/review.ts');
   const reviewed = await reviewBundle(directory, known);
   const { diagnostics, result } = reviewed;
-  if (subject !== undefined && result !== null && !listSubjects(result).includes(subject)) {
+  if (
+    subject !== undefined &&
+    result !== null &&
+    !expandSubject(subject).some((name) => listSubjects(result).includes(name))
+  ) {
     exitWithUsage(
       command,
       `${directory} has no such subject; choose from: ${listSubjects(result).join(', ')}`,

@@ -4,6 +4,7 @@ import type { Role } from './ir.ts';
 
 export const partTitles = {
   quorum: 'Restoring quorum',
+  verification: 'Verification',
   promotion: 'Promotion',
   repair: 'Row repair',
   hosts: 'Replacing hosts',
@@ -23,7 +24,7 @@ export const partOfRole: Readonly<Record<Role, PartName>> = {
   'client-swarm': 'quorum',
   'client-restart': 'quorum',
   clients: 'quorum',
-  verify: 'quorum',
+  verify: 'verification',
   promote: 'promotion',
   repair: 'repair',
   remove: 'hosts',

@@ -12,6 +12,7 @@ import { inputName, planLimit, readInputText } from '../io/read.ts';
 import { sha256 } from '../io/sha256.ts';
 import { digestJson } from '../plan/digest.ts';
 import { compareText } from '../text/characters.ts';
+import { isTableEdit, listEdits, reconstructCounterpart } from './earlier-stand-ins.ts';
 import { type OpenBundle, readBundleFile, readRecoveryScript } from './open.ts';
 import { isPlan3Script, splitPlan3Script } from './plan3.ts';
 import type { StandIns } from './stand-ins.ts';
@@ -107,9 +108,46 @@ export function selectUnreviewed(
   bundle: OpenBundle,
   digests: readonly NamedDigest[],
   reviewed: ReadonlySet<string>,
+  standIns: StandIns | null,
 ): readonly NamedDigest[] {
   const covered = new Set([...reviewed, ...translatePlan3Digests(bundle, reviewed)]);
-  return digests.filter((item) => !covered.has(item.sha256) && !covered.has(item.comparable));
+  const fresh = digests.filter(
+    (item) => !covered.has(item.sha256) && !covered.has(item.comparable),
+  );
+  if (standIns === null || standIns.comparisons.size === 0) return fresh;
+  // Files that are known as they are contain the values of the client hosts.
+  if (fresh.every(({ values }) => values !== undefined)) return [];
+  const earlier = digestEarlierCounterparts(bundle, standIns);
+  return fresh.filter(
+    ({ name }) => !covered.has(earlier.get(name.replace(/^(?:page|file) /u, '')) ?? ''),
+  );
+}
+
+/** By path, what the release that compiled the bundle printed for each file. */
+function digestEarlierCounterparts(
+  bundle: OpenBundle,
+  { comparisons, inventory }: StandIns,
+): ReadonlyMap<string, string> {
+  const digests = [...getInventoryDigests(bundle), ...inventory];
+  const normalize = (text: string) => removeChangeLines(maskDigests(getOwnCode(text), digests));
+  const files = [...comparisons].flatMap(([path, { text, counterpart, names }]) => {
+    const old = readExecutable(bundle, path);
+    // A file that names a stand-in itself could pass for its own counterpart.
+    if (!old || old.includes('stand-in-')) return [];
+    return {
+      path,
+      names,
+      old: normalize(old),
+      edits: listEdits(normalize(text), normalize(counterpart)),
+    };
+  });
+  const tables = new Map(files.flatMap(({ edits }) => edits.filter(isTableEdit)));
+  return new Map(
+    files.map(({ path, old, edits, names }) => [
+      path,
+      sha256(reconstructCounterpart(old, [...edits, ...tables], names)),
+    ]),
+  );
 }
 
 /** Returns the digests of those parts of plan/3 scripts whose finer-grained pieces were all reviewed. */

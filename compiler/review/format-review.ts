@@ -13,6 +13,16 @@ export interface Selection {
   readonly usual?: true;
 }
 
+/** Subjects of earlier releases that have since been divided. */
+const formerSubjects = new Map([
+  ['replacement', ['hosts', 'database updates', 'removal', 'addition', 'restoration']],
+]);
+
+/** The subjects that a name stands for. */
+export function expandSubject(name: string): readonly string[] {
+  return [name, ...(formerSubjects.get(name) ?? [])];
+}
+
 /** Formats the file that `--known` reads. */
 export function formatDigests(
   { digests, parts }: ReviewResult,
@@ -21,11 +31,19 @@ export function formatDigests(
   const [functions, scripts] = [new Set(parts.usual.functions), new Set(parts.usual.scripts)];
   const isUsual = ({ name, sha256, scripts: paths }: NamedDigest) =>
     name.startsWith('function ') ? functions.has(sha256) : paths.every((path) => scripts.has(path));
+  // With client hosts, only this release can compute `comparable`. A later one goes by the exact digest.
+  const hasClients = digests.some(({ values }) => values !== undefined);
   return digests
     .filter(
-      (item) => (subject === undefined || item.subject === subject) && (!usual || isUsual(item)),
+      (item) =>
+        (subject === undefined || expandSubject(subject).includes(item.subject)) &&
+        (!usual || isUsual(item)),
     )
-    .map(({ comparable, name }) => `${comparable}  ${name}\n`)
+    .flatMap(({ comparable, sha256, name }) =>
+      [...new Set(hasClients ? [comparable, sha256] : [comparable])].map(
+        (digest) => `${digest}  ${name}\n`,
+      ),
+    )
     .join('');
 }
 

@@ -71,8 +71,9 @@ export async function reviewBundle(
   const changes = summarizeBundleChanges(bundle, plans);
   const { usual, other } = arrangeBySubject(all, changes);
   const unheaded = pieces.filter(({ subject }) => subject === '');
-  const digests = listDigests(bundle, [...library, ...unheaded], compileStandIns(bundle, plans));
-  const fresh = reviewed && selectUnreviewed(bundle, digests, reviewed.digests);
+  const standIns = compileStandIns(bundle, plans);
+  const digests = listDigests(bundle, [...library, ...unheaded], standIns);
+  const fresh = reviewed && selectUnreviewed(bundle, digests, reviewed.digests, standIns);
   const diagnostics = describeFindings(bundle);
 
   const described = kinds.map(describeKind);

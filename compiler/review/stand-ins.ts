@@ -8,18 +8,21 @@ import { loadTemplates } from '../emit/templates.ts';
 import { sha256 } from '../io/sha256.ts';
 import type { Plan } from '../plan/ir.ts';
 import { readPlan } from '../plan/read.ts';
+import type { Comparison } from './earlier-stand-ins.ts';
 import type { OpenBundle } from './open.ts';
 
 export interface StandIns {
   /** For the path of a file, the text of its counterpart. */
   readonly texts: ReadonlyMap<string, string>;
+  /** Instead of those, for a bundle of another release: how this release's own files differ from their counterparts. */
+  readonly comparisons: ReadonlyMap<string, Comparison>;
   /** The digests of the inventory that those texts contain. */
   readonly inventory: readonly string[];
   /** Their values are all that the counterparts leave out. */
   readonly clients: readonly Host[];
 }
 
-/** `plans` are by folder. Returns null if there is no client host, or if the bundle is from another release. */
+/** `plans` are by folder. Returns null if there is no client host. */
 export function compileStandIns(
   bundle: OpenBundle,
   plans: ReadonlyMap<string, Plan>,
@@ -40,13 +43,41 @@ export function compileStandIns(
     ),
   );
   const texts = new Map<string, string>();
+  const comparisons = new Map<string, Comparison>();
   for (const { path, text } of emitBundle([...plans.values()], null, templates)) {
     const counterpart = counterparts.get(pathMap.get(path) ?? path);
     const isAsCompiled = sha256(text) === bundle.scan.files.get(path)?.sha256;
-    if (isAsCompiled && counterpart !== undefined) texts.set(path, counterpart);
+    if (counterpart === undefined) continue;
+    if (isAsCompiled) texts.set(path, counterpart);
+    comparisons.set(path, { text, counterpart, names: mapNames(path, plans, reduced) });
   }
   const inventory = [reduced[0].inventory, reduced[0].runDigest];
-  return texts.has('recover.sh') ? { texts, inventory, clients } : null;
+  return texts.has('recover.sh')
+    ? { texts, comparisons: new Map(), inventory, clients }
+    : { texts: new Map(), comparisons, inventory, clients };
+}
+
+/** The names that differ in a file's counterpart: those of all scripts, and those of the host that it is about. */
+function mapNames(
+  path: string,
+  plans: ReadonlyMap<string, Plan>,
+  reduced: readonly Plan[],
+): ReadonlyMap<string, string> {
+  const index = [...plans.keys()].findIndex((folder) => path.startsWith(folder));
+  const [[folder, plan] = [], counterpart] = [[...plans][index], reduced[index]];
+  if (plan === undefined || counterpart === undefined) return new Map();
+  const names = new Map(mapScriptPaths('', plan, counterpart));
+  const subject = plan.scripts.find((script) => folder + script.path === path)?.subject;
+  if (subject === undefined)
+    return new Map([
+      ...names,
+      ...plan.cluster.hosts.map((host) => [host.id, getStandInId(host)] as const),
+    ]);
+  const host = plan.cluster.hosts.find(({ id }) => id === subject);
+  const standIn = host && counterpart.cluster.hosts.find(({ id }) => id === getStandInId(host));
+  if (host === undefined || standIn === undefined) return names;
+  for (const key of ['id', 'service', 'dataDirectory'] as const) names.set(host[key], standIn[key]);
+  return names.set(host.addresses[0] ?? '', standIn.addresses[0] ?? '');
 }
 
 function getStandInId({ id, mode, state }: Host): string {

@@ -48,8 +48,18 @@ export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[
       title: partTitles.quorum,
       etcd: "Replaces its data with a snapshot, and keeps the old data. Resets the members. Holds Patroni's leader keys, suspends the logins of lost instances, and adds its own keys.",
       hosts: `Kills and restarts the Control Plane, and edits configuration files.${onSwarm(" May revive or rebuild the Swarm, restarting the host's containers. Runs short-lived containers.")}`,
-      data: 'Changes no row. Databases may be down or read-only meanwhile. Writes markers to the WAL, to test replication and archiving.',
+      data: 'Changes no row. Databases may be down or read-only meanwhile.',
       irreversible: `${onSwarm('Reviving, creating or leaving a Swarm, and removing its old nodes. ')}Once etcd has started, a rollback loses its writes.`,
+    },
+    {
+      name: 'verification',
+      title: partTitles.verification,
+      etcd: 'Only its own keys.',
+      hosts: swarm
+        ? 'Restarts the Control Plane, and edits Swarm nodes and services. Runs short-lived containers for queries.'
+        : 'Nothing.',
+      data: 'Changes no row itself, but may start a promotion or a row repair. Writes markers to the WAL, to test replication and archiving.',
+      irreversible: 'Nothing.',
     },
     {
       name: 'promotion',

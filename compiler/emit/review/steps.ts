@@ -41,8 +41,14 @@ function listStepsOf(
   );
 }
 
+/** Puts words in the place of the values that only a running script knows. */
 function toText(word: Word | undefined, scope: Scope): string {
-  return (word && evaluateWord(word, scope))?.join(' ') ?? '';
+  const text = (word && evaluateWord(word, scope))?.join(' ') ?? '';
+  return text
+    .replace('<host>', 'each server in turn')
+    .replace('<restarts>', 'every host')
+    .replace('<title>', 'Update each database')
+    .replace('$BACKUP_FILE', 'the backup');
 }
 
 /** Warns that a step with these changes cannot be undone. Empty if it can. */

@@ -80,6 +80,7 @@ function describePart(part: ReviewPart, review: Review) {
     ...part,
     anchor: toAnchor(part.title),
     isQuorum: part.name === 'quorum',
+    isVerification: part.name === 'verification',
     isPromotion: part.name === 'promotion',
     isRepair: part.name === 'repair',
     isHosts: part.name === 'hosts',

@@ -48,22 +48,23 @@ judge_rows() {
   local row judged=''
   if [[ -z "${DATABASE_ROWS}" ]]; then return 0; fi
   while read -r row; do
-    JUDGED_ROW="${row}"
-    if is_comparable "${row}"; then judge_database_rows "${mode}" </dev/null; fi
-    judged+="${judged:+$'\n'}${JUDGED_ROW}"
+    DATABASE_REPORT="${row}"
+    if is_comparable "${row}"; then check_or_repair_rows "${mode}" </dev/null; fi
+    judged+="${judged:+$'\n'}${DATABASE_REPORT}"
   done <<<"${DATABASE_ROWS}"
   DATABASE_ROWS="${judged}"
 }
 
-judge_database_rows() {
+# Adds the verdict on its application rows to DATABASE_REPORT, which is one line of the final table.
+check_or_repair_rows() {
   local mode="$1"
   local database name primaries observation reasons verdict status='null'
   local -a arguments=()
-  database=$(jq -r .id <<<"${JUDGED_ROW}")
+  database=$(jq -r .id <<<"${DATABASE_REPORT}")
   name=$(get_sampled_name "${database}")
-  primaries=$(jq -c .replicating <<<"${JUDGED_ROW}")
+  primaries=$(jq -c .replicating <<<"${DATABASE_REPORT}")
   if ! observation=$(observe_rows "${database}" "${name}" "${primaries}"); then
-    JUDGED_ROW=$(jq -c '.unknowns += ["could not tell whether its nodes have missed anything"]' <<<"${JUDGED_ROW}")
+    DATABASE_REPORT=$(jq -c '.unknowns += ["could not tell whether its nodes have missed anything"]' <<<"${DATABASE_REPORT}")
     return
   fi
   reasons=$(jq_list_reasons -r <<<"${observation}")
@@ -76,6 +77,6 @@ judge_database_rows() {
     if ((status == 64)); then exit "${status}"; fi
   fi
   verdict=$(get_verdict "${database}") || die_etcd_unreadable
-  JUDGED_ROW=$(jq_add_verdict -nc --arg reasons "${reasons}" --arg mode "${mode}" --argjson status "${status}" \
-    --argjson may_compare "$(may_read_rows && echo true || echo false)" <<<"${JUDGED_ROW} ${verdict}")
+  DATABASE_REPORT=$(jq_add_verdict -nc --arg reasons "${reasons}" --arg mode "${mode}" --argjson status "${status}" \
+    --argjson may_compare "$(may_read_rows && echo true || echo false)" <<<"${DATABASE_REPORT} ${verdict}")
 }

@@ -12,8 +12,8 @@ list_repairs() {
     END { if (NR) print "when you have dealt with that (see Repairing a node in databases.md), delete " file }'
 }
 
-# This is no part of get_database_row, whose verdict decides whether a node is opened. recover.sh finds its work in the
-# removal record, so it needs to be told of a rule that somebody has put back into the spec.
+# Reports closed nodes. This is separate from get_database_row, which a node must pass while it is still closed.
+# If somebody has closed a node again by sending an old spec, recover.sh has no record of that and needs --database.
 add_closed_nodes() {
   local database="$1" row="$2"
   local file="${SCRATCH}/sampled-${database}.json" record closed command='bash recover.sh'
