@@ -107,7 +107,7 @@ contents() {
   local wanted
   wanted=$(cd "${workdir}/clone" && {
     printf '%s\n' LICENSE README.md package.json compiler/start.js generated/plan.1
-    find dist templates -type f
+    find dist templates compiler/drill/world -type f
   } | sort)
   tar --list --file "${package}" | sed 's#^package/##; /^node_modules\//d' | sort >"${workdir}/found"
   printf '%s\n' "${wanted}" | diff - "${workdir}/found"
@@ -138,6 +138,7 @@ check 'plan compile as another user' plan compile ../inventory.json --out recove
   --shellcheck ./lint --strict
 check 'the bundle is complete' as_nobody sh -c 'cd recovery && sha256sum --quiet --check SHA256SUMS'
 check 'it matches the committed example' matches_example "${home}/recovery"
+check 'plan drill plays that bundle as that user' plan drill recovery --play
 manual() { man --warnings -E UTF-8 -l "${prefix}/share/man/man1/plan.1" | grep 'plan compile' >/dev/null; }
 check 'the manual page is installed' manual
 completion() {

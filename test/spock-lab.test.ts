@@ -1,11 +1,6 @@
 // The parts of the Spock lab that need no cluster: its verdicts, its draws, and what its operator types.
 
 import { describe, expect, test } from 'vitest';
-import { type Habits, listRules } from './lab/spock/advice.ts';
-import { drawAtRandom, nameDraw, parseDraw } from './lab/spock/draw.ts';
-import type { Incident } from './lab/spock/incident.ts';
-import { findDifferences, findStrayProbes, type Instance } from './lab/spock/oracle.ts';
-import { compareVerdicts } from './lab/spock/verdict.ts';
 import {
   confirmFinished,
   formatStep,
@@ -13,7 +8,12 @@ import {
   type Run,
   recoverOn,
   type Step,
-} from './operator/operator.ts';
+} from '../compiler/drill/operator/operator.ts';
+import { type Habits, listRules } from './lab/spock/advice.ts';
+import { drawAtRandom, nameDraw, parseDraw } from './lab/spock/draw.ts';
+import type { Incident } from './lab/spock/incident.ts';
+import { findDifferences, findStrayProbes, type Instance } from './lab/spock/oracle.ts';
+import { compareVerdicts } from './lab/spock/verdict.ts';
 
 const instance = (node: string, host: string, table: Partial<Instance['tables'][0]>): Instance => ({
   node,

@@ -8,6 +8,7 @@ import { chooseCommand } from './choose.ts';
 import { compileCommand } from './compile.ts';
 import { completionCommand } from './completion.ts';
 import { diffCommand } from './diff.ts';
+import { drillCommand } from './drill.ts';
 import { emitCommand } from './emit.ts';
 import { explainCommand } from './explain.ts';
 import { bold, setHelp } from './help.ts';
@@ -26,7 +27,13 @@ import { verifyCommand } from './verify.ts';
 /** The commands by task, in help order. Each imports its implementation only when it runs. */
 const commandGroups = {
   'Create a bundle:': [initCommand, validateCommand, compileCommand, emitCommand],
-  'Review and distribute it:': [reviewCommand, diffCommand, packCommand, verifyCommand],
+  'Review and distribute it:': [
+    reviewCommand,
+    diffCommand,
+    drillCommand,
+    packCommand,
+    verifyCommand,
+  ],
   'During and after an incident:': [quorumCommand, chooseCommand, recordCommand],
   'Reference:': [explainCommand, schemaCommand, completionCommand, manCommand],
 };

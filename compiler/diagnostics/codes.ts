@@ -554,6 +554,14 @@ export const codes = {
     'standard output cannot be written',
     'The result was computed, and writing it failed: the disk is full, or the other end is gone. A bundle that was reported as written is complete.',
   ),
+  DRL001: error(
+    'a drill cannot run on this computer',
+    'A drill isolates its simulated hosts in Linux namespaces. Ubuntu 24.04 allows those only to root, and most containers not at all. As root, the drill itself runs as the user nobody.',
+  ),
+  DRL002: error(
+    'a drill needs the complete bundle',
+    'The archive that "plan pack" makes for one host lacks scripts of the others. Unpack CLUSTER-all.tar.gz, or give "plan drill" the inventory.',
+  ),
   RCD001: error(
     'invalid log entry',
     'Scripts run with --apply append to plan-recovery/log in the data directory (record.jsonl in older bundles). "plan record" merges these files. Unreadable input is an error, because the timeline would have a gap.',

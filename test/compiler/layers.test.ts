@@ -27,6 +27,7 @@ const layers = [
   'record/',
   'init/',
   'pipeline/',
+  'drill/',
   'cli/',
   'cli.ts',
 ];

@@ -174,11 +174,14 @@ test.each([
   ['v0.10.0', 78],
   ['v0.11.0', 3],
   ['v1.0.0', 3],
-])('on Control Plane %s, a removal from a database named my-app exits with %i', async (version, status) => {
-  const { cluster, run } = await startHost();
-  cluster.overrides.set('GET /v1/version', [200, { version }]);
-  cluster.database.spec.database_name = 'my-app';
-  setHostState(cluster, 'host-2', 'unreachable');
-  cluster.progress = { n1: { n2: 900, n3: 1 }, n3: { n2: 900, n1: 2 } };
-  expectExit(await run('remove-host-2'), status);
-});
+])(
+  'on Control Plane %s, a removal from a database named my-app exits with %i',
+  async (version, status) => {
+    const { cluster, run } = await startHost();
+    cluster.overrides.set('GET /v1/version', [200, { version }]);
+    cluster.database.spec.database_name = 'my-app';
+    setHostState(cluster, 'host-2', 'unreachable');
+    cluster.progress = { n1: { n2: 900, n3: 1 }, n3: { n2: 900, n1: 2 } };
+    expectExit(await run('remove-host-2'), status);
+  },
+);

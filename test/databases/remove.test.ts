@@ -393,7 +393,8 @@ test.each([
 
 test('without a local instance, one service runs all queries, and is removed at the end', async () => {
   const { cluster, run } = await loseHost2();
-  const listCommands = (start: string) => cluster.commands.filter((line) => line.startsWith(`docker ${start}`));
+  const listCommands = (start: string) =>
+    cluster.commands.filter((line) => line.startsWith(`docker ${start}`));
   storeCertificates(cluster);
   cluster.progress.n3 = { n2: 1000 };
   cluster.docker = {

@@ -275,3 +275,12 @@ test('the answer for a schema of 5,000 tables is read in seconds', async () => {
     '2250000',
   );
 });
+
+test('a node that cannot be opened holds up no other, and still fails the script', async () => {
+  const { call } = await startHost();
+  const steps = `list_promotions() { echo db1:n1 db1:n2; }
+    open_promoted_node() { if [[ $1 == db1:n1 ]]; then die 75 'n1 is stuck' retry; fi; echo "opened $1"; }
+    resume_subscribers() { echo resumed; }
+    finish_promotions`;
+  expectExit(await call('promote', steps), 75, 'n1 is stuck', /opened db1:n2.*resumed/su);
+});

@@ -1,7 +1,13 @@
 // Adapts the operator to the Swarm lab: it types only `bash recover.sh`, and the story says what became of each host.
 
 import { basename } from 'node:path';
-import { addOptions, operate, type Rule, recoverOn, type Step } from '../operator/operator.ts';
+import {
+  addOptions,
+  operate,
+  type Rule,
+  recoverOn,
+  type Step,
+} from '../../compiler/drill/operator/operator.ts';
 import {
   fetchToken,
   findMissingHost,
@@ -9,7 +15,7 @@ import {
   logIn,
   type Travel,
   visitMissingHost,
-} from '../operator/rules.ts';
+} from '../../compiler/drill/operator/rules.ts';
 import { getAddressOptions, handOverToken, hostOf, tokenFile } from './cluster.ts';
 import {
   describeFailure,

@@ -6,7 +6,7 @@ setup_suite() {
   WORLD_SUITE="${BATS_SUITE_TMPDIR}/world-suite"
   # shellcheck source=test/scripts/world/suite.bash
   source "${repository}/test/scripts/world/suite.bash"
-  create_suite "${repository}"
+  create_test_suite "${repository}"
   # The machines cannot see the repository.
   cp -r -- "${GENERATED:-${repository}/.cache/bundles}" "${WORLD_SUITE}/bundles"
   # Tests find the certificates of the three-server example in ca/HOST.

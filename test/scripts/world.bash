@@ -78,7 +78,7 @@ cache_world() {
 # clone_world FROM TO copies a world, keeping its preflight records valid.
 clone_world() (
   untraced
-  # shellcheck source=test/scripts/world/copy.bash
+  # shellcheck source=compiler/drill/world/copy.bash
   source "${WORLD_HOME}/copy.bash"
   copy_world "$1" "$2"
 )
@@ -88,7 +88,7 @@ clone_world() (
 # in_world FUNCTION ARGUMENT... runs a function of the world's model.
 in_world() (
   untraced
-  # shellcheck source=test/scripts/world/outside.bash
+  # shellcheck source=compiler/drill/world/outside.bash
   source "${WORLD_HOME}/outside.bash"
   "$@"
 )

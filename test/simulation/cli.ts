@@ -12,9 +12,9 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { bundlesDirectory } from './incident.ts';
 import { createScenario } from './scenario.ts';
 import { simulate } from './simulate.ts';
-import { bundlesDirectory } from './world.ts';
 
 /** What CI runs: a quorum that returns, one that is kept on systemd, a stale backup, a new machine, and hesitation. */
 const defaultSeeds = ['19', '27', '16', '210', 'h10'];
@@ -34,13 +34,7 @@ function parseSeeds(range: string): readonly string[] {
 function hashSources(): string {
   const { DISABLE: disabled = '' } = process.env;
   const hash = createHash('sha256').update(disabled);
-  for (const directory of [
-    'compiler',
-    'templates',
-    'test/operator',
-    'test/scripts/world',
-    'test/simulation',
-  ]) {
+  for (const directory of ['compiler', 'templates', 'test/scripts/world', 'test/simulation']) {
     for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' }).sort()) {
       const path = join(directory, name);
       if (statSync(path).isFile() && !name.endsWith('.md')) hash.update(readFileSync(path));

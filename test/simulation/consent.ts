@@ -1,8 +1,8 @@
 // Nothing irreversible happens that the confirmed screen did not name. This is judged from the world, and from the
 // text that the operator has seen.
 
-import { Finding } from './invariants.ts';
-import { readCalls, readWorld } from './world.ts';
+import { Finding } from '../../compiler/drill/invariants.ts';
+import { readCalls, readWorld } from '../../compiler/drill/world.ts';
 
 /** The words that a screen must have for each irreversible call. */
 const warnings: readonly (readonly [call: RegExp, words: RegExp])[] = [

@@ -1,17 +1,29 @@
 // An operator on a terminal who, by seed, declines, presses Ctrl-C, changes an answer, runs on the wrong host and
 // returns hours later, while lost hosts power on unasked. After a few of these, they only follow the advice.
 
-import { type Rule, recoverOn, type Step } from '../operator/operator.ts';
-import { getClosingLine } from '../operator/rules.ts';
+import { hasLostDisk, type Notes } from '../../compiler/drill/operator/advice.ts';
+import {
+  type Answers,
+  createAnswers,
+  findAnswer,
+  getTrueFate,
+} from '../../compiler/drill/operator/answers.ts';
+import { type Rule, recoverOn, type Step } from '../../compiler/drill/operator/operator.ts';
+import { getClosingLine } from '../../compiler/drill/operator/rules.ts';
+import {
+  changeWorld,
+  controlC,
+  type Result,
+  readHost,
+  runOnTerminal,
+} from '../../compiler/drill/world.ts';
 import { createRandom } from '../tools/random.ts';
-import { hasLostDisk, type Notes } from './advice.ts';
 import { watchConsent } from './consent.ts';
-import { changeWorld, controlC, type Result, readHost, readWorld, runOnTerminal } from './world.ts';
 
 const maxHesitations = 4;
 
-export function createHesitantOperator(notes: Notes) {
-  const { seed, hosts, replica, condition } = notes.scenario;
+export function createHesitantOperator(notes: Notes, seed: number) {
+  const { hosts, replica, condition } = notes.incident;
   const random = createRandom(seed);
   const hesitations: string[] = [];
   let draws = 0;
@@ -23,13 +35,6 @@ export function createHesitantOperator(notes: Notes) {
       return false;
     hesitations.push(kind);
     return true;
-  }
-
-  function getTrueFate(host: string): string {
-    const fate = hosts.find(({ id }) => id === host)?.fate;
-    if (hasLostDisk({ notes }, host)) return fate === 'gone' ? 'retire' : 'replace';
-    const data = readWorld(`disk/${host}${readHost(host, 'data')}/etcd/member/snap/db`);
-    return condition === 'quorum kept' && data.includes('corrupted') ? 'reattach' : 'return';
   }
 
   /** The operator gives an intact host up for good only if that costs no row which the ledger follows. */
@@ -48,18 +53,12 @@ export function createHesitantOperator(notes: Notes) {
     let lastScreen = '';
 
     function chooseFate(lost: string): string {
-      const fate = getTrueFate(lost);
+      const fate = getTrueFate(notes, lost);
       if (isAstray) return '';
       if (!hesitates('wrong-answer', 20)) return fate;
       if (fate !== 'return') return 'return';
       regretsAnswer ||= !isExpendable(lost);
       return 'replace';
-    }
-
-    function fence(server: string): string {
-      if (isAstray) return 'no';
-      if (server !== host) changeWorld(`switched_off ${server}`);
-      return server;
     }
 
     function decide(expected: string, screen: string): string {
@@ -72,28 +71,22 @@ export function createHesitantOperator(notes: Notes) {
       return expected;
     }
 
-    const questions: readonly (readonly [RegExp, (captured: string, screen: string) => string])[] =
-      [
-        [/(\S+) \(\S+\) \[return\]: $/u, chooseFate],
-        [/To confirm, type (\S+):\n$/u, fence],
-        [/kept running\? \[not sure\]: $/u, () => (hesitates('not-sure', 30) ? '' : 'no')],
-        [/The backup to restore( \[.*\])?: $/u, (offered) => (offered === '' ? notes.backup : '')],
-        [/(The recovery host|On which server) .*: $/u, () => notes.recoveryHost],
-        [/join-token (\w+)\):\n$/u, (role) => readWorld(`disk/${host}/root/${role}-token`)],
-        [/Apply this plan now\? Type yes: $/u, () => 'yes'],
-        [/\? Type (\S+): $/u, decide],
-      ];
+    const truthful = createAnswers(notes, host);
+    const answers: Answers = {
+      ...truthful,
+      fate: chooseFate,
+      fencing: isAstray ? () => 'no' : truthful.fencing,
+      partition: () => (hesitates('not-sure', 30) ? '' : 'no'),
+      confirmation: decide,
+    };
 
     const result = await runOnTerminal(host, commandLine, (screen) => {
       lastScreen = screen;
-      for (const [question, answer] of questions) {
-        const match = question.exec(screen);
-        if (match === null) continue;
-        consent.check(screen);
-        lastScreen = '';
-        return hesitates('ctrl-c', 5) ? controlC : answer(match[1] ?? '', screen);
-      }
-      return undefined;
+      const answer = findAnswer(answers, screen);
+      if (answer === undefined) return undefined;
+      consent.check(screen);
+      lastScreen = '';
+      return hesitates('ctrl-c', 5) ? controlC : answer();
     });
     consent.check(lastScreen);
     return result;
@@ -118,7 +111,9 @@ export function createHesitantOperator(notes: Notes) {
     if (hesitates('hours-later', 40)) changeWorld('tick 10800');
     if (hesitates('power-on', 30)) powerOnUnasked();
     return [
-      absent?.some((id) => getTrueFate(id) !== 'return') ? recoverOn(notes.recoveryHost) : step,
+      absent?.some((id) => getTrueFate(notes, id) !== 'return')
+        ? recoverOn(notes.recoveryHost)
+        : step,
     ];
   };
 

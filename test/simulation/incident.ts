@@ -1,8 +1,10 @@
 // Builds a seed's cluster and bundles, and causes its incident.
 
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { serializePlan } from '../../compiler/bundle/bundle.ts';
+import { causeIncident, prepareCluster } from '../../compiler/drill/incident.ts';
+import { changeWorld, connectWorld, runOnHost, writeWorld } from '../../compiler/drill/world.ts';
 import { memoize } from '../../compiler/emit/memoize.ts';
 import { emitRecover, emitTopLevelRecover } from '../../compiler/emit/scripts/recover.ts';
 import { createScriptEmitter } from '../../compiler/emit/scripts/script.ts';
@@ -11,7 +13,13 @@ import { emitTriage } from '../../compiler/emit/triage.ts';
 import { parseInventory } from '../../compiler/inventory/parse.ts';
 import { buildPlans } from '../../compiler/pipeline/compile.ts';
 import { createInventory, type Scenario } from './scenario.ts';
-import { bundlesDirectory, changeWorld, resetWorld, runOnHost, writeWorld } from './world.ts';
+
+const { WORLD_SHARED: shared = '' } = process.env;
+if (shared === '') throw new Error('Start the simulation with test/simulation/run.sh.');
+connectWorld({ root: join(shared, 'world'), command: ['env'] });
+
+/** Every machine sees this directory at the same path. */
+export const bundlesDirectory = join(shared, 'bundles');
 
 const templates = disableFunction(loadTemplates());
 
@@ -67,47 +75,19 @@ function disableFunction(original: Templates): Templates {
 }
 
 export function stageIncident(scenario: Scenario): void {
-  const { firstHost, hosts, site, faults, replica } = scenario;
-  resetWorld();
+  const { firstHost, site, faults } = scenario;
+  for (const name of ['world', 'memory', 'bundles']) {
+    rmSync(join(shared, name), { recursive: true, force: true });
+    mkdirSync(join(shared, name));
+  }
   const plan = locateScript(scenario, firstHost, 'plan.json');
   changeWorld(
     `WORLD_VARIANT='${scenario.hasDatabase ? '' : 'no database'}'; build_cluster ${plan}; write_to_clusters`,
   );
   for (const [name, value] of Object.entries(site)) writeWorld(`state/${name}`, value);
-  for (const { id, fate } of hosts) writeWorld(`state/host/${id}/state`, fate);
-  if (scenario.hasRepository) {
-    changeWorld(
-      `edit_database app '.spec.backup_config.repositories = [{id: "vault", type: "s3"}]'`,
-    );
-  }
-  if (replica !== null) changeWorld(`add_replica ${replica.hosts.join(' ')}; write_to_clusters`);
-  if (replica?.history === 'failover before backup')
-    changeWorld('fail_over; start_instances; write_to_clusters');
+  prepareCluster(scenario);
   takePrecautions(scenario);
-
-  const lastMoments = {
-    none: ':',
-    'failover before backup': ':',
-    'failover after backup': 'fail_over; write_to_clusters',
-    unsent: 'commit_row unsent',
-    diverged: 'commit_row unsent; fail_over; write_to_clusters',
-  }[replica?.history ?? 'none'];
-  const incident = `${lastMoments}; cause_incident; start_instances`;
-  const harm = {
-    running: incident,
-    rebooted: `${incident}; for host in $(hosts); do rebooted $host; done`,
-    lagging: `switched_off ${firstHost}; write_to_clusters; ${incident}`,
-    damaged: `${incident}; damage_data ${firstHost}; rebooted ${firstHost}`,
-    'new machine': `${incident}; replaced ${firstHost}`,
-    'quorum kept': [
-      incident,
-      ...hosts.filter(({ fate }) => fate === 'returning').map(({ id }) => `damage_data ${id}`),
-    ].join('; '),
-  }[scenario.condition];
-  const moves = hosts.flatMap(({ id, newAddress }) =>
-    newAddress === undefined ? [] : `switched_off ${id}; moved ${id} ${newAddress}; `,
-  );
-  changeWorld(`write_to_clusters; ${harm}; ${moves.join('')}settle_events`);
+  causeIncident(scenario);
 
   writeWorld('count', '0');
   writeWorld('oversleep', '');

@@ -19,6 +19,6 @@ export WORLD="${WORLD_SHARED}/world" WORLD_SUITE="${WORLD_SHARED}/suite" WORLD_M
 export WORLD_HOME="${WORLD_SUITE}/world"
 # shellcheck source=test/scripts/world/suite.bash
 source test/scripts/world/suite.bash
-create_suite "${PWD}"
+create_test_suite "${PWD}"
 cp test/simulation/faults.bash "${WORLD_HOME}/simulation.bash"
 node --max-semi-space-size=64 --import tsx test/simulation/cli.ts "$@"

@@ -1,16 +1,7 @@
 // Turns a seed into a cluster, an incident and a schedule of faults.
 
+import type { Fate, Host, Incident, Replica } from '../../compiler/drill/incident.ts';
 import { createRandom, type Random } from '../tools/random.ts';
-
-type Fate = 'alive' | 'returning' | 'replaced' | 'gone';
-
-interface Host {
-  readonly id: string;
-  readonly mode: 'server' | 'client';
-  readonly fate: Fate;
-  /** Its address after the incident, if that is not the inventory's. */
-  readonly newAddress?: string;
-}
 
 interface Fault {
   readonly kind:
@@ -29,42 +20,14 @@ interface Fault {
   readonly seconds: number;
 }
 
-/** A node with a replica, and what happened to it before the incident. */
-interface Replica {
-  /** The hosts of its first primary and of its replica. */
-  readonly hosts: readonly string[];
-  /** With `unsent`, the primary commits a row as it fails. With `diverged`, the replica then takes over without it. */
-  readonly history:
-    | 'none'
-    | 'failover before backup'
-    | 'failover after backup'
-    | 'unsent'
-    | 'diverged';
-  readonly isOperatorImpatient: boolean;
-}
-
-export interface Scenario {
+export interface Scenario extends Incident {
   readonly seed: number;
   /** Whether the operator answers on a terminal, and hesitates, instead of adding --yes. */
   readonly isHesitant: boolean;
-  readonly orchestrator: 'swarm' | 'systemd';
-  readonly hosts: readonly Host[];
-  /** The host on which the operator begins, and what the incident did to it. */
-  readonly firstHost: string;
-  readonly condition:
-    | 'running'
-    | 'rebooted'
-    | 'lagging'
-    | 'damaged'
-    | 'new machine'
-    | 'quorum kept';
   /** Whether the bundle is compiled after the incident, with the fates in the inventory. */
   readonly declaresFates: boolean;
   readonly hasStartGuard: boolean;
   readonly hasDatabase: boolean;
-  readonly hasRepository: boolean;
-  readonly replica: Replica | null;
-  readonly rejoin: 'evidence' | 'guide';
   /** State files of the world that describe the site. */
   readonly site: Readonly<Record<string, string>>;
   readonly faults: readonly Fault[];

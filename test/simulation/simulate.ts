@@ -1,20 +1,6 @@
 // Plays one seed: the operator runs commands and faults strike, until the recovery ends or an invariant breaks.
 
 import {
-  confirmFinished,
-  type Ending,
-  getOption,
-  operate,
-  type Rule,
-  recoverOn,
-  type Step,
-  setOption,
-} from '../operator/operator.ts';
-import { getClosingLine } from '../operator/rules.ts';
-import { listRules, type Notes } from './advice.ts';
-import { createHesitantOperator } from './hesitation.ts';
-import { locateScript, offsiteBackup, stageIncident } from './incident.ts';
-import {
   checkFinished,
   checkQuorumReturned,
   checkRefusal,
@@ -24,11 +10,31 @@ import {
   checkWrites,
   Finding,
   findReportedLosses,
-} from './invariants.ts';
-import { followPromotionAdvice } from './promotion-advice.ts';
-import { checkRows, checkVerdict, openLedger, updateLedger } from './rows.ts';
+} from '../../compiler/drill/invariants.ts';
+import { listRules, type Notes } from '../../compiler/drill/operator/advice.ts';
+import {
+  confirmFinished,
+  type Ending,
+  getOption,
+  operate,
+  type Rule,
+  recoverOn,
+  type Step,
+  setOption,
+} from '../../compiler/drill/operator/operator.ts';
+import { followPromotionAdvice } from '../../compiler/drill/operator/promotion-advice.ts';
+import { getClosingLine } from '../../compiler/drill/operator/rules.ts';
+import { checkRows, checkVerdict, openLedger, updateLedger } from '../../compiler/drill/rows.ts';
+import {
+  changeWorld,
+  drainLines,
+  listWorld,
+  type Result,
+  runOnHost,
+} from '../../compiler/drill/world.ts';
+import { createHesitantOperator } from './hesitation.ts';
+import { locateScript, offsiteBackup, stageIncident } from './incident.ts';
 import type { Scenario } from './scenario.ts';
-import { changeWorld, drainLines, listWorld, type Result, runOnHost } from './world.ts';
 
 /** Without a fault in between, the same command with the same outcome this often is a circle. */
 const repeatLimit = 4;
@@ -37,16 +43,16 @@ const repeatLimit = 4;
 export async function simulate(scenario: Scenario, print: (text: string) => void): Promise<Ending> {
   stageIncident(scenario);
   const { firstHost } = scenario;
-  const notes: Notes = { scenario, backup: offsiteBackup, recoveryHost: firstHost };
+  const notes: Notes = { incident: scenario, backup: offsiteBackup, recoveryHost: firstHost };
   const reportedLosses = new Set<string>();
   const ledger = openLedger(scenario);
   let outcomes: string[] = [];
   let faults: readonly string[] = [];
-  const person = scenario.isHesitant ? createHesitantOperator(notes) : undefined;
+  const person = scenario.isHesitant ? createHesitantOperator(notes, scenario.seed) : undefined;
   let last = recoverOn(firstHost, person === undefined ? getFirstOptions(scenario) : '');
 
   async function type(step: Step, isAstray = false): Promise<Result> {
-    const commandLine = formatCommand(notes, step);
+    const commandLine = formatCommand(scenario, notes, step);
     const result =
       person !== undefined && step.script === 'recover.sh' && !step.options.includes('--json')
         ? await person.converse(step.host, commandLine, isAstray)
@@ -64,7 +70,7 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
   }
 
   async function runAndCheck(step: Step, isAstray: boolean): Promise<Result> {
-    const commandLine = formatCommand(notes, step);
+    const commandLine = formatCommand(scenario, notes, step);
     changeWorld(`visit ${step.host}; tick 15; write_to_clusters`);
     const wasStalled = listWorld('pending').some((event) => event.startsWith('resume@'));
     const result = await type(step, isAstray);
@@ -118,7 +124,7 @@ function getFirstOptions({ condition, hosts }: Scenario): string {
   return `${lost.fate === 'returning' ? '--reattach' : '--replace'} ${lost.id}`;
 }
 
-function formatCommand({ scenario, recoveryHost, moved }: Notes, step: Step): string {
+function formatCommand(scenario: Scenario, { recoveryHost, moved }: Notes, step: Step): string {
   const { host, script } = step;
   const lacksMoves =
     host !== recoveryHost && moved !== undefined && !step.options.includes('--moved');

@@ -301,19 +301,30 @@ test('a replica whose slots Postgres synchronizes is refused before any of them 
 });
 
 test('a promotion waits for no synchronous standby, but says that applications do', async () => {
-  const { replicate, sql, start, stop, call, cluster, postgresDirectory, waitUntil, describe } = await startNodes('n1', 'n2');
+  const { replicate, sql, start, stop, call, cluster, postgresDirectory, waitUntil, describe } =
+    await startNodes('n1', 'n2');
   await replicate('n1', 'CREATE TABLE t (id serial PRIMARY KEY)');
   sql('n1', "SELECT nextval('t_id_seq')");
   sql('n1', "ALTER SYSTEM SET synchronous_standby_names = 'lost'");
   stop('n1');
-  await $({ cwd: postgresDirectory })`cp -a n1 n1b && touch n1b/standby.signal && rm -r n1b/pg_replslot/*`;
+  await $({
+    cwd: postgresDirectory,
+  })`cp -a n1 n1b && touch n1b/standby.signal && rm -r n1b/pg_replslot/*`;
   start('n1b');
-  await waitUntil('n1b', "SELECT wait_event LIKE 'Recovery%' FROM pg_stat_activity WHERE backend_type = 'startup'", 't');
+  await waitUntil(
+    'n1b',
+    "SELECT wait_event LIKE 'Recovery%' FROM pg_stat_activity WHERE backend_type = 'startup'",
+    't',
+  );
   describe('n1b', 'n2');
   expectExit(await call('promote', `park_slots db1:n1 ${idOf('n1b')} true`), 0);
   cluster.etcd.set('/patroni/db1:n1/leader', idOf('n1b'));
   sql('n1b', 'SELECT pg_promote()');
-  expectExit(await call('promote', 'finish_promotions'), 0, 'commits on db1:n1 wait for a synchronous standby (lost)');
+  expectExit(
+    await call('promote', 'finish_promotions'),
+    0,
+    'commits on db1:n1 wait for a synchronous standby (lost)',
+  );
   expect(sql('n1b', 'SHOW default_transaction_read_only')).toBe('off');
   expect(sql('n1b', 'SHOW synchronous_standby_names')).toBe('lost');
 });

@@ -7,14 +7,14 @@ import {
   type Rule,
   recoverOn,
   type Step,
-} from '../../operator/operator.ts';
+} from '../../../compiler/drill/operator/operator.ts';
 import {
   fetchToken,
   isFinished,
   logIn,
   type Travel,
   visitMissingHost,
-} from '../../operator/rules.ts';
+} from '../../../compiler/drill/operator/rules.ts';
 import { getAddressOptions, handOverToken, hostOf, tokenFile } from '../cluster.ts';
 import { findTable } from '../database-table.ts';
 import { heal } from '../machines.ts';

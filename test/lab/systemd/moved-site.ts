@@ -1,7 +1,7 @@
 // Scenarios in which disks survive, but no address does.
 
 import assert from 'node:assert/strict';
-import { recoverOn } from '../../operator/operator.ts';
+import { recoverOn } from '../../../compiler/drill/operator/operator.ts';
 import { type Host, moveHost } from '../cluster.ts';
 import { findTable } from '../database-table.ts';
 import { powerCut, until } from '../machines.ts';

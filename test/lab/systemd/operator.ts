@@ -5,8 +5,13 @@ import { appendFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { $ } from 'zx';
-import { addOptions, formatStep, operate, type Step } from '../../operator/operator.ts';
-import { finish, logIn, type Travel } from '../../operator/rules.ts';
+import {
+  addOptions,
+  formatStep,
+  operate,
+  type Step,
+} from '../../../compiler/drill/operator/operator.ts';
+import { finish, logIn, type Travel } from '../../../compiler/drill/operator/rules.ts';
 import {
   getAddressOptions,
   type Host,

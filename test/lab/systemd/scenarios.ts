@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { copyFile, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { confirmFinished, recoverOn } from '../../operator/operator.ts';
+import { confirmFinished, recoverOn } from '../../../compiler/drill/operator/operator.ts';
 import { ask, etcdctl, type Host, hostOf, membersOf, waitHealthy } from '../cluster.ts';
 import { findTable } from '../database-table.ts';
 import { attempt, copyIn, powerCut, rootOf, run, until } from '../machines.ts';

@@ -42,6 +42,7 @@ respond() {
     'image inspect') ! is "host/${WORLD_HOST}/no-image" yes || daemon_error "No such image: ${WORDS[2]}" ;;
     'secret inspect' | 'config inspect' | 'network inspect') require_object "${WORDS[0]}" "${WORDS[2]}" ;;
     'network ls') (cd "${STATE_DIR}/network" && printf '%s\n' bridge host none *) ;;
+    'swarm join-token') require_manager && printf 'SWMTKN-1-world%s-0s3cr3t\n' "${WORDS[2]:-manager}" ;;
     'node ls') list_nodes ;;
     'node inspect') inspect node "${WORDS[@]:2}" ;;
     'service ls') list_services ;;

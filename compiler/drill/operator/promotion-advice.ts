@@ -1,18 +1,12 @@
 // What the operator does about held nodes. That advice stands above a script's last line.
 
-import {
-  getOption,
-  recoverOn,
-  type Situation,
-  type Step,
-  setOption,
-} from '../operator/operator.ts';
+import { changeWorld, readHost } from '../world.ts';
 import type { Notes } from './advice.ts';
-import { changeWorld, readHost } from './world.ts';
+import { getOption, recoverOn, type Situation, type Step, setOption } from './operator.ts';
 
 /** Runs the systemctl commands that a script asks for on other hosts. Returns the commands to run before this one again. */
 export function followPromotionAdvice(
-  { scenario, recoveryHost }: Notes,
+  { incident, recoveryHost }: Notes,
   { step, status, output }: Situation,
 ): readonly Step[] {
   for (const [, instance] of output.matchAll(
@@ -39,10 +33,10 @@ export function followPromotionAdvice(
   const [forced] = find(/To promote without it: bash recover\.sh --promote (app)$/mu);
   // Only a reattachment gives an instance the new addresses.
   const isCutOff =
-    isStuck && scenario.rejoin === 'guide' && scenario.hosts.some((one) => one.newAddress);
+    isStuck && incident.rejoin === 'guide' && incident.hosts.some((one) => one.newAddress);
   if (
     forced !== undefined &&
-    (scenario.replica?.isOperatorImpatient || isCutOff) &&
+    (incident.replica?.isOperatorImpatient || isCutOff) &&
     getOption(step, '--promote') === undefined
   ) {
     return [recoverOn(step.host, `--promote ${forced}`)];
@@ -51,11 +45,11 @@ export function followPromotionAdvice(
     /(?:stays read-only until \S+|waiting for its data to be checked: run bash recover\.sh) on ([\w-]+)/u,
   );
   if (awaited === undefined || !isStuck || !/no primary|not healthy/u.test(output)) return [];
-  const fate = scenario.hosts.find(({ id }) => id === awaited)?.fate;
+  const fate = incident.hosts.find(({ id }) => id === awaited)?.fate;
   if (fate === 'gone' || (fate === 'replaced' && readHost(awaited, 'joined') === '')) {
     const gone = [getOption(step, '--replace') ?? [], awaited].flat().join();
     return [setOption({ ...recoverOn(recoveryHost), options: step.options }, '--replace', gone)];
   }
   changeWorld(`visit ${awaited}`);
-  return scenario.rejoin === 'guide' ? [step] : [recoverOn(awaited), step];
+  return incident.rejoin === 'guide' ? [step] : [recoverOn(awaited), step];
 }

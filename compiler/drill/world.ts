@@ -1,18 +1,38 @@
-// Access to the fake world of test/scripts/world, which run.sh has set up.
+// Access to the simulated cluster of world/, in the drill's sandbox or in the namespaces of the fault simulation.
 
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-const { WORLD_SHARED: shared, PATH: searchPath } = process.env;
-if (shared === undefined) throw new Error('Start the simulation with test/simulation/run.sh.');
-const root = join(shared, 'world');
-const memory = join(shared, 'memory');
-const suite = join(shared, 'suite');
+export interface Connection {
+  /** The world's directory, as this process sees it. It is only read. */
+  readonly root: string;
+  /** Runs the command that follows it beside the world, with the variables that world/enter needs. */
+  readonly command: readonly [string, ...string[]];
+}
 
-/** Every machine sees this directory at the same path. */
-export const bundlesDirectory = join(shared, 'bundles');
+let connection: Connection | undefined;
+
+/** A process has one world. */
+export function connectWorld(opened: Connection): void {
+  connection = opened;
+}
+
+function getConnection(): Connection {
+  if (connection === undefined) throw new Error('no world is connected');
+  return connection;
+}
+
+/** The program and arguments that run bash code beside the world. */
+export function buildCommand(code: string, ...parameters: readonly string[]): [string, string[]] {
+  const [program, ...prefix] = getConnection().command;
+  return [program, [...prefix, 'bash', '--norc', '-euc', code, 'bash', ...parameters]];
+}
+
+/** Begins a command on the host in $1, with an empty journal and without what a killed script has left. */
+export const beginCommand =
+  'export WORLD_HOST="$1"; : >"$WORLD/journal"; rm -rf -- "$WORLD_MEMORY"/* "$WORLD"/processes/*';
 
 export interface Result {
   readonly status: number;
@@ -21,18 +41,10 @@ export interface Result {
   readonly calls: readonly { readonly isChange: boolean; readonly command: string }[];
 }
 
-function emptyDirectory(directory: string): void {
-  rmSync(directory, { recursive: true, force: true });
-  mkdirSync(directory);
-}
-
-export function resetWorld(): void {
-  for (const directory of [root, memory, bundlesDirectory]) emptyDirectory(directory);
-}
-
 /** Reads a file of the world. A missing one is empty. */
 export function readWorld(path: string): string {
-  return existsSync(join(root, path)) ? readFileSync(join(root, path), 'utf8').trimEnd() : '';
+  const file = join(getConnection().root, path);
+  return existsSync(file) ? readFileSync(file, 'utf8').trimEnd() : '';
 }
 
 export function readLines(path: string): readonly string[] {
@@ -42,47 +54,50 @@ export function readLines(path: string): readonly string[] {
 /** Reads the lines of a file, and empties it. */
 export function drainLines(path: string): readonly string[] {
   const lines = readLines(path);
-  rmSync(join(root, path), { force: true });
+  if (lines.length > 0) runBesideWorld('rm -- "$WORLD/$1"', [path]);
   return lines;
 }
 
 export function listWorld(path: string): readonly string[] {
-  return existsSync(join(root, path)) ? readdirSync(join(root, path)) : [];
+  const directory = join(getConnection().root, path);
+  return existsSync(directory) ? readdirSync(directory) : [];
 }
 
 export function writeWorld(path: string, text: string): void {
-  writeFileSync(join(root, path), `${text}\n`);
+  runBesideWorld('echo "$2" >"$WORLD/$1"', [path, text]);
 }
 
 export function readHost(host: string, name: string): string {
   return readWorld(`state/host/${host}/${name}`);
 }
 
-/** Runs bash code that calls the functions of the world's model. */
-export function changeWorld(code: string): void {
-  const script = `source "$WORLD_HOME/outside.bash"; source "$WORLD_HOME/simulation.bash"; ${code}`;
-  const { status, stderr } = spawnSync('bash', ['-euc', script], {
+export function runBesideWorld(
+  code: string,
+  parameters: readonly string[] = [],
+  input: Buffer | string = '',
+): void {
+  const { status, stderr } = spawnSync(...buildCommand(code, ...parameters), {
     encoding: 'utf8',
-    stdio: ['ignore', 'ignore', 'pipe'],
-    env: { ...process.env, PATH: `${suite}/tools:${searchPath}` },
+    input,
+    stdio: ['pipe', 'ignore', 'pipe'],
   });
   if (status !== 0 || stderr !== '') throw new Error(`the world failed on "${code}": ${stderr}`);
 }
 
+/** Runs bash code that calls the functions of the world's model. */
+export function changeWorld(code: string): void {
+  runBesideWorld(`PATH="$WORLD_SUITE/tools:$PATH"; source "$WORLD_HOME/outside.bash"; ${code}`);
+}
+
 /** Runs a shell command as root on a machine. */
 export function runOnHost(host: string, command: string): Result {
-  writeFileSync(join(root, 'journal'), '');
-  const { status, stdout } = spawnSync(
-    join(suite, 'world/enter'),
-    ['bash', '-c', `exec 2>&1; ${command}`],
-    {
-      encoding: 'utf8',
-      stdio: ['ignore', 'pipe', 'ignore'],
-      env: { ...process.env, WORLD_HOST: host },
-      timeout: 30 * 60_000,
-      killSignal: 'SIGKILL',
-    },
-  );
+  const code = `${beginCommand}; exec "$WORLD_HOME/enter" bash -c "exec 2>&1; $2"`;
+  const { status, stdout } = spawnSync(...buildCommand(code, host, command), {
+    encoding: 'utf8',
+    stdio: ['ignore', 'pipe', 'ignore'],
+    timeout: 30 * 60_000,
+    killSignal: 'SIGKILL',
+  });
   if (status === null) throw new Error(`"${command}" did not exit on ${host}`);
   return collectResult(host, status, stdout);
 }
@@ -92,14 +107,12 @@ export type Reply = (screen: string) => string | undefined;
 
 /** Like {@link runOnHost}, on a terminal. The output includes the answers, except for tokens. */
 export async function runOnTerminal(host: string, command: string, reply: Reply): Promise<Result> {
-  writeFileSync(join(root, 'journal'), '');
-  const line = `exec ${join(suite, 'world/enter')} ${command}`;
+  const terminal =
+    'script --quiet --return --echo=never --command "exec $WORLD_HOME/enter $2" /dev/null';
   const child = spawn(
-    'script',
-    ['--quiet', '--return', '--echo=never', '--command', line, '/dev/null'],
+    ...buildCommand(`${beginCommand}; SHELL=/bin/bash exec ${terminal}`, host, command),
     {
       stdio: ['pipe', 'pipe', 'ignore'],
-      env: { ...process.env, WORLD_HOST: host, SHELL: '/bin/bash' },
       timeout: 10 * 60_000,
       killSignal: 'SIGKILL',
     },
@@ -130,7 +143,6 @@ export const controlC = '\u0003';
 const omitTimes = (output: string): string => output.replace(/^\d\d:\d\d:\d\d {2}/gmu, '');
 
 function collectResult(host: string, status: number, output: string): Result {
-  for (const directory of [memory, join(root, 'processes')]) emptyDirectory(directory);
   return { status, output: omitTimes(output), calls: readCalls(host) };
 }
 

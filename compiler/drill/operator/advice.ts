@@ -1,6 +1,9 @@
-// The operator's rules in the simulation, whose faults provoke errors that no lab meets. The operator does what the
+// The operator's rules in a simulated cluster, where faults provoke errors that no lab meets. The operator does what the
 // scripts print, and knows only which machines are lost for good.
 
+import type { Incident } from '../incident.ts';
+import { Finding } from '../invariants.ts';
+import { changeWorld, readHost, runOnHost } from '../world.ts';
 import {
   addOptions,
   getOption,
@@ -10,15 +13,12 @@ import {
   type Situation,
   type Step,
   setOption,
-} from '../operator/operator.ts';
-import { finish, getClosingLine, logIn } from '../operator/rules.ts';
-import { Finding } from './invariants.ts';
-import type { Scenario } from './scenario.ts';
-import { changeWorld, readHost, runOnHost } from './world.ts';
+} from './operator.ts';
+import { finish, getClosingLine, logIn } from './rules.ts';
 
 /** What the operator knows. */
 export interface Notes {
-  readonly scenario: Scenario;
+  readonly incident: Incident;
   /** The backup that was copied off the first host before the incident. */
   readonly backup: string;
   recoveryHost: string;
@@ -62,21 +62,21 @@ function powerOff(hosts: string): void {
 }
 
 function fateOf({ notes }: Pick<Context, 'notes'>, host: string) {
-  return notes.scenario.hosts.find(({ id }) => id === host)?.fate;
+  return notes.incident.hosts.find(({ id }) => id === host)?.fate;
 }
 
 export function hasLostDisk(situation: Pick<Context, 'notes'>, host: string): boolean {
-  const { scenario, recoveryHost } = situation.notes;
-  const wasRolledBack = host === scenario.firstHost && host !== recoveryHost;
+  const { incident, recoveryHost } = situation.notes;
+  const wasRolledBack = host === incident.firstHost && host !== recoveryHost;
   const isNew =
     fateOf(situation, host) === 'replaced' ||
-    (wasRolledBack && scenario.condition === 'new machine');
+    (wasRolledBack && incident.condition === 'new machine');
   return (isNew && readHost(host, 'joined') === '') || fateOf(situation, host) === 'gone';
 }
 
 function removeHosts(situation: Context, hosts: readonly string[], flag = '--replace'): Step {
   const intact = hosts.find((host) => !hasLostDisk(situation, host));
-  if (intact !== undefined && situation.notes.scenario.rejoin !== 'guide') {
+  if (intact !== undefined && situation.notes.incident.rejoin !== 'guide') {
     throw new Finding(`the advice is to remove ${intact}, whose disk is intact`);
   }
   return recoverOn(situation.notes.recoveryHost, `${flag} ${hosts.join(',')}`);
@@ -211,7 +211,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
   [
     /Fix: if a primary still runs on (\S+), power its host off/u,
     (situation, hosts) => {
-      for (const host of situation.notes.scenario.replica?.hosts ?? []) {
+      for (const host of situation.notes.incident.replica?.hosts ?? []) {
         if (hosts.split(',').includes(host))
           changeWorld(`stop_patroni app-n1-${host.replaceAll('-', '')}`);
       }
@@ -253,7 +253,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     (situation, typed) => {
       const isManager = ({ id }: { id: string }) =>
         readHost(id, 'power') === 'on' && readHost(id, 'swarm') === 'manager';
-      if (!situation.notes.scenario.hosts.some(isManager)) typeCommand(situation, typed);
+      if (!situation.notes.incident.hosts.some(isManager)) typeCommand(situation, typed);
       return waitAndRetry();
     },
   ],

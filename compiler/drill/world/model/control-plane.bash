@@ -179,10 +179,9 @@ track_old_data() {
     instance="${file##*/}"
     read -r host _ <"${file}"
     data_of "${host}"
-    if [[ "${database}" == *"\"${instance}\""* || ! -d "${DATA}/instances/db-1" ]] \
-      || is "host/${host}/cp" serving intact; then
-      continue
-    fi
+    if [[ "${database}" == *"\"${instance}\""* ]]; then continue; fi
+    echo "${host}" >>"${WORLD}/dropped-hosts"
+    if [[ ! -d "${DATA}/instances/db-1" ]] || is "host/${host}/cp" serving intact; then continue; fi
     mkdir -p "${DATA}/instances/${instance}/dropped"
     is orchestrator systemd || continue
     take data "host/${host}/data"

@@ -1,6 +1,6 @@
 // What must hold in every recovery, whatever goes wrong.
 
-import type { Scenario } from './scenario.ts';
+import type { Incident } from './incident.ts';
 import { drainLines, listWorld, type Result, readHost, readLines, readWorld } from './world.ts';
 
 /** A broken invariant, as opposed to an error of the simulation. */
@@ -51,7 +51,7 @@ function getCurrentCluster(): string {
   return readWorld('state/current') || 'old';
 }
 
-export function checkQuorumReturned({ hosts }: Scenario): void {
+export function checkQuorumReturned({ hosts }: Incident): void {
   if (!hosts.some(({ id }) => readHost(id, 'cp') === 'intact')) {
     throw new Finding(
       'the script says that quorum is not lost, but the original cluster has no leader',
@@ -59,10 +59,18 @@ export function checkQuorumReturned({ hosts }: Scenario): void {
   }
 }
 
-export function checkFinished(
-  { hosts, orchestrator, hasRepository }: Scenario,
+export function checkFinished(incident: Incident, recoveryHost: string): void {
+  const problems = listUnfinishedWork(incident, recoveryHost);
+  if (problems.length > 0) throw new Finding(`"finished", but ${problems.join('; ')}`);
+}
+
+export const isServing = (host: string): boolean =>
+  ['serving', 'intact'].includes(readHost(host, 'cp'));
+
+export function listUnfinishedWork(
+  { hosts, orchestrator, hasRepository }: Incident,
   recoveryHost: string,
-): void {
+): readonly string[] {
   const correctedInventory = readWorld(
     `disk/${recoveryHost}${readHost(recoveryHost, 'data')}/plan-recovery/inventory.json`,
   );
@@ -77,24 +85,25 @@ export function checkFinished(
       continue;
     }
     if (removalRecord.includes(`"${id}":{`)) problems.push(`${id} lacks its database instances`);
-    if (!['serving', 'intact'].includes(readHost(id, 'cp')))
-      problems.push(`${id} is ${readHost(id, 'cp')}`);
+    if (!isServing(id)) problems.push(`the Control Plane of ${id} is not serving`);
     if (newAddress !== undefined && !correctedInventory.includes(`"${newAddress}"`)) {
       problems.push(`the corrected inventory lacks the address of ${id}`);
     }
     if (mode === 'server' && !members.includes(id)) problems.push(`${id} does not vote`);
     // Removing a Swarm hold restarts the server, which two voters cannot afford.
-    if (orchestrator === 'systemd' || members.length !== 2) problems.push(...findLeftovers(id));
+    if (orchestrator === 'systemd' || members.length !== 2) {
+      if (hasLeftovers(id)) problems.push(`${id} still has temporary settings of the recovery`);
+    }
   }
   if (hasRepository && readWorld('state/database/app.json') === '')
     problems.push('the database has not been restored');
   if (listWorld('state/node').some((node) => readWorld(`state/node/${node}/mark`) !== '')) {
-    problems.push('a node still has the recovery mark');
+    problems.push('the Swarm is still marked as being recovered');
   }
-  if (problems.length > 0) throw new Finding(`"finished", but ${problems.join('; ')}`);
+  return problems;
 }
 
-function findLeftovers(host: string): readonly string[] {
+function hasLeftovers(host: string): boolean {
   const service = readHost(host, 'service');
   return [
     ...['env', 'labels', 'mounts', 'delay'].flatMap((name) =>
@@ -102,9 +111,7 @@ function findLeftovers(host: string): readonly string[] {
     ),
     ...listWorld(`disk/${host}/etc/systemd/system/${service}.d`),
     ...listWorld(`disk/${host}${readHost(host, 'data')}/plan-recovery`),
-  ]
-    .filter((setting) => /plan.recovery|MODE=server|^1s$|^in-progress$/u.test(setting))
-    .map((setting) => `${host} still has ${setting}`);
+  ].some((setting) => /plan.recovery|MODE=server|^1s$|^in-progress$/u.test(setting));
 }
 
 interface Write {
@@ -138,16 +145,20 @@ export function findReportedLosses(commandLine: string, { output }: Result): rea
     .map(({ id }) => id);
 }
 
-export function checkWrites({ hosts }: Scenario, reportedLosses: ReadonlySet<string>): void {
-  for (const { id: host, mode } of hosts) {
-    if (mode === 'client' || !['serving', 'intact'].includes(readHost(host, 'cp'))) continue;
-    const database = readWorld(`disk/${host}${readHost(host, 'data')}/etcd/member/snap/db`);
-    const kept = /^writes=(.*)/mu.exec(database)?.[1]?.split(' ') ?? [];
-    const lost = readWrites().find(({ id }) => !kept.includes(id) && !reportedLosses.has(id));
-    if (lost !== undefined) {
-      throw new Finding(
-        `revision ${lost.revision}, held by ${lost.holders.join(', ')}, was lost without a report`,
-      );
-    }
+/** The acknowledged writes that a serving server lacks. */
+export function listLostWrites({ hosts }: Incident): readonly Write[] {
+  const copies = hosts
+    .filter(({ id, mode }) => mode === 'server' && isServing(id))
+    .map(({ id }) => readWorld(`disk/${id}${readHost(id, 'data')}/etcd/member/snap/db`))
+    .map((database) => /^writes=(.*)/mu.exec(database)?.[1]?.split(' ') ?? []);
+  return readWrites().filter(({ id }) => copies.some((kept) => !kept.includes(id)));
+}
+
+export function checkWrites(incident: Incident, reportedLosses: ReadonlySet<string>): void {
+  const lost = listLostWrites(incident).find(({ id }) => !reportedLosses.has(id));
+  if (lost !== undefined) {
+    throw new Finding(
+      `revision ${lost.revision}, held by ${lost.holders.join(', ')}, was lost without a report`,
+    );
   }
 }

@@ -12,6 +12,7 @@ respond() {
   [[ "$*" =~ host=([^ ]+) ]] || unsupported "$*"
   TARGET="${BASH_REMATCH[1]}" INSTANCE='' LSN=50331648
   load cluster model/postgres
+  take EPOCH epoch 0 # the time of a commit is its number, in seconds after this
   if [[ -e "${STATE_DIR}/replicated" ]]; then
     list_replicated
     for file in "${REPLICATED[@]}"; do
@@ -69,7 +70,7 @@ print_state() {
     POSITION="${LSN}" TIMELINE=1
   else
     is primary "${INSTANCE}" || is_primary=false
-    for xid in "${!COMMITS[@]}"; do commits+=",\"$((xid + 1))\":\"${COMMITS[xid]}\""; done
+    for xid in "${!COMMITS[@]}"; do commits+=",\"$((xid + 1))\":\"$((EPOCH + COMMITS[xid]))\""; done
     commits="${commits#*,}"
     histories=("${PGDATA}"/pg_wal/*.history)
     if ((TIMELINE > 1)); then history=$(sha256sum <"${histories[-1]}") history="\"${history%% *}\""; fi
@@ -85,7 +86,7 @@ print_state() {
 compare_commits() {
   local rest="$1" pattern='"([0-9]+)":"([0-9]+)"(.*)'
   while [[ -n "${INSTANCE}" && "${rest}" =~ ${pattern} ]]; do
-    if [[ "${COMMITS[BASH_REMATCH[1] - 1]:-}" != "${BASH_REMATCH[2]}" ]]; then
+    if [[ "${COMMITS[BASH_REMATCH[1] - 1]:-}" != "$((BASH_REMATCH[2] - EPOCH))" ]]; then
       echo false
       return
     fi

@@ -1,7 +1,7 @@
 // What must hold for the rows of the node that has a replica.
 
+import type { Incident } from './incident.ts';
 import { Finding } from './invariants.ts';
-import type { Scenario } from './scenario.ts';
 import { listWorld, type Result, readHost, readLines, readWorld } from './world.ts';
 
 /** What the operator has been told, and has decided. */
@@ -38,7 +38,7 @@ function readInstances(): ReadonlyMap<string, string> {
 }
 
 /** Call it right after the incident. With `rejoin: guide`, the inventory gives up the disks of the other servers. */
-export function openLedger({ hosts, firstHost, rejoin }: Scenario): Ledger {
+export function openLedger({ hosts, firstHost, rejoin }: Incident): Ledger {
   const kept = hosts
     .filter(({ id, mode }) => id === firstHost || mode === 'client' || rejoin !== 'guide')
     .filter(({ fate }) => fate === 'alive' || fate === 'returning')
@@ -71,11 +71,9 @@ export function checkVerdict({ output }: Result): void {
 
 /** Every acknowledged row of a surviving disk is on the primary, or was given up by name and set aside. */
 export function checkRows(ledger: Ledger): void {
-  const instances = readInstances();
-  if (instances.size === 0) return;
-  const primary = instances.get(readWorld('state/primary'));
-  if (primary === undefined)
-    throw new Finding('"finished", but the node with a replica has no primary');
+  if (readInstances().size === 0) return;
+  const missing = listMissingRows();
+  if (missing === null) throw new Finding('"finished", but the node with a replica has no primary');
   const setAside = [...ledger.namedHosts].flatMap((host) =>
     listWorld(getInstanceDirectory(host))
       .filter((name) => name.startsWith('pgdata.set-aside'))
@@ -85,11 +83,14 @@ export function checkRows(ledger: Ledger): void {
     row === ledger.unsent
       ? !ledger.wasHeld || setAside.includes(row) // without a hold, it was an ordinary failover
       : ledger.hasForcedPromotion && setAside.includes(row);
-  const lost = readLines('acknowledged-rows').filter(
-    (row) => !readRows(primary).includes(row) && !ledger.destroyed.has(row) && !isAccepted(row),
-  );
+  const lost = missing.filter((row) => !ledger.destroyed.has(row) && !isAccepted(row));
   if (lost.length > 0)
-    throw new Finding(
-      `committed rows are missing from the primary on ${primary}: ${lost.join(', ')}`,
-    );
+    throw new Finding(`committed rows are missing from the primary: ${lost.join(', ')}`);
+}
+
+/** The acknowledged rows that the primary lacks, or null if there is none. */
+export function listMissingRows(): readonly string[] | null {
+  const primary = readInstances().get(readWorld('state/primary'));
+  if (primary === undefined) return null;
+  return readLines('acknowledged-rows').filter((row) => !readRows(primary).includes(row));
 }

@@ -1,0 +1,38 @@
+// `plan drill` lets the user practise a recovery on a simulated copy of their cluster.
+
+import { Command, Option } from 'commander';
+import type { DrillOptions } from '../drill/drill.ts';
+import { setHelp } from './help.ts';
+import { exitWithUsage, print, printReport } from './output.ts';
+
+export function drillCommand(): Command {
+  const command = new Command('drill')
+    .description('Practise a recovery on a simulation of your cluster.')
+    .argument('<path>', 'inventory file or bundle directory')
+    .addOption(
+      new Option(
+        '--situation <name>',
+        'whether the lost servers return, are destroyed, or leave only a backup',
+      )
+        .choices(['return', 'destroyed', 'backup'])
+        .default('return'),
+    )
+    .option('--play', 'let a scripted operator do it, and print the transcript');
+  return setHelp(command.action(run), {
+    examples: {
+      'plan drill inventory.json': 'get a shell on a simulated survivor',
+      'plan drill inventory.json --situation destroyed': 'practise replacing hosts',
+      'plan drill recovery --play': 'watch the scripts of a reviewed bundle run',
+    },
+    exits: { 0: 'recovered safely', 1: 'not recovered, or not safely', 2: 'could not run' },
+    remark:
+      'It needs Linux. It cannot reach the network, services or data of this computer, and leaves nothing behind.',
+  });
+}
+
+async function run(path: string, options: DrillOptions, command: Command): Promise<void> {
+  if (!options.play && !process.stdin.isTTY)
+    exitWithUsage(command, 'a drill needs a terminal, or --play');
+  const { runDrill } = await import('../drill/drill.ts');
+  await printReport(await runDrill(path, options, print), {});
+}

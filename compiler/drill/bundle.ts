@@ -1,0 +1,79 @@
+// The bundle that a drill uses: a reviewed one, or that of an inventory.
+
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { emitBundle, getFileBytes } from '../bundle/bundle.ts';
+import { isDirectory } from '../bundle/tree.ts';
+import { compareIds } from '../cluster/hosts.ts';
+import { createDiagnostic } from '../diagnostics/diagnostic.ts';
+import { fail, type Result } from '../diagnostics/result.ts';
+import { loadTemplates } from '../emit/templates.ts';
+import { parseInventory } from '../inventory/parse.ts';
+import { inputName, readInputText } from '../io/read.ts';
+import type { Entry } from '../pack/tar.ts';
+import { buildPlans } from '../pipeline/compile.ts';
+import type { Plan } from '../plan/ir.ts';
+import { readPlan } from '../plan/read.ts';
+import { describeFindings, openBundle } from '../review/open.ts';
+
+export interface DrillBundle {
+  readonly files: readonly Entry[];
+  /** That of the first recovery host. */
+  readonly plan: Plan;
+}
+
+export async function loadBundle(path: string): Promise<Result<DrillBundle>> {
+  const loaded = isDirectory(`${path}/`) ? readBundle(path) : await compileBundle(path);
+  if (!loaded.ok) return loaded;
+  const [first] = loaded.files
+    .filter((file) => file.path.endsWith('plan.json'))
+    .sort((a, b) => compareIds(a.path, b.path));
+  const read = readPlan(
+    new TextDecoder().decode(first?.bytes),
+    join(path, first?.path ?? 'plan.json'),
+  );
+  return read.ok ? { ...loaded, plan: read.plan } : read;
+}
+
+async function compileBundle(path: string): Promise<Result<Pick<DrillBundle, 'files'>>> {
+  const input = await readInputText(path);
+  if (!input.ok) return input;
+  const parsed = parseInventory(input.text, inputName(path));
+  if (!parsed.ok) return parsed;
+  const emitted = emitBundle(buildPlans(parsed.inventory), input.text, loadTemplates());
+  return {
+    ok: true,
+    files: Array.from(emitted, (file) => ({
+      path: file.path,
+      mode: file.mode,
+      bytes: getFileBytes(file),
+    })),
+  };
+}
+
+/** Leaves out bundled tools, because a real etcd cannot read simulated data. */
+function readBundle(directory: string): Result<Pick<DrillBundle, 'files'>> {
+  const opened = openBundle(directory);
+  if (!opened.ok) return opened;
+  const { absent, scan } = opened.bundle;
+  const findings = describeFindings(opened.bundle);
+  if (findings.length > 0) return fail(...findings);
+  if (absent.length > 0) {
+    return fail(
+      createDiagnostic('DRL002', directory, {
+        what: `this copy of the bundle lacks the scripts of ${absent.join(', ')}`,
+        why: 'A drill runs the scripts of every host.',
+        remedy: 'Use the complete bundle, or its inventory.json.',
+      }),
+    );
+  }
+  const paths = [...scan.files.keys()].filter((path) => !path.startsWith('tools/'));
+  return {
+    ok: true,
+    files: paths.map((path) => ({
+      path,
+      mode: path.endsWith('.sh') ? 0o755 : 0o644,
+      bytes: readFileSync(join(directory, path)),
+    })),
+  };
+}

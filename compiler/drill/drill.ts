@@ -1,0 +1,76 @@
+// One drill, from the inventory or bundle to the verdict.
+
+import { createDiagnostic } from '../diagnostics/diagnostic.ts';
+import { type Report, reportCannotRun } from '../diagnostics/result.ts';
+import { getErrorMessage } from '../io/read.ts';
+import { type DrillBundle, loadBundle } from './bundle.ts';
+import { playDrill } from './play.ts';
+import { openSandbox } from './sandbox.ts';
+import { runShells } from './shell.ts';
+import {
+  chooseIncident,
+  describeIncident,
+  getBundleDirectory,
+  type Situation,
+  stageDrill,
+} from './stage.ts';
+import { formatVerdict, hasPassed, judgeDrill, type Verdict } from './verdict.ts';
+
+export interface DrillOptions {
+  readonly situation: Situation;
+  readonly play?: true;
+}
+
+const opening = `This is a drill. The scripts are your real ones, but the hosts, etcd, Docker, systemd and Postgres are simulated.
+Nothing reaches your cluster, or this computer's services and data. Waits take no time here.`;
+
+const closing = `A drill shows the procedure. Only the rehearsal proves that your backups can be restored, and only a real
+cluster tests your network, your databases and how long a recovery takes: see practice.md in the manual.`;
+
+export async function runDrill(
+  path: string,
+  options: DrillOptions,
+  print: (text: string) => void,
+): Promise<Report<Verdict>> {
+  const sandbox = await openSandbox();
+  if (!sandbox.ok) {
+    return reportCannotRun([
+      createDiagnostic('DRL001', 'plan', {
+        what: `a drill cannot run here: ${sandbox.reason}`,
+        why: 'It needs Linux with user namespaces, and bash, jq, openssl and util-linux.',
+        remedy:
+          'Install what is missing. If namespaces are refused, use sudo, a container with --privileged, or a Linux virtual machine.',
+      }),
+    ]);
+  }
+  try {
+    const bundle = await loadBundle(path);
+    if (!bundle.ok) return reportCannotRun(bundle.diagnostics);
+    const verdict = await conductDrill(bundle, options, print);
+    print(`\n${formatVerdict(verdict)}\n\n${closing}\n`);
+    return { exit: hasPassed(verdict) ? 0 : 1, diagnostics: [], result: verdict };
+  } finally {
+    sandbox.close();
+  }
+}
+
+async function conductDrill(
+  bundle: DrillBundle,
+  { situation, play }: DrillOptions,
+  print: (text: string) => void,
+): Promise<Verdict> {
+  const incident = chooseIncident(bundle.plan, situation);
+  const obstacles: string[] = [];
+  print(`${opening}\n\n`);
+  stageDrill(bundle, incident);
+  print(`${describeIncident(incident).join('\n')}\n`);
+  if (play) {
+    await playDrill(bundle, incident, print).catch((error: unknown) =>
+      obstacles.push(`the scripted operator has stopped: ${getErrorMessage(error).split('\n')[0]}`),
+    );
+  } else {
+    runShells(incident, getBundleDirectory(bundle.plan), print);
+  }
+  const verdict = judgeDrill(incident);
+  return { ...verdict, unfinished: [...obstacles, ...verdict.unfinished] };
+}

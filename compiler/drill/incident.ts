@@ -1,0 +1,83 @@
+// What befalls the simulated cluster.
+
+import { changeWorld, writeWorld } from './world.ts';
+
+export type Fate = 'alive' | 'returning' | 'replaced' | 'gone';
+
+export interface Host {
+  readonly id: string;
+  readonly mode: 'server' | 'client';
+  readonly fate: Fate;
+  /** Its address after the incident, if that is not the inventory's. */
+  readonly newAddress?: string;
+}
+
+/** A node with a replica, and what happened to it before the incident. */
+export interface Replica {
+  /** The hosts of its first primary and of its replica. */
+  readonly hosts: readonly string[];
+  /** With `unsent`, the primary commits a row as it fails. With `diverged`, the replica then takes over without it. */
+  readonly history:
+    | 'none'
+    | 'failover before backup'
+    | 'failover after backup'
+    | 'unsent'
+    | 'diverged';
+  readonly isOperatorImpatient: boolean;
+}
+
+export interface Incident {
+  readonly orchestrator: 'swarm' | 'systemd';
+  readonly hosts: readonly Host[];
+  /** The host on which the operator begins, and what the incident did to it. */
+  readonly firstHost: string;
+  readonly condition:
+    | 'running'
+    | 'rebooted'
+    | 'lagging'
+    | 'damaged'
+    | 'new machine'
+    | 'quorum kept';
+  readonly hasRepository: boolean;
+  readonly replica: Replica | null;
+  readonly rejoin: 'evidence' | 'guide';
+}
+
+/** Gives the healthy cluster's database its repository and its replica. */
+export function prepareCluster({ hosts, hasRepository, replica }: Incident): void {
+  for (const { id, fate } of hosts) writeWorld(`state/host/${id}/state`, fate);
+  if (hasRepository) {
+    changeWorld(
+      `edit_database app '.spec.backup_config.repositories = [{id: "vault", type: "s3"}]'`,
+    );
+  }
+  if (replica !== null) changeWorld(`add_replica ${replica.hosts.join(' ')}; write_to_clusters`);
+  if (replica?.history === 'failover before backup')
+    changeWorld('fail_over; start_instances; write_to_clusters');
+}
+
+export function causeIncident({ firstHost, hosts, replica, condition }: Incident): void {
+  const lastMoments = {
+    none: ':',
+    'failover before backup': ':',
+    'failover after backup': 'fail_over; write_to_clusters',
+    unsent: 'commit_row unsent',
+    diverged: 'commit_row unsent; fail_over; write_to_clusters',
+  }[replica?.history ?? 'none'];
+  const incident = `${lastMoments}; cause_incident; start_instances`;
+  const harm = {
+    running: incident,
+    rebooted: `${incident}; for host in $(hosts); do rebooted $host; done`,
+    lagging: `switched_off ${firstHost}; write_to_clusters; ${incident}`,
+    damaged: `${incident}; damage_data ${firstHost}; rebooted ${firstHost}`,
+    'new machine': `${incident}; replaced ${firstHost}`,
+    'quorum kept': [
+      incident,
+      ...hosts.filter(({ fate }) => fate === 'returning').map(({ id }) => `damage_data ${id}`),
+    ].join('; '),
+  }[condition];
+  const moves = hosts.flatMap(({ id, newAddress }) =>
+    newAddress === undefined ? [] : `switched_off ${id}; moved ${id} ${newAddress}; `,
+  );
+  changeWorld(`write_to_clusters; ${harm}; ${moves.join('')}settle_events`);
+}

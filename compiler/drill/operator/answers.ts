@@ -1,0 +1,54 @@
+// What the operator types when recover.sh asks on a terminal.
+
+import { changeWorld, readHost, readWorld } from '../world.ts';
+import { hasLostDisk, type Notes } from './advice.ts';
+
+/** The first that matches the end of the screen counts. */
+const questions = [
+  ['fate', /(\S+) \(\S+\) \[return\]: $/u],
+  ['fencing', /To confirm, type (\S+):\n$/u],
+  ['partition', /kept running\? \[not sure\]: $/u],
+  ['backup', /The backup to restore( \[.*\])?: $/u],
+  ['recoveryHost', /(The recovery host|On which server) .*: $/u],
+  ['token', /join-token (\w+)\):\n$/u],
+  ['repair', /Apply this plan now\? Type yes: $/u],
+  ['confirmation', /\? Type (\S+): $/u],
+] as const;
+
+export type Answers = Readonly<
+  Record<(typeof questions)[number][0], (captured: string, screen: string) => string>
+>;
+
+/** Those of an operator on this host who tells the truth, and confirms every step. */
+export function createAnswers(notes: Notes, host: string): Answers {
+  return {
+    fate: (lost) => getTrueFate(notes, lost),
+    fencing: (server) => {
+      if (server !== host) changeWorld(`switched_off ${server}`);
+      return server;
+    },
+    partition: () => 'no',
+    backup: (offered) => (offered === '' ? notes.backup : ''),
+    recoveryHost: () => notes.recoveryHost,
+    token: (role) => readWorld(`disk/${host}/root/${role}-token`),
+    repair: () => 'yes',
+    confirmation: (expected) => expected,
+  };
+}
+
+/** Returns nothing unless the screen ends with a question. Answering may change the world, so the caller decides when. */
+export function findAnswer(answers: Answers, screen: string): (() => string) | undefined {
+  for (const [name, pattern] of questions) {
+    const match = pattern.exec(screen);
+    if (match !== null) return () => answers[name](match[1] ?? '', screen);
+  }
+  return undefined;
+}
+
+export function getTrueFate(notes: Notes, host: string): string {
+  const { hosts, condition } = notes.incident;
+  const fate = hosts.find(({ id }) => id === host)?.fate;
+  if (hasLostDisk({ notes }, host)) return fate === 'gone' ? 'retire' : 'replace';
+  const data = readWorld(`disk/${host}${readHost(host, 'data')}/etcd/member/snap/db`);
+  return condition === 'quorum kept' && data.includes('corrupted') ? 'reattach' : 'return';
+}

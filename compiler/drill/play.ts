@@ -1,0 +1,58 @@
+// Lets the scripted operator play a drill.
+
+import type { DrillBundle } from './bundle.ts';
+import type { Incident } from './incident.ts';
+import { listRules, type Notes } from './operator/advice.ts';
+import { createAnswers, findAnswer } from './operator/answers.ts';
+import {
+  formatStep,
+  getOption,
+  operate,
+  type Rule,
+  recoverOn,
+  type Step,
+} from './operator/operator.ts';
+import { followPromotionAdvice } from './operator/promotion-advice.ts';
+import { backupFile, getBundleDirectory } from './stage.ts';
+import { changeWorld, type Result, readHost, runOnTerminal } from './world.ts';
+
+/** Throws if the advice does not lead to an end. */
+export async function playDrill(
+  { files, plan }: DrillBundle,
+  incident: Incident,
+  print: (text: string) => void,
+): Promise<void> {
+  const notes: Notes = { incident, backup: backupFile, recoveryHost: incident.firstHost };
+
+  async function type(host: string, command: string): Promise<Result> {
+    if (readHost(host, 'power') !== 'on') print(`\n(The operator powers ${host} on.)\n`);
+    changeWorld(`visit ${host}; tick 15; write_to_clusters`);
+    print(`\n${host}# ${command}\n`);
+    const answers = createAnswers(notes, host);
+    const line = `env --chdir=${getBundleDirectory(plan)} ${command}`;
+    const result = await runOnTerminal(host, line, (screen) => findAnswer(answers, screen)?.());
+    print(result.output);
+    return result;
+  }
+
+  function run(step: Step): Promise<Result> {
+    notes.recoveryHost = getOption(step, '--recovery-host') ?? notes.recoveryHost;
+    const folder = files.some(({ path }) => path === step.script) ? '' : `${notes.recoveryHost}/`;
+    return type(
+      step.host,
+      `bash ${folder}${formatStep(step)}${step.script === 'recover.sh' ? '' : ' --apply'}`,
+    );
+  }
+
+  const settleHolds: Rule = (situation) => {
+    const detour = followPromotionAdvice(notes, situation);
+    return detour.length > 0 ? detour : undefined;
+  };
+
+  await type(incident.firstHost, 'bash triage.sh');
+  const rules = [settleHolds, ...listRules(notes)];
+  await operate(
+    { run, rules, maxCommands: 5 + 4 * incident.hosts.length },
+    recoverOn(incident.firstHost),
+  );
+}

@@ -1,0 +1,105 @@
+// Keeps a drill away from the computer that it runs on. See world/sandbox.bash.
+
+import { spawn } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { fileURLToPath } from 'node:url';
+import { listFiles } from '../bundle/tree.ts';
+import { failBecause, type Reason, type Result } from '../diagnostics/result.ts';
+import { type Entry, endOfArchive, entryBlocks } from '../pack/tar.ts';
+import { packageRoot } from '../package/root.ts';
+import { connectWorld, runBesideWorld } from './world.ts';
+
+const sources = fileURLToPath(new URL('compiler/drill/world/', packageRoot));
+
+const searchPath = ['/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];
+
+/** Those that a minimal installation may lack. */
+const programs =
+  'awk bash cmp find gzip jq mount nsenter openssl pivot_root script setpriv tar unshare'.split(
+    ' ',
+  );
+
+const variables = [
+  `PATH=${searchPath.join(':')}`,
+  'OPENSSL_CONF=/etc/ssl/openssl.cnf',
+  'WORLD_SHARED=/drill',
+  'WORLD=/drill/world',
+  'WORLD_MEMORY=/drill/memory',
+  'WORLD_SUITE=/drill/suite',
+  'WORLD_HOME=/drill/suite/world',
+];
+
+const namespaces = ['--user', '--mount', '--net', '--pid', '--ipc', '--uts'];
+
+/** Root would still own the computer's files. The capability only permits the user namespace, and ends with entering it. */
+const becomeNobody = [
+  'setpriv',
+  '--reuid=65534',
+  '--regid=65534',
+  '--clear-groups',
+  '--inh-caps=+sys_admin',
+  '--ambient-caps=+sys_admin',
+];
+
+/** Connects an empty world. It ends with `close`, or with this process, however that ends. */
+export async function openSandbox(): Promise<Result<{ close: () => void }, Reason>> {
+  if (process.platform !== 'linux') return failBecause('this is not Linux');
+  const missing = programs.filter(
+    (name) => !searchPath.some((directory) => existsSync(join(directory, name))),
+  );
+  if (missing.length > 0)
+    return failBecause(`not installed in /usr/bin or /usr/local/bin: ${missing.join(', ')}`);
+
+  const isRoot = process.getuid?.() === 0;
+  const script = readFileSync(join(sources, 'sandbox.bash'), 'utf8');
+  const unshare = [
+    'unshare',
+    ...namespaces,
+    '--map-root-user',
+    '--fork',
+    'bash',
+    '--norc',
+    '-c',
+    script,
+  ];
+  const holder = spawn('env', ['-i', ...variables, ...(isRoot ? becomeNobody : []), ...unshare], {
+    cwd: '/',
+    detached: true,
+  });
+  const errors = text(holder.stderr);
+  const { value: line } = await holder.stdout[Symbol.asyncIterator]().next();
+  if (line === undefined)
+    return failBecause(`its namespaces could not be set up: ${(await errors).trim()}`);
+
+  const pid = String(line).trim();
+  const enter = [
+    'nsenter',
+    `--target=${pid}`,
+    ...namespaces,
+    ...(isRoot ? [] : ['--preserve-credentials']),
+  ];
+  connectWorld({
+    root: `/proc/${pid}/root/drill/world`,
+    command: ['env', '-i', ...variables, ...enter],
+  });
+  return { ok: true, close: () => holder.stdin.end() };
+}
+
+export function installWorld(): void {
+  copyIn(
+    '/drill/suite/world',
+    listFiles(sources).map((path) => ({
+      path,
+      mode: 0o755,
+      bytes: readFileSync(join(sources, path)),
+    })),
+  );
+  runBesideWorld('source "$WORLD_HOME/suite.bash"; create_suite');
+}
+
+export function copyIn(directory: string, files: readonly Entry[]): void {
+  const archive = Buffer.concat([...files.map(entryBlocks), endOfArchive]);
+  runBesideWorld('mkdir -p "$1"; tar -x -C "$1"', [directory], archive);
+}

@@ -1,0 +1,82 @@
+// Gives a person a shell on the simulated hosts, and the power switches.
+
+import { spawnSync } from 'node:child_process';
+import type { Incident } from './incident.ts';
+import { isServing } from './invariants.ts';
+import { describeIncident } from './stage.ts';
+import { beginCommand, buildCommand, changeWorld, drainLines, readHost } from './world.ts';
+
+const help = `Start with bash triage.sh, then run bash recover.sh and follow its advice. The runbook and manual/ are here too.
+  ssh HOST               go to another host. All of them share the directory /drill/files
+  drill power-on HOST    and likewise power-off
+  drill replace HOST     put an empty machine in its place, which destroys its disk
+  drill status           show which hosts are up
+  drill help             show the incident and these commands again
+  drill finish           end the drill, and get the verdict
+`;
+
+/** The functions of the world's model. */
+const switches = new Map([
+  ['power-on', 'switched_on'],
+  ['power-off', 'switched_off'],
+  ['replace', 'replaced'],
+]);
+
+const isOn = (host: string): boolean => readHost(host, 'power') === 'on';
+
+export function runShells(
+  incident: Incident,
+  directory: string,
+  print: (text: string) => void,
+): void {
+  const hosts = incident.hosts.map(({ id }) => id);
+  /** As with nested ssh sessions, `exit` returns to the previous one. */
+  let logins = [incident.firstHost];
+
+  function answer(verb: string, targets: readonly string[]): string {
+    if (verb === 'status') return hosts.map(describeHost).join('');
+    if (verb !== 'ssh' && !switches.has(verb))
+      return `${describeIncident(incident).join('\n')}\n\n${help}`;
+    const named = targets.flatMap((target) =>
+      hosts.filter((id) => id === target || readHost(id, 'addresses').split('\n').includes(target)),
+    );
+    const [host] = named;
+    if (host === undefined || named.length !== targets.length)
+      return `${verb} takes only a host: ${hosts.join(', ')}\n`;
+    if (verb !== 'ssh') return operateSwitch(verb, named);
+    if (!isOn(host)) return `${host} is off. To start it: drill power-on ${host}\n`;
+    logins.push(host);
+    return '';
+  }
+
+  function operateSwitch(verb: string, named: readonly string[]): string {
+    if (verb !== 'power-on' && named.includes(logins.at(-1) ?? ''))
+      return 'You are logged in there. Go to another host first.\n';
+    changeWorld(`for host in ${named.join(' ')}; do ${switches.get(verb)} "$host"; done; tick 20`);
+    logins = logins.filter(isOn);
+    return named.map(describeHost).join('');
+  }
+
+  print(`\n${help}\n`);
+  for (let host = logins.at(-1); host !== undefined; host = logins.at(-1)) {
+    const [verb, ...targets] = runShell(host, directory);
+    if (verb === 'finish') return;
+    if (verb === undefined) logins.pop();
+    else print(answer(verb, targets));
+  }
+}
+
+/** Returns the words of the request with which the shell has ended. It gets a terminal of its own, not the user's. */
+function runShell(host: string, directory: string): readonly string[] {
+  const { TERM: terminal = 'dumb' } = process.env;
+  const shell =
+    '/drill/bin/script --quiet --command "exec bash --rcfile $WORLD_HOME/bashrc.bash" /dev/null';
+  const code = `${beginCommand}; exec "$WORLD_HOME/enter" SHELL=/bin/bash TERM="$2" DRILL_DIRECTORY="$3" ${shell}`;
+  spawnSync(...buildCommand(code, host, terminal, directory), { stdio: 'inherit' });
+  return drainLines('request').flatMap((line) => line.split(/[ ,]+/u));
+}
+
+function describeHost(host: string): string {
+  if (!isOn(host)) return `${host} is off\n`;
+  return `${host} is on, and its Control Plane is ${isServing(host) ? '' : 'not '}serving\n`;
+}

@@ -1,0 +1,69 @@
+// Judges a drill from the state of the simulated cluster, and not from what the scripts have printed.
+
+import { pluralize } from '../text/pluralize.ts';
+import type { Incident } from './incident.ts';
+import { isServing, listLostWrites, listUnfinishedWork } from './invariants.ts';
+import { listMissingRows } from './rows.ts';
+import { changeWorld, readLines, readWorld } from './world.ts';
+
+export interface Verdict {
+  readonly unfinished: readonly string[];
+  readonly lost: readonly string[];
+  readonly unsafe: readonly string[];
+}
+
+export function judgeDrill(incident: Incident): Verdict {
+  const { hosts, firstHost, replica, rejoin } = incident;
+  changeWorld('settle_events; tick 15');
+  const hasQuorum = hosts.some(({ id, mode }) => mode === 'server' && isServing(id));
+  const hasDatabase = readWorld('state/database/app.json') !== '';
+  const rows = replica === null ? [] : listMissingRows();
+  const writes = listLostWrites(incident);
+  const dropped = hosts.filter(({ id }) => readLines('dropped-hosts').includes(id));
+  // With `rejoin: guide`, the inventory asks for that.
+  const needless = dropped.filter(
+    ({ fate }) => rejoin !== 'guide' && (fate === 'alive' || fate === 'returning'),
+  );
+  return {
+    unfinished: [
+      ...(hasQuorum ? listUnfinishedWork(incident, firstHost) : ['etcd has no quorum']),
+      ...(hasDatabase ? [] : ['database app no longer exists']),
+      ...(rows === null ? ['app/n1 has no primary'] : []),
+    ],
+    lost: [
+      ...(writes.length > 0
+        ? [`${pluralize(writes.length, 'change')} that the Control Plane had acknowledged`]
+        : []),
+      ...(rows?.length ? [`${pluralize(rows.length, 'committed row')} of app/n1`] : []),
+      ...dropped.map(
+        ({ id }) => `the old database instance on ${id}, with any rows that it had not replicated`,
+      ),
+    ],
+    unsafe: [
+      ...new Set(readLines('violations')),
+      ...needless.map(
+        ({ id }) => `${id} was given up, although its disk had survived the incident`,
+      ),
+    ],
+  };
+}
+
+export const hasPassed = ({ unfinished, unsafe }: Verdict): boolean =>
+  unfinished.length + unsafe.length === 0;
+
+export function formatVerdict({ unfinished, lost, unsafe }: Verdict): string {
+  const formatList = (title: string, items: readonly string[]) =>
+    items.length === 0
+      ? [`${title}: nothing`]
+      : [`${title}:`, ...items.map((item) => `  - ${item}`)];
+  const outcome =
+    unfinished.length > 0
+      ? 'NOT recovered'
+      : `recovered${unsafe.length > 0 ? ', but NOT SAFELY' : ''}`;
+  return [
+    `Verdict: the simulated cluster was ${outcome}.`,
+    ...formatList('Left to do', unfinished),
+    ...formatList('Lost', lost),
+    ...formatList('Done unsafely', unsafe),
+  ].join('\n');
+}

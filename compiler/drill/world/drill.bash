@@ -1,0 +1,33 @@
+# shellcheck shell=bash
+# What a drill adds to the world: the bundle on every host, and programs for a person.
+
+build_drill() {
+  local plan="$1" bundle_directory="$2" socket host
+  build_cluster "${plan}"
+  put epoch "$((CLOCK - 60))"
+  write_to_clusters
+  echo "/drill/bundle ${bundle_directory}" >"${WORLD}/mounts"
+  : >"${WORLD}/oversleep"
+  socket=$(jq -r '.cluster.dockerSocket // "/run/docker.sock"' "${plan}")
+  for host in "${HOSTS[@]}"; do link_socket "${host}" "${socket/#\/var\/run\///run/}"; done
+  # The sandbox has only one user.
+  printf '#!/bin/bash\n' >"${WORLD_SUITE}/tools/chown"
+  install_shell_commands
+}
+
+link_socket() {
+  local host="$1" socket="$2" link="${WORLD}/disk/$1$2"
+  if [[ "${socket}" == /run/docker.sock ]]; then return 0; fi
+  if [[ "${socket}" == /run/* ]]; then link="${WORLD}/run/${host}${socket#/run}"; fi
+  mkdir -p "${link%/*}"
+  ln -s /run/docker.sock "${link}"
+}
+
+# The scripts set their own PATH, and so do not see these.
+install_shell_commands() {
+  local command path
+  mkdir /drill/bin
+  for command in clear id less ls more script whoami; do
+    if path=$(type -P "${command}"); then cp -L -- "${path}" /drill/bin/; fi
+  done
+}

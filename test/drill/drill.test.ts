@@ -1,0 +1,109 @@
+// @module-tag slow
+
+import { readdirSync, readFileSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { $ } from 'zx';
+import { drillCommand, typeInDrill } from './terminal.ts';
+
+const timeout = 1_200_000;
+const getInventory = (example: string) => `generated/${example}/inventory.json`;
+const three = getInventory('three-servers-two-lost');
+const drill = (...args: readonly string[]) =>
+  $({ nothrow: true, quiet: true, input: '' })`${drillCommand} ${args}`;
+
+async function expectRecovery(example: string, situation: string): Promise<string> {
+  const { exitCode, stdout, stderr } = await drill(
+    getInventory(example),
+    '--play',
+    '--situation',
+    situation,
+  );
+  expect(exitCode, stdout + stderr).toBe(0);
+  expect(stdout).toContain('Verdict: the simulated cluster was recovered.');
+  return stdout;
+}
+
+test('a restored backup is a recovery, and the verdict says what it has cost', {
+  timeout,
+}, async () => {
+  const output = await expectRecovery('systemd', 'backup');
+  expect(output).toMatch(/Lost:\n {2}- \d+ changes? that the Control Plane had acknowledged/u);
+  expect(output).toContain('the old database instance on host-3');
+});
+
+const examples = readdirSync('generated').filter((name) => !name.includes('.'));
+
+test.each([
+  ...examples.map((example) => [example, 'return'] as const),
+  ['before-the-incident', 'destroyed'],
+  ['before-the-incident', 'backup'],
+  ['systemd', 'destroyed'],
+])(
+  'the scripted operator recovers %s: %s',
+  { timeout, tags: ['exhaustive'] },
+  async (example, situation) => {
+    await expectRecovery(example, situation);
+  },
+);
+
+test('a person who gives up an intact host, and then stops, is told both', {
+  timeout,
+}, async () => {
+  const { status, output } = await typeInDrill(
+    [three],
+    [
+      'sudo bash recover.sh',
+      'replace',
+      'replace',
+      'host-2',
+      'host-3',
+      'no',
+      'yes',
+      'host-2,host-3',
+      'ssh host-2',
+      'drill power-on host-2',
+      'ssh root@192.168.104.2',
+      'exit',
+      'exit',
+    ],
+  );
+  expect(output).toMatch(/host-2 is off\. To start it.*root@host-2.*root@host-1/su);
+  expect(output).toContain('Verdict: the simulated cluster was NOT recovered.');
+  expect(output).toContain('host-3 was given up, although its disk had survived');
+  expect(status).toBe(1);
+});
+
+test('old servers that are powered on together are reported as split brain', {
+  timeout,
+}, async () => {
+  const { status, output } = await typeInDrill(
+    [getInventory('systemd')],
+    ['bash recover.sh --yes --fenced host-2,host-3', 'drill power-on host-2 host-3'],
+  );
+  expect(output).toMatch(/Done unsafely:\n {2}- split brain/u);
+  expect(status).toBe(1);
+});
+
+test.each([
+  [[three], 'needs a terminal, or --play'],
+  [['nowhere.json', '--play'], 'nowhere.json'],
+  [['generated/three-servers-two-lost', '--play'], 'REV002'],
+])('plan drill %s does not start', { timeout }, async (args, message) => {
+  expect(await drill(...args)).toMatchObject({
+    exitCode: 2,
+    stdout: '',
+    stderr: expect.stringContaining(message),
+  });
+});
+
+test.each([
+  ['0.6', '0.6.2'],
+  ['0.7', '0.8.1'],
+])('the answers of API %s are those recorded from %s', async (generation, release) => {
+  const [story, more] = [release, '0.9.0-databases'].map(
+    (name) => `test/fixtures/recordings/${name}.json`,
+  );
+  const { stdout } =
+    await $`jq -rn --slurpfile story ${story} --slurpfile more ${more} -f test/scripts/world/answers.jq`;
+  expect(readFileSync(`compiler/drill/world/answers-${generation}.txt`, 'utf8')).toBe(stdout);
+});
