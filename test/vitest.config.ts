@@ -4,7 +4,7 @@ import { defineConfig } from 'vitest/config';
 export default defineConfig({
   root: fileURLToPath(new URL('..', import.meta.url)),
   test: {
-    include: ['test/{browser,compiler,conventions,databases}/**/*.test.ts', 'test/*.test.ts'],
+    include: ['test/{browser,compiler,conventions,databases,drill}/**/*.test.ts', 'test/*.test.ts'],
     // `npm test` leaves out what is slow, and CI what is exhaustive. `npm run test:all` runs both.
     tags: [{ name: 'slow' }, { name: 'exhaustive' }],
     globalSetup: 'test/tools/temporary-directory.ts',

@@ -25,7 +25,7 @@ const opening = `This is a drill. The scripts are your real ones, but the hosts,
 Nothing reaches your cluster, or this computer's services and data. Waits take no time here.`;
 
 const closing = `A drill shows the procedure. Only the rehearsal proves that your backups can be restored, and only a real
-cluster tests your network, your databases and how long a recovery takes: see practice.md in the manual.`;
+cluster tests your network, your databases and how long a recovery takes.`;
 
 export async function runDrill(
   path: string,

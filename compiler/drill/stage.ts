@@ -6,7 +6,14 @@ import type { Plan } from '../plan/ir.ts';
 import type { DrillBundle } from './bundle.ts';
 import { causeIncident, type Fate, type Incident, prepareCluster } from './incident.ts';
 import { copyIn, installWorld } from './sandbox.ts';
-import { changeWorld, listWorld, readHost, runBesideWorld, runOnHost } from './world.ts';
+import {
+  changeWorld,
+  drainLines,
+  listWorld,
+  readHost,
+  runBesideWorld,
+  runOnHost,
+} from './world.ts';
 
 export type Situation = 'return' | 'destroyed' | 'backup';
 
@@ -77,6 +84,7 @@ export function stageDrill({ files, plan }: DrillBundle, incident: Incident): vo
   );
   changeWorld(`source "$WORLD_HOME/drill.bash"; build_drill /drill/plan.json ${directory}`);
   prepareCluster(incident);
+  drainLines('dropped-hosts'); // adding the replica has renumbered the nodes
   if (incident.condition === 'damaged') takeBackup(directory, incident.firstHost);
   causeIncident(incident);
 }

@@ -13,6 +13,8 @@ const workstationPages = [
   'README.md',
   'set-up.md',
   'review.md',
+  'practice.md',
+  'limits.md',
   'inventory.md',
   'measurements.md',
   'versions.md',

@@ -23,6 +23,7 @@ import { buildTimeline, formatTimeline } from '../../compiler/record/timeline.ts
 import { diffBundles } from '../../compiler/review/diff.ts';
 import { openDiffInput } from '../../compiler/review/diff-input.ts';
 import { formatDiff } from '../../compiler/review/format-diff.ts';
+import { formatDigests } from '../../compiler/review/format-review.ts';
 import { reviewBundle } from '../../compiler/review/review.ts';
 import { unwrap } from '../tools/unwrap.ts';
 import { edit } from './review/delivered.ts';
@@ -214,7 +215,7 @@ describe.each(releases)('of %s', (commit) => {
   });
 });
 
-describe.each(['53a20cd', '2a02352', 'ddcce66', 'cb1fd744', 'ce12268c'])(
+describe.each(['53a20cd', '2a02352', 'ddcce66', 'cb1fd744', 'ce12268c', '6f16a8ba'])(
   'reviewing a bundle of %s',
   (commit) => {
     const original = join(place, commit, 'lost');
@@ -263,7 +264,9 @@ describe.each(['53a20cd', '2a02352', 'ddcce66', 'cb1fd744', 'ce12268c'])(
       const edited = editCopy((text) => text.replace(/^main\(\) \{.*\n/mu, '$&  :\n'));
       const anyName = expect.any(String);
       const changedSince =
-        { ddcce66: 'begin_run', cb1fd744: anyName, ce12268c: anyName }[commit] ?? 'main';
+        { ddcce66: 'begin_run', cb1fd744: anyName, ce12268c: anyName, '6f16a8ba': anyName }[
+          commit
+        ] ?? 'main';
       for (const [other, name] of [
         [edited, 'main'],
         [newest, changedSince],
@@ -278,7 +281,7 @@ describe.each(['53a20cd', '2a02352', 'ddcce66', 'cb1fd744', 'ce12268c'])(
   },
 );
 
-test.each(['2a02352', 'ddcce66', 'cb1fd744', 'ce12268c'])(
+test.each(['2a02352', 'ddcce66', 'cb1fd744', 'ce12268c', '6f16a8ba'])(
   'plan record reads the logs of %s, and leaves backups out of the incident',
   (commit) => {
     const archive = join(fixtures, commit, 'hosts.tar.gz');
@@ -298,6 +301,39 @@ test.each(['2a02352', 'ddcce66', 'cb1fd744', 'ce12268c'])(
     expect(text).toContain('- Not shown: 2 runs');
   },
 );
+
+test('a reviewed bundle with client hosts stays reviewed, unless it is edited', async () => {
+  const directory = join(place, '6f16a8ba/with-clients');
+  const digests = join(fixtures, '6f16a8ba/digests-with-clients.txt');
+  const { exit, result } = await reviewBundle(directory, digests);
+  expect({ exit, fresh: result?.fresh }).toEqual({ exit: 0, fresh: [] });
+  expect(result?.digests.flatMap(({ values }) => values?.addresses ?? [])).toEqual([
+    '10.0.0.4',
+    '10.0.0.5',
+  ]);
+
+  const [moved, misdirected] = ['04-start-on-host-1.sh', 'if-needed/03-remove-host-4-on-host-1.sh'];
+  edit(directory, moved, (text) => text.replace('10.0.0.4', '10.0.0.5'));
+  edit(directory, misdirected, (text) =>
+    text.replace("remove_host_entry 'host-4'", "remove_host_entry 'host-5'"),
+  );
+  const edited = await reviewBundle(directory, digests);
+  expect(edited.result?.fresh?.flatMap(({ scripts }) => scripts)).toEqual([moved, misdirected]);
+});
+
+test('--subject replacement still selects the code that it once did', async () => {
+  const { result } = await reviewBundle(newest, null);
+  const digests = result === null ? '' : formatDigests(result, { subject: 'replacement' });
+  for (const name of [
+    'join_cluster',
+    'update_database',
+    'plan_removal',
+    'plan_addition',
+    'plan_restorations',
+  ])
+    expect(digests).toContain(`function ${name}\n`);
+  expect(digests).not.toContain('function die\n');
+});
 
 test('an unchanged inventory keeps the digests that reports and hosts carry', () => {
   const readPlan = (folder: string) => JSON.parse(readFileSync(join(folder, 'plan.json'), 'utf8'));

@@ -5,7 +5,6 @@ import { expect, test } from 'vitest';
 import { $ } from 'zx';
 import { drillCommand, typeInDrill } from './terminal.ts';
 
-const timeout = 1_200_000;
 const getInventory = (example: string) => `generated/${example}/inventory.json`;
 const three = getInventory('three-servers-two-lost');
 const drill = (...args: readonly string[]) =>
@@ -23,9 +22,7 @@ async function expectRecovery(example: string, situation: string): Promise<strin
   return stdout;
 }
 
-test('a restored backup is a recovery, and the verdict says what it has cost', {
-  timeout,
-}, async () => {
+test('a restored backup is a recovery, and the verdict says what it has cost', async () => {
   const output = await expectRecovery('systemd', 'backup');
   expect(output).toMatch(/Lost:\n {2}- \d+ changes? that the Control Plane had acknowledged/u);
   expect(output).toContain('the old database instance on host-3');
@@ -40,15 +37,13 @@ test.each([
   ['systemd', 'destroyed'],
 ])(
   'the scripted operator recovers %s: %s',
-  { timeout, tags: ['exhaustive'] },
+  { tags: ['exhaustive'] },
   async (example, situation) => {
     await expectRecovery(example, situation);
   },
 );
 
-test('a person who gives up an intact host, and then stops, is told both', {
-  timeout,
-}, async () => {
+test('a person who gives up an intact host, and then stops, is told both', async () => {
   const { status, output } = await typeInDrill(
     [three],
     [
@@ -60,6 +55,7 @@ test('a person who gives up an intact host, and then stops, is told both', {
       'no',
       'yes',
       'host-2,host-3',
+      'no',
       'ssh host-2',
       'drill power-on host-2',
       'ssh root@192.168.104.2',
@@ -73,9 +69,7 @@ test('a person who gives up an intact host, and then stops, is told both', {
   expect(status).toBe(1);
 });
 
-test('old servers that are powered on together are reported as split brain', {
-  timeout,
-}, async () => {
+test('old servers that are powered on together are reported as split brain', async () => {
   const { status, output } = await typeInDrill(
     [getInventory('systemd')],
     ['bash recover.sh --yes --fenced host-2,host-3', 'drill power-on host-2 host-3'],
@@ -88,7 +82,7 @@ test.each([
   [[three], 'needs a terminal, or --play'],
   [['nowhere.json', '--play'], 'nowhere.json'],
   [['generated/three-servers-two-lost', '--play'], 'REV002'],
-])('plan drill %s does not start', { timeout }, async (args, message) => {
+])('plan drill %s does not start', async (args, message) => {
   expect(await drill(...args)).toMatchObject({
     exitCode: 2,
     stdout: '',

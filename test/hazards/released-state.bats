@@ -37,7 +37,7 @@ released='ddcce66/three-servers-two-lost'
 
 setup_file() {
   local release
-  for release in ddcce66 cb1fd744 ce12268c; do
+  for release in ddcce66 cb1fd744 ce12268c 6f16a8ba; do
     mkdir "${GENERATED}/${release}"
     node -e 'process.stdin.pipe(zlib.createBrotliDecompress()).pipe(process.stdout)' \
       <"${BATS_TEST_DIRNAME}/../fixtures/releases/${release}/bundles.tar.br" | tar -x -C "${GENERATED}/${release}" "${three}"
@@ -96,7 +96,7 @@ setup_file() {
   refused 78 'acme-host-1-0123456789ab-1 belongs to an unfinished recovery' "${prepare}"
 }
 
-# ---- cb1fd744 and ce12268c
+# ---- cb1fd744 and later
 
 # finish_after RELEASE/SCRIPT HOST...: that release has applied the script, and recover.sh continues on these hosts.
 finish_after() {
@@ -114,13 +114,18 @@ finish_after() {
   finish_after "cb1fd744/${restore}" host-1 host-2 host-3
 }
 
+@test "6f16a8ba stopped after phase 4: the current scripts finish the same recovery" {
+  finish_after "6f16a8ba/${start}" host-2 host-3
+}
+
+# bats test_tags=exhaustive
 @test "ce12268c stopped after phase 4: the current scripts finish the same recovery" {
   finish_after "ce12268c/${start}" host-2 host-3
 }
 
-@test "recover/1: recover.sh --json says all that it said at cb1fd744 and ce12268c" {
+@test "recover/1: recover.sh --json says all that it said since cb1fd744" {
   local release bundle reports
-  for release in cb1fd744 ce12268c; do
+  for release in cb1fd744 ce12268c 6f16a8ba; do
     world_after "${release}/${restore}"
     reports=()
     for bundle in "${release}/${three}" "${three}"; do

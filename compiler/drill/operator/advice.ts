@@ -3,7 +3,7 @@
 
 import type { Incident } from '../incident.ts';
 import { Finding } from '../invariants.ts';
-import { changeWorld, readHost, runOnHost } from '../world.ts';
+import { changeWorld, readHost, readWorld, runOnHost } from '../world.ts';
 import {
   addOptions,
   getOption,
@@ -73,6 +73,9 @@ export function hasLostDisk(situation: Pick<Context, 'notes'>, host: string): bo
     (wasRolledBack && incident.condition === 'new machine');
   return (isNew && readHost(host, 'joined') === '') || fateOf(situation, host) === 'gone';
 }
+
+export const hasDamagedData = (host: string): boolean =>
+  readWorld(`disk/${host}${readHost(host, 'data')}/etcd/member/snap/db`).includes('corrupted');
 
 function removeHosts(situation: Context, hosts: readonly string[], flag = '--replace'): Step {
   const intact = hosts.find((host) => !hasLostDisk(situation, host));
@@ -166,6 +169,9 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
   [
     /quorum is not lost: .* \(here: (.*?)\)\. /u,
     (situation, typed) => {
+      const { step, notes, output } = situation;
+      if (hasDamagedData(step.host) && output.includes('If the data here is damaged, add --from'))
+        return addFlag(situation, '--from', notes.backup);
       typeCommand(situation, typed);
       return 'quorum returned';
     },

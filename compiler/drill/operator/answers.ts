@@ -1,7 +1,7 @@
 // What the operator types when recover.sh asks on a terminal.
 
-import { changeWorld, readHost, readWorld } from '../world.ts';
-import { hasLostDisk, type Notes } from './advice.ts';
+import { changeWorld, readWorld } from '../world.ts';
+import { hasDamagedData, hasLostDisk, type Notes } from './advice.ts';
 
 /** The first that matches the end of the screen counts. */
 const questions = [
@@ -49,6 +49,5 @@ export function getTrueFate(notes: Notes, host: string): string {
   const { hosts, condition } = notes.incident;
   const fate = hosts.find(({ id }) => id === host)?.fate;
   if (hasLostDisk({ notes }, host)) return fate === 'gone' ? 'retire' : 'replace';
-  const data = readWorld(`disk/${host}${readHost(host, 'data')}/etcd/member/snap/db`);
-  return condition === 'quorum kept' && data.includes('corrupted') ? 'reattach' : 'return';
+  return condition === 'quorum kept' && hasDamagedData(host) ? 'reattach' : 'return';
 }
