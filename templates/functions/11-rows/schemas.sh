@@ -9,12 +9,16 @@ compare_schemas() {
   read_schema_differences "$@"
 }
 
-read_schema_differences() {
+read_schema_differences() (
   local database="$1" database_name="$2" primaries="$3"
-  local sql node instance
+  local sql pairs node instance
   sql=$(sql_describe_schema)
-  jq -r 'to_entries[] | "\(.key) \(.value)"' <<<"${primaries}" | while read -r node instance; do
-    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
-      | jq -ce --arg node "${node}" 'values | {$node} + .' || exit
-  done | jq_compare_schemas -sr
-}
+  pairs=$(jq -r 'to_entries[] | "\(.key) \(.value)"' <<<"${primaries}")
+  while read -r node instance; do
+    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" >"${SCRATCH}/schema.${instance}" &
+  done <<<"${pairs}"
+  wait
+  while read -r node instance; do
+    jq -ce --arg node "${node}" 'values | {$node} + .' "${SCRATCH}/schema.${instance}" || exit
+  done <<<"${pairs}" | jq_compare_schemas -sr
+)

@@ -21,6 +21,7 @@ add_schema_differences() {
   fi
   name=$(get_sampled_name "${database}")
   primaries=$(jq -c .replicating <<<"${row}")
+  info "Database ${database} replicates. Comparing the schemas of its nodes"
   if ! differences=$(compare_schemas "${database}" "${name}" "${primaries}") \
     || ! accepted=$(read_etcd get --print-value-only "plan-recovery/schemas/${database}"); then
     jq -c '.unknowns += ["the schemas of its nodes could not be read: plan-recovery/log says why"]' <<<"${row}"
