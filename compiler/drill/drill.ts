@@ -25,7 +25,7 @@ const opening = `This is a drill. The scripts are your real ones, but the hosts,
 Nothing reaches your cluster, or this computer's services and data. Waits take no time here.`;
 
 const closing = `A drill shows the procedure. Only the rehearsal proves that your backups can be restored, and only a real
-cluster tests your network, your databases and how long a recovery takes.`;
+cluster tests your network, your databases and how long a recovery takes. After a real one, follow manual/afterwards.md.`;
 
 export async function runDrill(
   path: string,
@@ -61,7 +61,7 @@ async function conductDrill(
 ): Promise<Verdict> {
   const incident = chooseIncident(bundle.plan, situation);
   const obstacles: string[] = [];
-  print(`${opening}\n\n`);
+  print(`${opening}\nBuilding the cluster...\n\n`);
   stageDrill(bundle, incident);
   print(`${describeIncident(incident).join('\n')}\n`);
   if (play) {
@@ -69,6 +69,8 @@ async function conductDrill(
       obstacles.push(`the scripted operator has stopped: ${getErrorMessage(error).split('\n')[0]}`),
     );
   } else {
+    const folder = bundle.plan.quorum.verdict === 'lost' ? '' : `${incident.firstHost}/`;
+    print(`You are in the bundle. To read its runbook: more ${folder}RUNBOOK.md\n`);
     runShells(incident, getBundleDirectory(bundle.plan), print);
   }
   const verdict = judgeDrill(incident);

@@ -6,7 +6,8 @@ import { isServing } from './invariants.ts';
 import { describeIncident } from './stage.ts';
 import { beginCommand, buildCommand, changeWorld, drainLines, readHost } from './world.ts';
 
-const help = `Start with bash triage.sh, then run bash recover.sh and follow its advice. The runbook and manual/ are here too.
+const help = `Start with bash triage.sh, then run bash recover.sh and follow its advice.
+Of Docker, systemd and Postgres, only what the scripts use is simulated. Type each of these on a line of its own:
   ssh HOST               go to another host. All of them share the directory /drill/files
   drill power-on HOST    and likewise power-off
   drill replace HOST     put an empty machine in its place, which destroys its disk

@@ -123,6 +123,6 @@ export function describeIncident({
     ...hosts.map(
       ({ id, fate }) => `  ${id} ${id === firstHost ? describeFirst(fate) : words[fate]}`,
     ),
-    `The cluster runs one sample database, app.${replica === null ? '' : ` Its node n1 had its primary on ${replica.hosts[0]}, and has a replica on ${firstHost}.`}`,
+    `The cluster runs one sample database, app, with an instance on each host.${replica === null ? '' : `\nIts node n1 had its primary on ${replica.hosts[0]}, and has a replica on ${firstHost}.`}`,
   ];
 }

@@ -223,6 +223,8 @@ announce_other_servers() {
   for host in "${OTHER_SERVERS[@]}"; do
     if is_listed "${host}" "${survivors}"; then
       announce_consequence "${host}" 'is up. Its API stays down until it rejoins, which is a later step'
+    elif is_listed "${host}" "${DESTROYED_HOSTS},${OPTIONS[--also]:-}"; then
+      announce_consequence "${host}" 'must stay off. Any change that only its etcd has is lost. Removing it is a later decision'
     else
       announce_consequence "${host}" 'must stay off for now. Any change that only its etcd has is lost'
     fi
@@ -4257,12 +4259,15 @@ forecast_nodes() {
 # Prints the instances, Patroni's keys and this host's last heartbeat. Nobody can log in to an etcd without quorum, so
 # this starts a temporary one on a copy in memory. It fails rather than delay the recovery for a large database.
 read_state_to_restore() (
-  local file="${RESTORED_FILE}" copy="${SCRATCH}/preview" size free
+  local file="${RESTORED_FILE}" copy="${SCRATCH}/preview" copies=1 size free
   size=$(stat -L -c %s -- "${file}") || return
-  if [[ "${file}" == "${BACKUP_FILE}" ]]; then size=$(jq ".size // ${size}" "${SCRATCH}/backup/manifest.json"); fi
+  if [[ "${file}" == "${BACKUP_FILE}" ]]; then
+    size=$(jq ".size // ${size}" "${SCRATCH}/backup/manifest.json")
+    copies=2 # it has to be extracted first
+  fi
   free=$(df -k --output=avail "${SCRATCH}" | tail -n 1)
-  # Besides two copies, etcd reserves 128 MB for its write-ahead log.
-  if ((size > 256 * 1024 * 1024 || free < 2 * size / 1024 + 160 * 1024)); then return 1; fi
+  # Besides the data, etcd reserves 128 MB for its write-ahead log.
+  if ((size > 256 * 1024 * 1024 || free < copies * size / 1024 + 160 * 1024)); then return 1; fi
   if [[ "${file}" == "${BACKUP_FILE}" ]]; then
     file="${copy}.db"
     extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${file}" || return

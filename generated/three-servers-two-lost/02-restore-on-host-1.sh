@@ -108,7 +108,7 @@ apply() {
   # Rarely: phase 1 has not restored it yet
   if [[ ! -e "${RUN_DIR}/new" ]] && ! is_data_set_aside; then
     # Bump the revision, so that no watcher sees it go backwards.
-    step "2.3, 2.4 Restore revision $(<"${RUN_DIR}/revision") as a new cluster, and set its owner" \
+    step '2.3, 2.4 Restore the snapshot as a new cluster, and set its owner' \
       stage_restored_data --bump-revision 1000000000 --mark-compacted
   fi
   step "2.2 Swap in the restored data, keeping the old data in ${DATA_DIR}/${RUN_DIR}/before" swap_data

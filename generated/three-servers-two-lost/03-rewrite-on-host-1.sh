@@ -2047,7 +2047,7 @@ quarantine_instance() {
   id=$(jq -r .id <<<"${instance}")
   record=$(jq -c --argjson instance "${instance}" '.created_at = $instance.created_at' <<<"${record}")
   roles=$(get_etcd_roles "instance-${id}")
-  if ! is_listed "instance-${id}" "${roles}"; then return 0; fi # an earlier record says less, and so is safer
+  if ! is_listed "instance-${id}" "${roles}"; then return 0; fi # already quarantined: keep the earlier, stricter WAL limit
   # Change: etcdctl put plan-recovery/quarantine/<instance> ...
   run etcdctl_timed put "plan-recovery/quarantine/${id}" "${record}"
   # Change: etcdctl user revoke-role instance-<instance> ... (one on a lost host: it cannot start until its WAL is checked)

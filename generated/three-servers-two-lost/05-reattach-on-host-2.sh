@@ -2727,9 +2727,9 @@ announce_unfinished_promotions() {
   keys=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
   for key in ${keys}; do
     scope="${key##*/}"
-    announce_consequence "${scope/://}" 'has a new primary, to which the other nodes subscribe as they return'
+    announce_consequence "${scope/://}" 'has a new primary. Any other node that is back starts to replicate from it'
   done
-  if [[ -n "${keys}" ]]; then add_irreversible 'changing where those subscriptions resume'; fi
+  if [[ -n "${keys}" ]]; then add_irreversible 'setting the point from which that replication resumes'; fi
 }
 
 announce_promotion_work() {

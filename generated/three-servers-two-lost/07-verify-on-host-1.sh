@@ -8,7 +8,7 @@
 # it makes each primary send a Spock sync event and close a WAL segment, even in a dry run. It compares the nodes' schemas,
 # and reads no application table. If a promotion is unfinished, it starts if-needed/promote-on-host-1.sh.
 # If a node may have missed something, it starts if-needed/repair-on-host-1.sh.
-# Cannot be undone: only after a promotion, setting the position from which replication resumes.
+# Cannot be undone: finishing a pending promotion changes where its subscriptions resume.
 #
 # Options:
 #   --apply   make the changes
@@ -67,7 +67,7 @@ if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with s
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
 
-readonly PART='Restoring quorum'
+readonly PART='Verification'
 readonly HOST='host-1'
 declare ADDRESS='192.168.104.1'
 readonly MACHINE_ID=''
@@ -129,7 +129,7 @@ readonly -A OPTION_SYNTAX=(
   ['--compare']='DB,DB'
   ['--skip-verification']='DB,DB'
 )
-declare IRREVERSIBLE='only after a promotion, setting the position from which replication resumes.'
+declare IRREVERSIBLE='finishing a pending promotion changes where its subscriptions resume.'
 
 # ---- main: the preflight checks, then the steps.
 
@@ -178,7 +178,7 @@ apply() {
   fi
   step '8.4 Check the fault tolerance' report_cluster
   step "8.3 If a promotion is unfinished, start ${PROMOTE_SCRIPT} to finish it" resume_promotions
-  step '8.3 Verify every database' verify_databases
+  step "8.3 Verify every database. If a node may have missed commits, start ${REPAIR_SCRIPT}" verify_databases
   if [[ -e plan-recovery/new-swarm ]]; then
     step '8.3 Mark the new Swarm as complete' run rm -- plan-recovery/new-swarm
   fi
@@ -529,6 +529,12 @@ warn() {
     info "WARNING: ${text}"
     add_to_summary "WARNING: ${text}"
   fi
+}
+
+# A warning about work for later, which recover.sh keeps for the end.
+remind() {
+  local text="$1"
+  if is_guided; then add_to_summary "Reminder: ${text}"; else warn "${text}"; fi
 }
 
 # Succeeds under recover.sh, which ends the whole run with one summary. It collects that on descriptor 8.
@@ -1981,16 +1987,15 @@ write_corrected_stack() {
 }
 
 report_stack_file() {
-  local file text name node host removed=''
+  local file name node host removed=''
   file=$(get_stack_file)
   if [[ -n "${CORRECTED_STACK}" ]]; then
-    text="${file} has replaced nodes or former addresses, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
-    if is_guided; then add_to_summary "Reminder: ${text}"; else warn "${text}"; fi
+    remind "${file} has replaced nodes or former addresses, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
     file+='.corrected'
   fi
   while read -r name node; do
     if has_marker pins && ! grep -qsF -- "${node}" "${RUN_DIR}/pins" "${file}"; then
-      warn "before the next docker stack deploy, pin service ${name} to node.id==${node} in your stack file, or it will stop"
+      remind "before the next docker stack deploy, pin service ${name} to node.id==${node} in your stack file, or it will stop"
     fi
   done <<<"${PINS}"
   for host in "${HOSTS[@]}"; do
@@ -2239,8 +2244,12 @@ get_client_container() {
   local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
     --filter "label=pgedge.database.id=${database}") || return
-  # When: the database has no instance on this host
-  if [[ -n "${containers}" ]]; then echo "${containers%%$'\n'*}"; else open_client_service "${database}" "${instance}"; fi
+  if [[ -n "${containers}" ]]; then
+    echo "${containers%%$'\n'*}"
+  else
+    # When: the database has no instance on this host
+    open_client_service "${database}" "${instance}"
+  fi
 }
 
 # Prints the container of an idle service, which lasts until this script exits. After one failure, it prints nothing.
@@ -2280,7 +2289,8 @@ start_client_container() {
   container=$(find_service_container "${service}") || return
   if [[ -z "${container}" ]]; then
     create_client_service "${database}" "${service}" || return
-    poll_until 30 "a connection to database ${database}" '.+' find_service_container "${service}" || return
+    poll_until "${DEADLINE_SWARM}" "a connection to database ${database}" '.+' \
+      find_service_container "${service}" || return
     container="${LAST_STATE}"
   fi
   access=$(get_instance_access "${database}" "${instance}") || return
@@ -2992,15 +3002,19 @@ compare_schemas() {
   read_schema_differences "$@"
 }
 
-read_schema_differences() {
+read_schema_differences() (
   local database="$1" database_name="$2" primaries="$3"
-  local sql node instance
+  local sql pairs node instance
   sql=$(sql_describe_schema)
-  jq -r 'to_entries[] | "\(.key) \(.value)"' <<<"${primaries}" | while read -r node instance; do
-    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
-      | jq -ce --arg node "${node}" 'values | {$node} + .' || exit
-  done | jq_compare_schemas -sr
-}
+  pairs=$(jq -r 'to_entries[] | "\(.key) \(.value)"' <<<"${primaries}")
+  while read -r node instance; do
+    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" >"${SCRATCH}/schema.${instance}" &
+  done <<<"${pairs}"
+  wait
+  while read -r node instance; do
+    jq -ce --arg node "${node}" 'values | {$node} + .' "${SCRATCH}/schema.${instance}" || exit
+  done <<<"${pairs}" | jq_compare_schemas -sr
+)
 
 # == verdicts.sh
 # The repair script leaves its verdict on a database in etcd, so that verification need not read any row.
@@ -3221,9 +3235,9 @@ announce_unfinished_promotions() {
   keys=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
   for key in ${keys}; do
     scope="${key##*/}"
-    announce_consequence "${scope/://}" 'has a new primary, to which the other nodes subscribe as they return'
+    announce_consequence "${scope/://}" 'has a new primary. Any other node that is back starts to replicate from it'
   done
-  if [[ -n "${keys}" ]]; then add_irreversible 'changing where those subscriptions resume'; fi
+  if [[ -n "${keys}" ]]; then add_irreversible 'setting the point from which that replication resumes'; fi
 }
 
 # == promote-script.sh
@@ -3323,7 +3337,7 @@ jq_list_missing_redundancy() {
 # ==== 16. Verification ================================================================================================
 # Asks every instance for evidence that its database is whole, and prints the final table.
 #
-# Sets: DATABASE_ROWS, JUDGED_ROW
+# Sets: DATABASE_REPORT, DATABASE_ROWS
 # State in $RUN_DIR: failed-before, from-backup, started
 # State in plan-recovery/, on disk or in etcd: holds, log, promotions, repairs, schemas
 
@@ -3351,6 +3365,7 @@ add_schema_differences() {
   fi
   name=$(get_sampled_name "${database}")
   primaries=$(jq -c .replicating <<<"${row}")
+  info "Database ${database} replicates. Comparing the schemas of its nodes"
   if ! differences=$(compare_schemas "${database}" "${name}" "${primaries}") \
     || ! accepted=$(read_etcd get --print-value-only "plan-recovery/schemas/${database}"); then
     jq -c '.unknowns += ["the schemas of its nodes could not be read: plan-recovery/log says why"]' <<<"${row}"
@@ -3378,22 +3393,23 @@ judge_rows() {
   local row judged=''
   if [[ -z "${DATABASE_ROWS}" ]]; then return 0; fi
   while read -r row; do
-    JUDGED_ROW="${row}"
-    if is_comparable "${row}"; then judge_database_rows "${mode}" </dev/null; fi
-    judged+="${judged:+$'\n'}${JUDGED_ROW}"
+    DATABASE_REPORT="${row}"
+    if is_comparable "${row}"; then check_or_repair_rows "${mode}" </dev/null; fi
+    judged+="${judged:+$'\n'}${DATABASE_REPORT}"
   done <<<"${DATABASE_ROWS}"
   DATABASE_ROWS="${judged}"
 }
 
-judge_database_rows() {
+# Adds the verdict on its application rows to DATABASE_REPORT, which is one line of the final table.
+check_or_repair_rows() {
   local mode="$1"
   local database name primaries observation reasons verdict status='null'
   local -a arguments=()
-  database=$(jq -r .id <<<"${JUDGED_ROW}")
+  database=$(jq -r .id <<<"${DATABASE_REPORT}")
   name=$(get_sampled_name "${database}")
-  primaries=$(jq -c .replicating <<<"${JUDGED_ROW}")
+  primaries=$(jq -c .replicating <<<"${DATABASE_REPORT}")
   if ! observation=$(observe_rows "${database}" "${name}" "${primaries}"); then
-    JUDGED_ROW=$(jq -c '.unknowns += ["could not tell whether its nodes have missed anything"]' <<<"${JUDGED_ROW}")
+    DATABASE_REPORT=$(jq -c '.unknowns += ["could not tell whether its nodes have missed anything"]' <<<"${DATABASE_REPORT}")
     return
   fi
   reasons=$(jq_list_reasons -r <<<"${observation}")
@@ -3406,8 +3422,8 @@ judge_database_rows() {
     if ((status == 64)); then exit "${status}"; fi
   fi
   verdict=$(get_verdict "${database}") || die_etcd_unreadable
-  JUDGED_ROW=$(jq_add_verdict -nc --arg reasons "${reasons}" --arg mode "${mode}" --argjson status "${status}" \
-    --argjson may_compare "$(may_read_rows && echo true || echo false)" <<<"${JUDGED_ROW} ${verdict}")
+  DATABASE_REPORT=$(jq_add_verdict -nc --arg reasons "${reasons}" --arg mode "${mode}" --argjson status "${status}" \
+    --argjson may_compare "$(may_read_rows && echo true || echo false)" <<<"${DATABASE_REPORT} ${verdict}")
 }
 
 # == leases.sh
@@ -3576,8 +3592,8 @@ list_repairs() {
     END { if (NR) print "when you have dealt with that (see Repairing a node in databases.md), delete " file }'
 }
 
-# This is no part of get_database_row, whose verdict decides whether a node is opened. recover.sh finds its work in the
-# removal record, so it needs to be told of a rule that somebody has put back into the spec.
+# Reports closed nodes. This is separate from get_database_row, which a node must pass while it is still closed.
+# If somebody has closed a node again by sending an old spec, recover.sh has no record of that and needs --database.
 add_closed_nodes() {
   local database="$1" row="$2"
   local file="${SCRATCH}/sampled-${database}.json" record closed command='bash recover.sh'
@@ -3989,7 +4005,8 @@ jq_assess_database() {
       problems: ($findings | texts("problem")),
       unknowns: ($findings | texts("unknown")),
       excuses: ($findings | texts("excused")),
-      chores: [$primaries | select(length == $nodes) | list_unused_slots],
+      chores: [($primaries | select(length == $nodes) | list_unused_slots), ($primaries[] | select(.state.awaited_standbys)
+        | "commits on \(.node_name) wait for a synchronous standby (\(.state.awaited_standbys)): see no-primary.md")],
       is_final: any($findings[]; .is_final),
       new_repairs: [$findings[].repair | values]
     }' "$@"

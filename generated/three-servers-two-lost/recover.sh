@@ -264,7 +264,7 @@ interview() {
     for host in ${lost}; do
       if can_reattach "${host}"; then reattachable+=" ${host}"; fi
     done
-    ask_about_hosts "${lost}" "${reattachable}"
+    ask_about_hosts "${lost}" "${reattachable}" "${ABSENT_VOTERS}"
   elif [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
     lost=$(list_silent_hosts)
     ask_about_hosts "${lost}" ''
@@ -958,15 +958,17 @@ hand_over() {
   elif [[ "${host}" == "${RECOVERY_HOST}" ]]; then
     if is_attended; then destroyed=''; fi
   elif is_attended; then
-    info "If ${host} will not return after all, run bash recover.sh on ${RECOVERY_HOST}, and answer replace or retire"
+    info "Power ${host} on now, if it is off. If ${host} will not return after all, run bash recover.sh on ${RECOVERY_HOST}, and answer replace or retire"
   else
     info "Only if the disk of ${host} is lost for good, run on ${RECOVERY_HOST}: bash recover.sh --replace ${destroyed}${destroyed:+,}${host}"
   fi
   if [[ "${host}" == "${RECOVERY_HOST}" ]]; then
     command+="${destroyed:+ --replace ${destroyed}}"
-  else
-    command+="${destroyed:+ --also ${destroyed}}"
+  elif [[ -n "${destroyed}" ]]; then
+    info "--also tells ${host} not to wait for ${destroyed//,/, }. It removes nothing"
+    command+=" --also ${destroyed}"
   fi
+  if [[ "${role}" == 're-add' ]]; then info 'The next script gives all replaced hosts their database instances back'; fi
   command+=$(get_moved_option "${host}")
   if [[ "${host}" != "${RECOVERY_HOST}" ]] && is_ip_address "${ADDRESSES_OF["${host}"]%% *}"; then
     info "If ${host} has a new address, add: --host ${host} --address ADDRESS"
@@ -1041,8 +1043,7 @@ print_summary() {
   info "Cluster: the API is up${cluster:+; ${cluster}}"
   info "Databases: ${databases}"
   report_closed_nodes
-  reminder=$(sed -n 's/^Reminder: //p' /dev/fd/8 | tail -n 1)
-  if [[ -n "${reminder}" ]]; then info "Reminder: ${reminder}"; fi
+  sed -n '/^Reminder: /p' /dev/fd/8 | sort -u | while IFS= read -r reminder; do info "${reminder}"; done
 }
 
 # The Control Plane goes on with an update after the script that has sent it has stopped.
@@ -1113,6 +1114,7 @@ finish_with_verdict() {
 finish_interrupted() {
   local status="$1"
   trap - INT TERM # a second one cuts the summary short
+  set +e          # within a trap, a bare `return` has the status of the interrupted command
   finish "${status}" stopped 'Interrupted. To continue, run the same command again.'
 }
 
@@ -2481,13 +2483,14 @@ list_silent_hosts() {
   done
 }
 
-# Asks about each silent host whose fate the inventory does not state.
+# Asks about each silent host whose fate the inventory does not state. The inventory speaks of a quorum loss, so it
+# says nothing about a server that still votes.
 ask_about_hosts() {
-  local silent="$1" reattachable="$2"
+  local silent="$1" reattachable="$2" voters="${3:-}"
   local host fate
   local -a open=() fates
   for host in ${silent}; do
-    if ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
+    if is_listed "${host}" "${voters}" || ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
   done
   if ((${#open[@]} == 0)); then return 0; fi
   info "Not answering: ${open[*]}. Say what will happen to each. Nothing changes before you have seen the consequences."

@@ -41,7 +41,7 @@ collect_health() {
   local url="$1"
   require_open_port "${url}"
   etcd_http_request "${LIMIT}" -S --include "${url}/health?exclude=NOSPACE&exclude=CORRUPT"
-  printf '\nreceived %(%s)T\n' -1
+  date '+%nreceived %s'
   # The header of this response has the raft term. It needs neither a leader nor a login.
   etcd_http_request "${LIMIT}" --data-binary '{"linearizable": false}' "${url}/v3/cluster/member/list"
 }

@@ -164,6 +164,13 @@ world_with_replica() {
   allowed "${prepare}" --from /root/backup.tar
 }
 
+@test "an interruption before quorum is back says how to continue" {
+  build_world "${three}"
+  fault 'etcdutl snapshot restore *' run 'kill -TERM -1' 1
+  recover host-1 --yes "${fenced[@]}"
+  assert_line --index -1 --partial 'Interrupted. To continue, run the same command again.'
+}
+
 @test "a recovery that is continued keeps the surviving primary" {
   world_with_replica "${three}" host-1 host-2
   killed_at 'docker service scale*' "${prepare}" "${fenced[@]}"

@@ -15,12 +15,23 @@ ssh() { drill ssh "${@#*@}"; }
 
 sudo() { if [[ "${1:--}" != -* ]]; then "$@"; fi; }
 
+# The imitations answer only the forms that the scripts use, and would mislead with these.
+systemctl() { if [[ "${1:-status}" == status ]]; then command_not_found_handle 'systemctl status'; else command systemctl "$@"; fi; }
+
+docker() {
+  if [[ "$*" =~ ^(ps|info|(node|service)\ ls)$ ]]; then
+    command_not_found_handle "docker $*"
+  else
+    command docker "$@"
+  fi
+}
+
 # Each command takes 15 s, in which applications write.
 pass_time() {
   PATH="${WORLD_SUITE}/tools" bash -c 'trap "" INT; source "${WORLD_HOME}/outside.bash"; tick 15; write_to_clusters'
 }
 
 command_not_found_handle() {
-  echo "$1 is not part of the drill. To see what is, type: drill help" >&2
+  echo "$1 is not part of the drill. Try: drill status, or drill help" >&2
   return 127
 }

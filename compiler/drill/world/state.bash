@@ -38,7 +38,7 @@ is() {
 
 # Fails the test: a script has asked something that the fakes do not implement.
 unsupported() {
-  printf 'not faked: %s %s\n' "${COMMAND:-}" "$1" | tee -a "${WORLD}/unsupported" >&2
+  printf 'not simulated: %s %s\n' "${COMMAND:-}" "$1" | tee -a "${WORLD}/unsupported" >&2
   exit 97
 }
 

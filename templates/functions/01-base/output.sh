@@ -34,6 +34,12 @@ warn() {
   fi
 }
 
+# A warning about work for later, which recover.sh keeps for the end.
+remind() {
+  local text="$1"
+  if is_guided; then add_to_summary "Reminder: ${text}"; else warn "${text}"; fi
+}
+
 # Succeeds under recover.sh, which ends the whole run with one summary. It collects that on descriptor 8.
 is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 

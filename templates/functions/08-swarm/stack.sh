@@ -155,16 +155,15 @@ write_corrected_stack() {
 }
 
 report_stack_file() {
-  local file text name node host removed=''
+  local file name node host removed=''
   file=$(get_stack_file)
   if [[ -n "${CORRECTED_STACK}" ]]; then
-    text="${file} has replaced nodes or former addresses, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
-    if is_guided; then add_to_summary "Reminder: ${text}"; else warn "${text}"; fi
+    remind "${file} has replaced nodes or former addresses, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
     file+='.corrected'
   fi
   while read -r name node; do
     if has_marker pins && ! grep -qsF -- "${node}" "${RUN_DIR}/pins" "${file}"; then
-      warn "before the next docker stack deploy, pin service ${name} to node.id==${node} in your stack file, or it will stop"
+      remind "before the next docker stack deploy, pin service ${name} to node.id==${node} in your stack file, or it will stop"
     fi
   done <<<"${PINS}"
   for host in "${HOSTS[@]}"; do

@@ -45,7 +45,7 @@ def describe_sending($kind; $request; $preparations):
 def describe_preparations($copies):
   [($copies | select(. != []) | "Edits Spock's catalogs: extends each node's own address, and leaves out the "
       + "generated columns of \(map(.source) | unique | names) during the copy"),
-    if has_moved_instances or .state == "modifying" then
+    if needs_forced_update then
       "Uses force_update, which changes Patroni's etcd passwords. If it stalls, the primaries step down"
     else "Marks Patroni's configuration as outdated in etcd, bypassing the API, or else uses force_update" end];
 
@@ -68,7 +68,7 @@ def addition:
   | ([$goal, $request | .spec | [(.nodes | map(.host_ids)), .services // []]]
     | if .[0] == .[1] then $hosts else [] end) as $complete
   | (.record | .hosts[$absent[]].is_being_added = true | note_new_nodes($request)) as $record_before
-  | {action: "add", kind: "addition", $request, $hosts, $record_before,
+  | {action: "add", kind: "addition", is_forced: needs_forced_update, $request, $hosts, $record_before,
     text: (if $parts == [] then "Update the etcd members in the Patroni configuration of database \($id)"
       else "Add \($hosts | names) to database \($id): \($parts | join("; "))" end),
     $copies, details: describe_sending("addition"; $request; describe_preparations($copies)),

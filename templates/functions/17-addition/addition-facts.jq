@@ -32,6 +32,7 @@ def hosts_to_add: if awaited_hosts == [] then returned_hosts else [] end;
 def new_moves: .moves - (.record.moved // []);
 def has_moved_instances:
   (new_moves | map(split(" ")[0])) as $moved | any(.request.spec.nodes[].host_ids[]; IN($moved[]));
+def needs_forced_update: has_moved_instances or .state == "modifying";
 def has_outdated_etcd_members: (.record.voters and .voters - .record.voters != []) or new_moves != [];
 def needs_addition: hosts_to_add != [] or has_outdated_etcd_members;
 def needs_opening: closed_nodes + postponed_hosts != [];

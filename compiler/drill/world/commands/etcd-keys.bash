@@ -92,7 +92,7 @@ get_key() {
 put_key() {
   local key="$1" value="${2:-$(cat)}"
   if [[ "${key}" == */resource_state/* ]]; then
-    : # it is a view of the database, which is deleted next
+    : # it is only a view of the database
   elif [[ "${key}" == */databases/* ]]; then
     load_model
     edit_database "${key##*/}" --argjson stored "${value}" '.state = $stored.state'

@@ -62,5 +62,6 @@ def resource_state($data):
     "common.postgres_certs": per_instance(.id; "database-secret" | @base64
       | {ca_cert: ., superuser_cert: ., superuser_key: .}),
     "swarm.postgres_service_spec": per_instance(.id; {spec: service_spec($id)}),
+    "swarm.patroni_config": (per_instance(.id; {}) | .[].error = ""),
     "swarm.network": {($id): {attributes: {name: "\($id)-database", network_id: "network-1", driver: "overlay",
       scope: "swarm", subnet: "10.128.148.192/26", gateway: "10.128.148.193"}}}}}};
