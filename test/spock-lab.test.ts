@@ -13,6 +13,7 @@ import { type Habits, listRules } from './lab/spock/advice.ts';
 import { drawAtRandom, nameDraw, parseDraw } from './lab/spock/draw.ts';
 import type { Incident } from './lab/spock/incident.ts';
 import { findDifferences, findStrayProbes, type Instance } from './lab/spock/oracle.ts';
+import { timeLines } from './lab/spock/profile.ts';
 import { compareVerdicts } from './lab/spock/verdict.ts';
 
 const instance = (node: string, host: string, table: Partial<Instance['tables'][0]>): Instance => ({
@@ -75,6 +76,13 @@ test('a seed decides the draws, and each can be repeated by its name', () => {
   expect(() => parseDraw('return:busy', '')).toThrow('no incident return:busy');
 });
 
+test('the profile times each line until the next, also across midnight', () => {
+  expect(timeLines('23:59:58  Stop\nWhat happens:\n00:00:03  Start\n')).toEqual([
+    { text: 'Stop', seconds: 5 },
+    { text: 'Start', seconds: 0 },
+  ]);
+});
+
 describe('the operator', () => {
   const table = 'DATABASE  STATUS\ndb1  ok\n';
   const finished = { status: 0, output: `${table}The recovery is finished.\n` };
@@ -88,7 +96,12 @@ describe('the operator', () => {
     const typed: string[] = [];
     const commands: Step[] = [];
     const type = async (host: string, command: string) => typed.push(`${host}# ${command}`);
-    const incident = { databases: [], commands, type } as unknown as Incident;
+    const incident = {
+      cluster: { hosts: [] },
+      databases: [],
+      commands,
+      type,
+    } as unknown as Incident;
     const run = async (step: Step) => {
       await type(step.host, formatStep(step));
       return runs[commands.push(step) - 1] ?? finished;

@@ -11,6 +11,7 @@ import {
   chooseIncident,
   describeIncident,
   getBundleDirectory,
+  getPlanFolder,
   type Situation,
   stageDrill,
 } from './stage.ts';
@@ -69,8 +70,9 @@ async function conductDrill(
       obstacles.push(`the scripted operator has stopped: ${getErrorMessage(error).split('\n')[0]}`),
     );
   } else {
-    const folder = bundle.plan.quorum.verdict === 'lost' ? '' : `${incident.firstHost}/`;
-    print(`You are in the bundle. To read its runbook: more ${folder}RUNBOOK.md\n`);
+    print(
+      `You are in the bundle. To read its runbook: more ${getPlanFolder(bundle.plan)}RUNBOOK.md\n`,
+    );
     runShells(incident, getBundleDirectory(bundle.plan), print);
   }
   const verdict = judgeDrill(incident);

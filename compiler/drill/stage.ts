@@ -20,6 +20,10 @@ export type Situation = 'return' | 'destroyed' | 'backup';
 /** Every host has the bundle here, as after `plan pack`. */
 export const getBundleDirectory = ({ cluster }: Plan): string => `/opt/plan/${cluster.name}`;
 
+/** A bundle from before the incident has a folder for each recovery host. */
+export const getPlanFolder = ({ quorum, recovery }: Plan): string =>
+  quorum.verdict === 'lost' ? '' : `${recovery.host}/`;
+
 export const backupFile = '/drill/files/backup.tar';
 
 /** Loses the hosts that the inventory names, or else just enough servers. */
@@ -85,13 +89,14 @@ export function stageDrill({ files, plan }: DrillBundle, incident: Incident): vo
   changeWorld(`source "$WORLD_HOME/drill.bash"; build_drill /drill/plan.json ${directory}`);
   prepareCluster(incident);
   drainLines('dropped-hosts'); // adding the replica has renumbered the nodes
-  if (incident.condition === 'damaged') takeBackup(directory, incident.firstHost);
+  if (incident.condition === 'damaged')
+    takeBackup(`${directory}/${getPlanFolder(plan)}`, incident.firstHost);
   causeIncident(incident);
 }
 
 /** The archive is complete before it is encrypted or copied, which may fail here. */
 function takeBackup(directory: string, host: string): void {
-  const { output } = runOnHost(host, `bash ${directory}/before/snapshot-on-${host}.sh --apply`);
+  const { output } = runOnHost(host, `bash ${directory}before/snapshot-on-${host}.sh --apply`);
   const snapshots = listWorld(`disk/${host}${readHost(host, 'data')}/plan-recovery/snapshots`);
   if (!snapshots.some((name) => name.endsWith('.tar')))
     throw new Error(`the backup has failed:\n${output}`);
@@ -123,6 +128,6 @@ export function describeIncident({
     ...hosts.map(
       ({ id, fate }) => `  ${id} ${id === firstHost ? describeFirst(fate) : words[fate]}`,
     ),
-    `The cluster runs one sample database, app, with an instance on each host.${replica === null ? '' : `\nIts node n1 had its primary on ${replica.hosts[0]}, and has a replica on ${firstHost}.`}`,
+    `The cluster runs one sample database, app, with an instance on each server.${replica === null ? '' : `\nIts node n1 had its primary on ${replica.hosts[0]}, and has a replica on ${firstHost}.`}`,
   ];
 }

@@ -27,8 +27,8 @@
 #       etcdctl del plan-recovery  (our own key, in the Control Plane's etcd)  @start_restored_etcd:8
 #   hold_promotions:  [if a database node has replicas]
 #       etcdctl txn  (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)  @hold_node:10
-#       etcdctl put plan-recovery/quarantine/<instance> ...  @quarantine_instance:9
-#       etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  @quarantine_instance:11
+#       etcdctl put plan-recovery/quarantine/<instance> ...  @quarantine_instance:10
+#       etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  @quarantine_instance:12
 #   reissue_server_certificate:  [rarely, if this host has moved]
 #       write certificates/etcd-server.crt...  (signed for the new address; the original is kept)  @reissue_server_certificate:2
 #   repoint_instances:  [rarely, if this host has moved]
@@ -2047,7 +2047,8 @@ quarantine_instance() {
   id=$(jq -r .id <<<"${instance}")
   record=$(jq -c --argjson instance "${instance}" '.created_at = $instance.created_at' <<<"${record}")
   roles=$(get_etcd_roles "instance-${id}")
-  if ! is_listed "instance-${id}" "${roles}"; then return 0; fi # already quarantined: keep the earlier, stricter WAL limit
+  # Already quarantined: keep the earlier, stricter WAL limit.
+  if ! is_listed "instance-${id}" "${roles}"; then return 0; fi
   # Change: etcdctl put plan-recovery/quarantine/<instance> ...
   run etcdctl_timed put "plan-recovery/quarantine/${id}" "${record}"
   # Change: etcdctl user revoke-role instance-<instance> ... (one on a lost host: it cannot start until its WAL is checked)

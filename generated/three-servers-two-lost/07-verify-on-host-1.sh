@@ -35,6 +35,7 @@
 #       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @disconnect_database:6
 #       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @create_client_service:14
 #       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_client_service:16
+#       docker exec --interactive <container> sh -c ...  (puts the superuser's certificates into that service's memory)  [if the database has no instance on this host]  @start_client_container:16
 #       docker service rm plan-recovery-query-<database>  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:13
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:15
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
@@ -49,6 +50,7 @@
 #       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @disconnect_database:6
 #       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @create_client_service:14
 #       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_client_service:16
+#       docker exec --interactive <container> sh -c ...  (puts the superuser's certificates into that service's memory)  [if the database has no instance on this host]  @start_client_container:16
 #       docker service rm plan-recovery-query-<database>  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:13
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:15
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
@@ -2297,6 +2299,7 @@ start_client_container() {
   jq -r '"\(.PeerSSLRootCert) \(.ca_cert)", "\(.PeerSSLCert) \(.superuser_cert)", "\(.PeerSSLKey) \(.superuser_key)"' \
     <<<"${access}" | while read -r path content; do
     # shellcheck disable=SC2016  # for the container's shell
+    # Change: docker exec --interactive <container> sh -c ... (puts the superuser's certificates into that service's memory)
     base64 -d <<<"${content}" | docker_once exec --interactive "${container}" \
       sh -c 'umask 077 && mkdir -p "${0%/*}" && cat >"$0"' "${path}" || exit
   done || return
@@ -4005,8 +4008,9 @@ jq_assess_database() {
       problems: ($findings | texts("problem")),
       unknowns: ($findings | texts("unknown")),
       excuses: ($findings | texts("excused")),
-      chores: [($primaries | select(length == $nodes) | list_unused_slots), ($primaries[] | select(.state.awaited_standbys)
-        | "commits on \(.node_name) wait for a synchronous standby (\(.state.awaited_standbys)): see no-primary.md")],
+      chores: [($primaries | select(length == $nodes) | list_unused_slots),
+        ($primaries[] | select(.state.awaited_standbys)
+          | "commits on \(.node_name) wait for a synchronous standby (\(.state.awaited_standbys)): see no-primary.md")],
       is_final: any($findings[]; .is_final),
       new_repairs: [$findings[].repair | values]
     }' "$@"

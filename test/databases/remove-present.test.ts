@@ -47,7 +47,9 @@ test.each([
 ])('a host that comes back at %s loses nothing more', async (moment, changes) => {
   const { cluster, remove, port } = await loseHost2();
   cluster.onRequest = (request) => {
-    if (request === moment) startControlPlane('127.0.0.2', port);
+    if (request !== moment) return;
+    cluster.onRequest = () => {};
+    startControlPlane('127.0.0.2', port);
   };
   expectExit(await remove(), 75, 'host-2 is running');
   expect(cluster.changes).toEqual(changes);

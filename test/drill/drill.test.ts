@@ -23,17 +23,17 @@ async function expectRecovery(example: string, situation: string): Promise<strin
 }
 
 test('a restored backup is a recovery, and the verdict says what it has cost', async () => {
-  const output = await expectRecovery('systemd', 'backup');
+  const output = await expectRecovery('before-the-incident', 'backup');
   expect(output).toMatch(/Lost:\n {2}- \d+ changes? that the Control Plane had acknowledged/u);
   expect(output).toContain('the old database instance on host-3');
 });
 
 const examples = readdirSync('generated').filter((name) => !name.includes('.'));
 
-test.each([
+test.each<readonly [string, string]>([
   ...examples.map((example) => [example, 'return'] as const),
   ['before-the-incident', 'destroyed'],
-  ['before-the-incident', 'backup'],
+  ['systemd', 'backup'],
   ['systemd', 'destroyed'],
 ])(
   'the scripted operator recovers %s: %s',

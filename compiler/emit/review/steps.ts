@@ -45,6 +45,7 @@ function listStepsOf(
 function toText(word: Word | undefined, scope: Scope): string {
   const text = (word && evaluateWord(word, scope))?.join(' ') ?? '';
   return text
+    .replace('recovery <run_dir>', 'the recovery')
     .replace('<host>', 'each server in turn')
     .replace('<restarts>', 'every host')
     .replace('<title>', 'Update each database')

@@ -10,7 +10,8 @@ quarantine_instance() {
   id=$(jq -r .id <<<"${instance}")
   record=$(jq -c --argjson instance "${instance}" '.created_at = $instance.created_at' <<<"${record}")
   roles=$(get_etcd_roles "instance-${id}")
-  if ! is_listed "instance-${id}" "${roles}"; then return 0; fi # already quarantined: keep the earlier, stricter WAL limit
+  # Already quarantined: keep the earlier, stricter WAL limit.
+  if ! is_listed "instance-${id}" "${roles}"; then return 0; fi
   # Change: etcdctl put plan-recovery/quarantine/<instance> ...
   run etcdctl_timed put "plan-recovery/quarantine/${id}" "${record}"
   # Change: etcdctl user revoke-role instance-<instance> ... (one on a lost host: it cannot start until its WAL is checked)

@@ -50,8 +50,9 @@ input | . as $database | input as $evidence | input as $gaps
   problems: ($findings | texts("problem")),
   unknowns: ($findings | texts("unknown")),
   excuses: ($findings | texts("excused")),
-  chores: [($primaries | select(length == $nodes) | list_unused_slots), ($primaries[] | select(.state.awaited_standbys)
-    | "commits on \(.node_name) wait for a synchronous standby (\(.state.awaited_standbys)): see no-primary.md")],
+  chores: [($primaries | select(length == $nodes) | list_unused_slots),
+    ($primaries[] | select(.state.awaited_standbys)
+      | "commits on \(.node_name) wait for a synchronous standby (\(.state.awaited_standbys)): see no-primary.md")],
   is_final: any($findings[]; .is_final),
   new_repairs: [$findings[].repair | values]
 }

@@ -24,7 +24,11 @@ const rules: readonly Rule[] = [
   [/^etcdctl member |\/v1\/(hosts|cluster\/join)/u, 'etcd', /members/u],
   [/^(etcd|etcdutl|etcdctl (snapshot|defrag|alarm)) /u, 'etcd', /snapshot/u],
   [/^mv .*\betcd\b/u, 'etcd', /data|members/u],
-  [/^docker (run --rm|service \w+ .*plan-recovery-query)/u, 'hosts', /short-lived containers/u],
+  [
+    /^docker (run --rm|exec --interactive|service \w+ .*plan-recovery-query)/u,
+    'hosts',
+    /short-lived containers/u,
+  ],
   [
     /^(docker (swarm|node|stack)|ss) (?!update --label-rm)|\/(swarm\/join|\S+\/create)/u,
     'hosts',

@@ -82,7 +82,7 @@ test('the overview gives the sum of the lines that each part lists, and each par
   const rows = [...sheet.matchAll(/^\| \[(.+?)\].*\| (.+) \|$/gmu)];
   const sum = (numbers: readonly string[] | null) =>
     (numbers ?? []).reduce((total, each) => total + Number(each.replace(',', '')), 0);
-  expect(rows).toHaveLength(7);
+  expect(rows).toHaveLength(8);
   for (const [, title = '', lines = ''] of rows) {
     expect(sum(getPart(title).match(/\d+(?= lines)/gu))).toBe(sum(lines.match(/\d[\d,]*\d/gu)));
     expect(getPart(title)).toContain(`**${title}.** Reviewed by:`);
@@ -90,11 +90,21 @@ test('the overview gives the sum of the lines that each part lists, and each par
 });
 
 test('the overview counts the changes of the usual recovery', () => {
-  const usual = getPart('Restoring quorum').split('\n### ')[1] ?? '';
+  const usual = ['Restoring quorum', 'Verification']
+    .map((title) => getPart(title).split('\n### ')[1])
+    .join('');
   const [all, irreversible] = [/^ *- (?!If )/gmu, /^ *- \*\*!/gmu].map(
     (item) => usual.match(item)?.length,
   );
   expect(sheet).toContain(`**${all} changes, ${irreversible} of them irreversible**`);
+});
+
+test('quorum is signed without reading SQL, and no step has a placeholder', () => {
+  const listSql = (title: RegExp) =>
+    listShownFunctions(textOf('REVIEW.html'), title).filter((name) => name.startsWith('sql_'));
+  expect(listSql(/: restoring quorum/u)).toEqual([]);
+  expect(listSql(/: verification/u)).toContain('sql_instance_state');
+  expect(sheet.match(/^1\. .*</gmu)).toBeNull();
 });
 
 test('a part lists every change of its scripts', () => {

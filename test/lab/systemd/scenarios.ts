@@ -225,7 +225,7 @@ async function cutPowerInEveryPhase(incident: Incident): Promise<void> {
   const cuts = [
     { at: 'Save and verify a snapshot', unitAfterBoot: 'active' },
     { at: 'run: systemctl kill', unitAfterBoot: 'inactive' },
-    { at: 'Restore revision', unitAfterBoot: 'inactive' },
+    { at: 'Restore the snapshot as', unitAfterBoot: 'inactive' },
     { at: '/before/etcd', unitAfterBoot: 'inactive' },
     { at: 'Give running databases', unitAfterBoot: 'inactive' },
     { at: 'run: systemctl start', unitAfterBoot: 'active' },

@@ -25,7 +25,7 @@ respond() {
     printf 'unknown flag: --compose-file\n' >&2
     return 125
   elif [[ "$1" =~ ^(node|service|stack|secret|config)$ ]]; then require_manager; fi
-  if [[ "$*" =~ \ (label=pgedge\.|postgres-|pg_waldump|plan-recovery-query) ]]; then
+  if [[ "$*" =~ \ (label=pgedge\.|postgres-|pg_waldump)|plan-recovery-query ]]; then
     load commands/docker-postgres
     respond_for_postgres "$@"
     return

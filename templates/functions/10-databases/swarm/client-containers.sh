@@ -59,6 +59,7 @@ start_client_container() {
   jq -r '"\(.PeerSSLRootCert) \(.ca_cert)", "\(.PeerSSLCert) \(.superuser_cert)", "\(.PeerSSLKey) \(.superuser_key)"' \
     <<<"${access}" | while read -r path content; do
     # shellcheck disable=SC2016  # for the container's shell
+    # Change: docker exec --interactive <container> sh -c ... (puts the superuser's certificates into that service's memory)
     base64 -d <<<"${content}" | docker_once exec --interactive "${container}" \
       sh -c 'umask 077 && mkdir -p "${0%/*}" && cat >"$0"' "${path}" || exit
   done || return
