@@ -13,7 +13,7 @@ setup_file() {
   printf '#!/bin/sh\necho ace version 2.1.0\n' >"${tools}/ace"
   "${TEST_HOME}/tools/tsx" "${TEST_HOME}/scripts/with-tools.ts" "${GENERATED}/${three}" "${tools}" \
     "${BATS_FILE_TMPDIR}/bundles/${three}"
-  # Only scripts with bundled tools call uname.
+  # The tools here are for amd64, whatever this computer is.
   printf '#!/bin/sh\necho x86_64\n' >"${WORLD_SUITE}/bin/uname"
   chmod 755 "${WORLD_SUITE}/bin/uname"
 }
