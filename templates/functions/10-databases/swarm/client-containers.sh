@@ -79,8 +79,7 @@ create_client_service() {
     return 1
   fi
   node=$(docker_retry info --format '{{json .}}' | jq -r .Swarm.NodeID) || return
-  # Change: docker service rm plan-recovery-query-<id>
-  docker_once service rm "${service}" >/dev/null 2>&1 || true
+  disconnect_database "${database}" # a killed script may have left the service, without a container
   # Change: docker service create --name plan-recovery-query-<id> ... (for psql, until this script exits; even in a dry run)
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --stop-signal KILL --constraint "node.id==${node}" \
