@@ -103,7 +103,8 @@ export async function createNetwork(
 ): Promise<Network> {
   const script = [
     'ip link set lo up',
-    'ip link add lab0 type bridge',
+    // Without an address of its own, a bridge borrows that of a port, and changes it when that machine is lost.
+    'ip link add lab0 address 02:00:00:00:00:fe type bridge',
     `ip address add ${prefix}.254/24 dev lab0`,
     'ip link set lab0 up',
     'exec sleep infinity',

@@ -48,20 +48,15 @@ export async function separateRegions(cluster: Cluster): Promise<void> {
     'link add lab1 up type bridge',
     ...[0, 1].flatMap((n) => [`tuntap add tap${n} mode tap`, `link set tap${n} master lab${n} up`]),
   ]);
-  await startServer(network, [
-    'vde_switch',
-    '--nostdin',
-    '--hub',
-    '--tap=tap0',
-    `--sock=${socket}`,
-  ]);
+  // VDE's programs exit at the end of their input, which a pipe that they hold themselves never reaches.
+  const start = (...argv: readonly string[]) =>
+    startServer(network, ['bash', '-c', 'exec "$@" <> <(:)', 'bash', ...argv]);
+  await start('vde_switch', '--hub', '--tap=tap0', `--sock=${socket}`);
   await until('the link (Debian packages vde-switch and vde-wirefilter)', 10, async () => {
     const { status } = await outside(network, ['test', '-S', join(socket, 'ctl')]);
     return status === 0 || null;
   });
-  // wirefilter exits at the end of its input, which a pipe that it holds itself never reaches.
-  const delay = `exec wirefilter -v "$0:tap://tap1" -d ${oneWayMilliseconds} <> <(:)`;
-  await startServer(network, ['bash', '-c', delay, socket]);
+  await start('wirefilter', '-v', `${socket}:tap://tap1`, '-d', String(oneWayMilliseconds));
   await configure(
     survivingRegion.map((id) => `link set ${portOf(hostOf(cluster, id).machine)} master lab1`),
   );
