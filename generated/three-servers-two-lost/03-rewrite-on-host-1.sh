@@ -550,7 +550,7 @@ poll_until() {
     if ((elapsed >= limit)); then return 1; fi
     if ((elapsed >= next_report)); then
       info "Waiting for ${subject} (${elapsed} of ${limit} s): ${in_words["${LAST_STATE}"]:-${LAST_STATE}}"
-      next_report=$((elapsed + 20))
+      next_report=$((elapsed + 12))
     fi
     if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
   done

@@ -34,11 +34,11 @@
 #   preflight:
 #       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @disconnect_database:6
 #       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_client_service:15
-#       docker exec --interactive <container> sh -c ...  (puts the superuser's certificates into that service's memory)  [if the database has no instance on this host]  @start_client_container:16
+#       docker exec --interactive <container> sh -c ...  (puts the superuser's certificates into that service's memory)  [if the database has no instance on this host]  @install_certificates:7
 #       docker service rm plan-recovery-query-<database>  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:13
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:15
-#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
-#       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
+#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @add_primary_questions:8
+#       psql SELECT pg_switch_wal()  (even in a dry run)  @add_primary_questions:10
 #   restart_hosts:
 #       docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its gate)  @restart_hosts:13
 #   finish_recovery:
@@ -48,11 +48,11 @@
 #   verify_databases:
 #       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @disconnect_database:6
 #       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_client_service:15
-#       docker exec --interactive <container> sh -c ...  (puts the superuser's certificates into that service's memory)  [if the database has no instance on this host]  @start_client_container:16
+#       docker exec --interactive <container> sh -c ...  (puts the superuser's certificates into that service's memory)  [if the database has no instance on this host]  @install_certificates:7
 #       docker service rm plan-recovery-query-<database>  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:13
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:15
-#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @collect_replication_evidence:11
-#       psql SELECT pg_switch_wal()  (even in a dry run)  @prove_archiving:6
+#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @add_primary_questions:8
+#       psql SELECT pg_switch_wal()  (even in a dry run)  @add_primary_questions:10
 #       etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]  @save_repair_notes:9
 #       etcdctl put plan-recovery/schemas/<database>  [rarely, if --approve is given]  @save_approved_schemas:6
 
@@ -646,7 +646,7 @@ poll_until() {
     if ((elapsed >= limit)); then return 1; fi
     if ((elapsed >= next_report)); then
       info "Waiting for ${subject} (${elapsed} of ${limit} s): ${in_words["${LAST_STATE}"]:-${LAST_STATE}}"
-      next_report=$((elapsed + 20))
+      next_report=$((elapsed + 12))
     fi
     if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
   done
@@ -2209,19 +2209,6 @@ ask_instance() {
   echo null
 }
 
-# Prints true if an instance has the commits of another, false if it lacks one, or null if that cannot be told.
-# Positions cannot show this: after a failover, both instances may have written different WAL up to the same position.
-probe_commits() {
-  local database="$1" instance="$2" commits="$3"
-  local sql
-  if [[ "${commits}" == 'null' ]]; then
-    echo null
-    return
-  fi
-  sql=$(sql_has_commits commits="${commits}")
-  ask_instance "${database}" "${instance}" postgres "${sql}"
-}
-
 # == relocation.sh
 # What a host needs when it, or the recovery host, has a new address.
 
@@ -2262,8 +2249,7 @@ open_client_service() (
   service=$(get_client_service_name "${database}")
   container=$(find_service_container "${service}") || return
   if [[ -z "${container}" || "${container}" != "$(<"${client_file}")" ]]; then
-    add_exit_hook close_client_services
-    container=$(start_client_container "${database}" "${instance}" "${service}") || container=''
+    container=$(start_client_container "${database}" "${instance}" "${service}" "${container}") || container=''
     echo "${container:-failed}" >"${client_file}"
   fi
   echo "${container}"
@@ -2284,24 +2270,36 @@ find_service_container() {
 
 # Prints the container once it has the superuser's certificates. A calling or a killed script may have started it.
 start_client_container() {
-  local database="$1" instance="$2" service="$3"
-  local container access path content
-  container=$(find_service_container "${service}") || return
+  local database="$1" instance="$2" service="$3" container="$4"
+  if [[ -z "${container}" ]] || ! is_step_of_another_script; then
+    : >"${SCRATCH%%/databases/*}/own-client-service.${database}"
+    add_exit_hook close_client_services
+  fi
   if [[ -z "${container}" ]]; then
     create_client_service "${database}" "${service}" || return
-    poll_until "${DEADLINE_SWARM}" "a connection to database ${database}" '.+' \
-      find_service_container "${service}" || return
-    container="${LAST_STATE}"
+    poll_until "${DEADLINE_SWARM}" "a connection to database ${database}" 'container .+|Failed|Rejected' \
+      probe_client_service "${service}" && [[ "${LAST_STATE}" == container* ]] || return
+    container="${LAST_STATE#container }"
   fi
-  access=$(get_instance_access "${database}" "${instance}") || return
-  jq -r '"\(.PeerSSLRootCert) \(.ca_cert)", "\(.PeerSSLCert) \(.superuser_cert)", "\(.PeerSSLKey) \(.superuser_key)"' \
-    <<<"${access}" | while read -r path content; do
-    # shellcheck disable=SC2016  # for the container's shell
-    # Change: docker exec --interactive <container> sh -c ... (puts the superuser's certificates into that service's memory)
-    base64 -d <<<"${content}" | docker_once exec --interactive "${container}" \
-      sh -c 'umask 077 && mkdir -p "${0%/*}" && cat >"$0"' "${path}" || exit
-  done || return
-  echo "${container}"
+  install_certificates "${database}" "${instance}" "${container}" && echo "${container}"
+}
+
+probe_client_service() {
+  local service="$1"
+  local container
+  container=$(find_service_container "${service}") || return
+  if [[ -n "${container}" ]]; then echo "container ${container}"; else probe_service_task "${service}"; fi
+}
+
+install_certificates() {
+  local database="$1" instance="$2" container="$3"
+  local files
+  files=$(get_instance_access "${database}" "${instance}" | jq -r '"\(.PeerSSLRootCert) \(.ca_cert)",
+    "\(.PeerSSLCert) \(.superuser_cert)", "\(.PeerSSLKey) \(.superuser_key)"') || return
+  # shellcheck disable=SC2016  # for the container's shell
+  # Change: docker exec --interactive <container> sh -c ... (puts the superuser's certificates into that service's memory)
+  echo "${files}" | docker_once exec --interactive "${container}" sh -c \
+    'umask 077; while read -r to data; do mkdir -p "${to%/*}" && echo "$data" | base64 -d >"$to" || exit; done'
 }
 
 # It does not wait for a download, because applications may be waiting.
@@ -2344,7 +2342,7 @@ disconnect_database() {
 
 close_client_services() {
   local file
-  for file in "${SCRATCH}"/client-service.*; do disconnect_database "${file##*/client-service.}"; done
+  for file in "${SCRATCH}"/own-client-service.*; do disconnect_database "${file##*.}"; done
 }
 
 # Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
@@ -2406,22 +2404,39 @@ describe_stopping_instances() {
 
 can_query_database() { true; }
 
-# Prints the result of a query on any host's instance. The superuser may only connect from the database's own
-# network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
+# Prints the results of queries on any host's instance, in one session. The superuser may only connect from the database's
+# own network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
-  local database="$1" instance="$2" database_name="$3" sql="$4"
-  local connection settings container
+  local database="$1" instance="$2" database_name="$3"
+  local route container connection settings sql status=0
   local -a psql_command
-  connection=$(get_connection "${database}" "${instance}") || return
+  route=$(get_route "${database}" "${instance}") || return
+  IFS='|' read -r container connection <<<"${route}"
   settings=$(sql_configure_session)
-  psql_command=(env "PGDATABASE=${database_name}" psql -XAtwq -d "${connection}" -c "${settings}" -c "${sql}")
-  container=$(get_client_container "${database}" "${instance}") || return
+  psql_command=(env "PGDATABASE=${database_name}" psql -XAtwq -d "${connection}")
+  for sql in "${settings}" "${@:4}"; do psql_command+=(-c "${sql}"); done
   if [[ -n "${container}" ]]; then
-    with_timeout "${query_seconds:-30}" 'docker' exec "${container}" "${psql_command[@]}"
+    with_timeout "${query_seconds:-30}" 'docker' exec "${container}" "${psql_command[@]}" || status=$?
   else
     # Rarely: this host has neither an instance of the database nor its image
-    run_beside_instance "${database}" "${instance}" "${psql_command[@]}"
+    run_beside_instance "${database}" "${instance}" "${psql_command[@]}" || status=$?
   fi
+  if ((status != 0)); then : >"${SCRATCH}/access.${database}.${instance}"; fi
+  return "${status}"
+}
+
+# Prints CONTAINER|CONNECTION. Swarm may replace the container, so it is remembered only for a few seconds after each use,
+# and until a query fails.
+get_route() {
+  local database="$1" instance="$2"
+  local file="${SCRATCH}/access.${database}.${instance}" expiry route connection container
+  if ! read -r expiry route 2>/dev/null <"${file}" || ! is_before "${expiry}"; then
+    connection=$(get_connection "${database}" "${instance}") || return
+    container=$(get_client_container "${database}" "${instance}") || return
+    route="${container}|${connection}"
+  fi
+  echo "$(($(get_uptime) + 5)) ${route}" >"${file}"
+  echo "${route}"
 }
 
 get_connection() {
@@ -3027,20 +3042,25 @@ get_verdict() {
 
 # Prints {verdict, losses, notes, nodes} for these primaries, given as {NODE: INSTANCE}, or fails. Each of the nodes has
 # its `node`, its `instance`, and the result of sql_find_irregularities.
-observe_rows() {
+observe_rows() (
   local database="$1" database_name="$2" primaries="$3"
-  local verdict losses notes='' nodes node instance checked age sql
-  verdict=$(get_verdict "${database}") && losses=$(get_losses "${database}") || return
-  if [[ -e "plan-recovery/repairs/${database}" ]]; then notes=$(sort -u -- "plan-recovery/repairs/${database}"); fi
-  nodes=$(jq -r 'to_entries[] | "\(.key) \(.value)"' <<<"${primaries}" | while read -r node instance; do
-    checked=$(jq -r --arg node "${node}" '.checked[$node] // ""' <<<"${verdict}")
-    age=$(get_incident_age)
+  local verdict losses notes='' listing nodes node instance checked age sql
+  verdict=$(get_verdict "${database}") && age=$(get_incident_age) || return
+  listing=$(jq -r 'input.checked as $checked | to_entries[] | "\(.key) \(.value) \($checked[.key] // "")"' \
+    <<<"${primaries} ${verdict}")
+  while read -r node instance checked; do
     sql=$(sql_find_irregularities checked="${checked}" incident_age="${age}")
-    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
-      | jq -ce --arg node "${node}" --arg instance "${instance}" 'values | {$node, $instance} + .' || exit
-  done) || return
+    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" >"${SCRATCH}/irregularities.${instance}" &
+  done <<<"${listing}"
+  wait
+  nodes=$(while read -r node instance _; do
+    jq -ce --arg node "${node}" --arg instance "${instance}" 'values | {$node, $instance} + .' \
+      "${SCRATCH}/irregularities.${instance}" || exit
+  done <<<"${listing}") || return
+  losses=$(get_losses "${database}") || return
+  if [[ -e "plan-recovery/repairs/${database}" ]]; then notes=$(sort -u -- "plan-recovery/repairs/${database}"); fi
   jq -nc --arg notes "${notes}" '{verdict: input, losses: input, $notes, nodes: [inputs]}' <<<"${verdict} ${losses} ${nodes}"
-}
+)
 
 # == compare-schemas.jq
 
@@ -3279,8 +3299,6 @@ get_quarantined_instances() {
 # ==== 14. Database updates ============================================================================================
 # What the removal, the addition and the restoration share. An update replaces a database's whole spec and can outlast the script, so
 # it is noted in the database's removal record first. One check says whether a node could be rebuilt.
-#
-# State in plan-recovery/, on disk or in etcd: retired
 
 # == jobs.sh
 # Works on several databases at a time.
@@ -3289,91 +3307,57 @@ wait_for_job_slot() {
   while (($(jobs -pr | wc -l) >= ${OPTIONS[--parallel]:-4})); do wait -n || true; done
 }
 
-# == unfinished.sh
-# Says what a replacement has left unfinished. A new node is closed to clients until it has been verified.
-
-# Prints what host removals have left to do for a database, one item per line.
-list_missing_redundancy() {
-  local database="$1" database_file="$2" voters="$3"
-  local retired
-  retired=$(etcdctl_timed get --prefix --keys-only plan-recovery/retired/) || return
-  get_removal_record "${database}" "${database_file}" \
-    | jq_list_missing_redundancy -r --slurpfile database "${database_file}" --arg voters "${voters}" \
-      --arg retired "${retired}"
-}
-
-# == list-closed-nodes.jq
-
-# Reads a removal record, and a database or a request. Prints the closed nodes, separated by commas.
-jq_list_closed_nodes() {
-  jq '
-    # The Control Plane puts the rules for its own users, which Spock and Patroni connect as, ahead of this one.
-    def closing_rule: "host all all all reject # closed by plan-recovery until this node is verified";
-    def has_closing_rule: any(.pg_hba_conf[]?; . == closing_rule);
-
-    # The API stores a spec before it applies it, so a node also counts as closed from the moment that its opening
-    # is sent until that has succeeded.
-    def list_closed_nodes($record): [.spec.nodes[] | select(has_closing_rule or IN(.name; $record.closed[]?)).name];
-
-    input as $record | input | list_closed_nodes($record) | join(",")' "$@"
-}
-
-# == list-missing-redundancy.jq
-
-# Reads the removal record of $database, and prints what is left to do.
-jq_list_missing_redundancy() {
-  jq '
-    ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
-    | (.hosts | with_entries(select(.value.is_postponed)) | keys) as $postponed
-    | (($removed - $postponed - ($retired / "\n" | map(ltrimstr("plan-recovery/retired/"))))[]
-        | "\(.) was removed: once it has joined again, run bash recover.sh here"),
-      ($postponed[] | "\(.) is waiting for its replicas or services: run bash recover.sh here"),
-      (select(.voters) | ($voters / "\n" - .voters - $removed)[]
-        | "Patroni does not know etcd member \(.): run bash recover.sh here"),
-      (.first_backups // [] | unique[] | select(IN($database[0].spec.nodes[].name))
-        | "\(.) has no backup yet: run bash recover.sh here")' "$@"
-}
-
 # ==== 16. Verification ================================================================================================
 # Asks every instance for evidence that its database is whole, and prints the final table.
 #
 # Sets: DATABASE_REPORT, DATABASE_ROWS
 # State in $RUN_DIR: failed-before, from-backup, started
-# State in plan-recovery/, on disk or in etcd: holds, log, promotions, repairs, schemas
+# State in plan-recovery/, on disk or in etcd: holds, log, promotions, repairs, retired, schemas
 
 # == divergence.sh
 # Adds to the final table whether the nodes of a database have diverged, in their schemas or in their rows. Only a database
 # that replicates as it should can be judged.
 
-is_comparable() {
-  local row="$1"
-  jq -e '.replicating and .problems + .unknowns == []' <<<"${row}" >/dev/null
+list_comparable_databases() { jq -r 'select(.replicating and .problems + .unknowns == []).id'; }
+
+# Calls compare_schemas or observe_rows for the primaries that were found last.
+ask_primaries() {
+  local ask="$1" database="$2"
+  local name primaries
+  name=$(jq -r .spec.database_name "${SCRATCH}/sampled-${database}.json")
+  primaries=$(jq -c .replicating "${SCRATCH}/row-${database}")
+  "${ask}" "${database}" "${name}" "${primaries}"
 }
 
-get_sampled_name() {
+# Prints the rows of the table with the verdicts on their schemas.
+judge_schemas() {
+  local rows="$1"
+  local databases database row
+  databases=$(list_comparable_databases <<<"${rows}")
+  ask_databases "${databases}" schema describe_schema_differences
+  while read -r row; do
+    database=$(jq -r .id <<<"${row}")
+    if is_listed "${database}" "${databases}"; then
+      jq_add_schema_differences -c --slurpfile comparison "${SCRATCH}/schema-${database}" \
+        --arg approved "${OPTIONS[--approve]:-}" <<<"${row}"
+    else
+      echo "${row}"
+    fi
+  done <<<"${rows}"
+}
+
+# Prints {differences, accepted, id}, or fails. The id depends on the text of the differences.
+describe_schema_differences() {
   local database="$1"
-  jq -r .spec.database_name "${SCRATCH}/sampled-${database}.json"
-}
-
-# Prints the row with the differences that the operator has not accepted. Their id depends on their text.
-add_schema_differences() {
-  local database="$1" row="$2"
-  local name primaries accepted differences id
-  if ! is_comparable "${row}"; then
-    echo "${row}"
-    return
-  fi
-  name=$(get_sampled_name "${database}")
-  primaries=$(jq -c .replicating <<<"${row}")
+  local differences id accepted=''
   info "Database ${database} replicates. Comparing the schemas of its nodes"
-  if ! differences=$(compare_schemas "${database}" "${name}" "${primaries}") \
-    || ! accepted=$(read_etcd get --print-value-only "plan-recovery/schemas/${database}"); then
-    jq -c '.unknowns += ["the schemas of its nodes could not be read: plan-recovery/log says why"]' <<<"${row}"
-    return
+  differences=$(ask_primaries compare_schemas "${database}") || return
+  if [[ -n "${differences}" ]]; then
+    accepted=$(read_etcd get --print-value-only "plan-recovery/schemas/${database}") || return
   fi
   id=$(sha256sum <<<"${database} ${differences}")
-  jq_add_schema_differences -c --rawfile differences <(printf '%s' "${differences}") --arg id "${id:0:8}" \
-    --rawfile accepted <(printf '%s' "${accepted}") --arg approved "${OPTIONS[--approve]:-}" <<<"${row}"
+  jq -nc --rawfile differences <(printf '%s' "${differences}") --rawfile accepted <(printf '%s' "${accepted}") \
+    --arg id "${id:0:8}" '{$differences, $accepted, $id}'
 }
 
 save_approved_schemas() {
@@ -3390,11 +3374,14 @@ save_approved_schemas() {
 # repair script first, to `preview` it, or to `skip` it.
 judge_rows() {
   local mode="$1"
-  local row judged=''
+  local databases database row judged=''
   if [[ -z "${DATABASE_ROWS}" ]]; then return 0; fi
+  databases=$(list_comparable_databases <<<"${DATABASE_ROWS}")
+  ask_databases "${databases}" observation ask_primaries observe_rows
   while read -r row; do
     DATABASE_REPORT="${row}"
-    if is_comparable "${row}"; then check_or_repair_rows "${mode}" </dev/null; fi
+    database=$(jq -r .id <<<"${row}")
+    if is_listed "${database}" "${databases}"; then check_or_repair_rows "${database}" "${mode}" </dev/null; fi
     judged+="${judged:+$'\n'}${DATABASE_REPORT}"
   done <<<"${DATABASE_ROWS}"
   DATABASE_ROWS="${judged}"
@@ -3402,13 +3389,11 @@ judge_rows() {
 
 # Adds the verdict on its application rows to DATABASE_REPORT, which is one line of the final table.
 check_or_repair_rows() {
-  local mode="$1"
-  local database name primaries observation reasons verdict status='null'
+  local database="$1" mode="$2"
+  local observation reasons verdict status='null'
   local -a arguments=()
-  database=$(jq -r .id <<<"${DATABASE_REPORT}")
-  name=$(get_sampled_name "${database}")
-  primaries=$(jq -c .replicating <<<"${DATABASE_REPORT}")
-  if ! observation=$(observe_rows "${database}" "${name}" "${primaries}"); then
+  observation=$(<"${SCRATCH}/observation-${database}")
+  if [[ -z "${observation}" ]]; then
     DATABASE_REPORT=$(jq -c '.unknowns += ["could not tell whether its nodes have missed anything"]' <<<"${DATABASE_REPORT}")
     return
   fi
@@ -3420,10 +3405,51 @@ check_or_repair_rows() {
     # When: a node may have missed something
     run_repair_script "${database}" "${arguments[@]}" || status=$?
     if ((status == 64)); then exit "${status}"; fi
+    verdict=$(get_verdict "${database}") || die_etcd_unreadable
+  else
+    verdict=$(jq -c .verdict <<<"${observation}")
   fi
-  verdict=$(get_verdict "${database}") || die_etcd_unreadable
   DATABASE_REPORT=$(jq_add_verdict -nc --arg reasons "${reasons}" --arg mode "${mode}" --argjson status "${status}" \
     --argjson may_compare "$(may_read_rows && echo true || echo false)" <<<"${DATABASE_REPORT} ${verdict}")
+}
+
+# == evidence.sh
+# Collects the answers of a database's instances. A connection costs more than a query, so each instance gets all the
+# questions of a round in one session.
+
+# Adds a question to the next round. The answer is filed under the instance that it is about, and is null until it arrives.
+# Without SQL, it stays null.
+add_question() {
+  local database="$1" instance="$2" subject="$3" sql="$4" about="${5:-$2}"
+  local label="answer ${about} ${subject}"
+  echo "${label} true" >>"${SCRATCH}/evidence-${database}/answers"
+  if [[ -z "${sql}" ]]; then return 0; fi
+  printf '%s\0' "${sql}" "\\echo ${label} :ERROR" >>"${SCRATCH}/evidence-${database}/${instance}.questions"
+}
+
+# Asks the instances side by side, and prints all the evidence so far.
+ask_questions() (
+  local database="$1" database_name="$2"
+  local directory="${SCRATCH}/evidence-${database}" file
+  shopt -s nullglob
+  for file in "${directory}"/*.questions; do
+    ask_in_session "${database}" "${database_name}" "${file}" >"${file%.*}.answers" &
+  done
+  wait
+  awk 1 /dev/null "${directory}"/*.answers >>"${directory}/answers" # a timeout may have cut a line short
+  rm -f -- "${directory}"/*.*
+  jq_merge_evidence -Rnc "${directory}/answers"
+)
+
+ask_in_session() {
+  local database="$1" database_name="$2" file="$3"
+  local instance="${file##*/}" error_file="${file%.*}.error"
+  local -a statements
+  instance="${instance%.*}"
+  mapfile -d '' statements <"${file}"
+  query_seconds=60 query_instance "${database}" "${instance}" "${database_name}" "${statements[@]}" \
+    2>"${error_file}" </dev/null || echo "exit status $?" >>"${error_file}"
+  if [[ -s "${error_file}" ]]; then debug "could not query ${instance}: $(<"${error_file}")"; fi
 }
 
 # == leases.sh
@@ -3471,110 +3497,107 @@ get_seconds_since_restart() {
 #   progress       of a primary: see sql_progress
 #   sync_event     of a primary: the WAL position of a message that it has just sent to its subscribers
 #   received       of a primary: how far it has got in the WAL of each other node since
-#   archived       of a primary with backups: whether the WAL segment that it has just closed is in the repository
+#   segment        of a primary with backups: the WAL segment that it has just closed
+#   archived       whether that is in the repository
 #   has_caught_up  of a replica: whether it has the primary's commits
 #   is_contained   of a replica: whether the primary has its latest commits
 collect_evidence() {
-  local database_file="$1"
-  local database name instances primaries sql
-  database=$(jq -r .id "${database_file}")
-  mkdir -p -- "${SCRATCH}/evidence-${database}"
-  : >>"${SCRATCH}/evidence-${database}/none"
+  local database="$1" database_file="$2"
+  local name evidence
   name=$(jq -r .spec.database_name "${database_file}")
-  instances=$(jq -r '.instances[]?.id' "${database_file}")
-  sql=$(sql_instance_state)
-  ask_instances "${database}" "${instances}" state "${name}" "${sql}"
-  primaries=$(get_evidence "${database}" | jq -r 'to_entries[] | select(.value.state.is_primary).key')
-  if jq -e '.spec.nodes | length > 1' "${database_file}" >/dev/null; then
-    collect_replication_evidence "${database}" "${name}" "${primaries}"
-  fi
-  collect_replica_evidence "${database_file}"
-  collect_archive_evidence "${database_file}"
-  get_evidence "${database}"
+  mkdir -p -- "${SCRATCH}/evidence-${database}"
+  add_state_questions "${database}" "${database_file}"
+  evidence=$(ask_questions "${database}" "${name}") || return
+  add_primary_questions "${database}" "${evidence}"
+  add_replica_questions "${database}" "${database_file}" "${evidence}"
+  evidence=$(ask_questions "${database}" "${name}") || return
+  add_arrival_questions "${database}" "${evidence}"
+  evidence=$(ask_questions "${database}" "${name}") || return
+  wait_for_archivers "${database}" "${name}" "${evidence}"
 }
 
-# Asks all of the instances at once, and adds their answers to the evidence.
-ask_instances() (
-  local database="$1" instances="$2" subject="$3" database_name="$4" sql="$5"
-  local instance
-  for instance in ${instances}; do
-    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
-      | add_evidence "${database}" "${instance}" "${subject}" &
+# The positions are read before any sync event is sent, because a node that is ahead of its provider would get past the
+# event without receiving anything.
+add_state_questions() {
+  local database="$1" database_file="$2"
+  local state profile progress instance nodes
+  state=$(sql_instance_state) profile=$(sql_node_profile) progress=$(sql_progress)
+  jq -r '"\(.instances[]?.id) \(.spec.nodes | length)"' "${database_file}" | while read -r instance nodes; do
+    add_question "${database}" "${instance}" state "${state}"
+    if ((nodes == 1)); then continue; fi
+    add_question "${database}" "${instance}" spock "${profile}"
+    add_question "${database}" "${instance}" progress "${progress}"
   done
-  wait
-)
-
-add_evidence() {
-  local database="$1" instance="$2" subject="$3"
-  jq -c --arg id "${instance}" --arg subject "${subject}" '{($id): {($subject): .}}' \
-    >>"${SCRATCH}/evidence-${database}/${instance}"
 }
 
-get_evidence() {
-  local database="$1"
-  jq_merge_evidence -sc "${SCRATCH}/evidence-${database}"/*
-}
-
-# Each node sends a sync event, which writes no user data, and every other node must get past it. Their positions are
-# read first, because one that is ahead of its provider would pass without receiving anything.
-collect_replication_evidence() {
-  local database="$1" name="$2" primaries="$3"
-  local sql
-  sql=$(sql_node_profile)
-  ask_instances "${database}" "${primaries}" spock "${name}" "${sql}"
-  sql=$(sql_progress)
-  ask_instances "${database}" "${primaries}" progress "${name}" "${sql}"
-  sql=$(sql_sync_event)
-  # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data, even in a dry run)
-  ask_instances "${database}" "${primaries}" sync_event "${name}" "${sql}"
-  sql=$(sql_progress)
-  ask_instances "${database}" "${primaries}" received "${name}" "${sql}"
+# Each node sends a sync event, which writes no user data, and every other node must get past it. The archiver's counters
+# say nothing on an idle database, so each primary also closes a WAL segment.
+add_primary_questions() {
+  local database="$1" evidence="$2"
+  local sync_event segment instance has_peers is_archiving
+  sync_event=$(sql_sync_event) segment=$(sql_close_wal_segment)
+  list_primaries <<<"${evidence}" | while read -r instance has_peers is_archiving _; do
+    # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data, even in a dry run)
+    if [[ "${has_peers}" == 'true' ]]; then add_question "${database}" "${instance}" sync_event "${sync_event}"; fi
+    # Change: psql SELECT pg_switch_wal() (even in a dry run)
+    if [[ "${is_archiving}" == 'true' ]]; then add_question "${database}" "${instance}" segment "${segment}"; fi
+  done
 }
 
 # A replica can stream from a primary whose history is not its own, so their commits are compared both ways.
-collect_replica_evidence() (
-  local database_file="$1"
-  local database pairs primary replica primary_commits replica_commits
-  database=$(jq -r .id "${database_file}")
-  pairs=$(get_evidence "${database}" | jq_pair_replicas -r --slurpfile database "${database_file}")
-  if [[ -z "${pairs}" ]]; then return 0; fi
-  while read -r primary replica primary_commits replica_commits; do
-    probe_commits "${database}" "${replica}" "${primary_commits}" \
-      | add_evidence "${database}" "${replica}" has_caught_up &
-    probe_commits "${database}" "${primary}" "${replica_commits}" \
-      | add_evidence "${database}" "${replica}" is_contained &
-  done <<<"${pairs}"
-  wait
-)
+add_replica_questions() {
+  local database="$1" database_file="$2" evidence="$3"
+  local primary replica primary_commits replica_commits
+  jq_pair_replicas -r --slurpfile database "${database_file}" <<<"${evidence}" \
+    | while read -r primary replica primary_commits replica_commits; do
+      add_commit_question "${database}" "${replica}" has_caught_up "${primary_commits}" "${replica}"
+      add_commit_question "${database}" "${primary}" is_contained "${replica_commits}" "${replica}"
+    done
+}
 
-# The archiver's counters say nothing on an idle database, so each primary closes a WAL segment and waits for it.
-collect_archive_evidence() (
-  local database_file="$1"
-  local database primaries instance
-  database=$(jq -r .id "${database_file}")
-  primaries=$(get_evidence "${database}" \
-    | jq -r 'to_entries[] | select(.value.state | .is_primary and .is_archiving).key')
-  for instance in ${primaries}; do
-    prove_archiving "${database}" "${instance}" | add_evidence "${database}" "${instance}" archived &
+add_commit_question() {
+  local database="$1" instance="$2" subject="$3" commits="$4" replica="$5"
+  local sql=''
+  if [[ "${commits}" != 'null' ]]; then sql=$(sql_has_commits commits="${commits}"); fi
+  add_question "${database}" "${instance}" "${subject}" "${sql}" "${replica}"
+}
+
+add_arrival_questions() {
+  local database="$1" evidence="$2"
+  local progress instance has_peers is_archiving segment
+  progress=$(sql_progress)
+  list_primaries <<<"${evidence}" | while read -r instance has_peers is_archiving segment; do
+    if [[ "${has_peers}" == 'true' ]]; then add_question "${database}" "${instance}" received "${progress}"; fi
+    if [[ "${is_archiving}" == 'true' ]]; then add_archive_question "${database}" "${instance}" "${segment}"; fi
   done
-  wait
-)
+}
 
-# Prints true, false or null.
-prove_archiving() {
-  local database="$1" instance="$2"
-  local sql segment
-  sql=$(sql_close_wal_segment)
-  # Change: psql SELECT pg_switch_wal() (even in a dry run)
-  segment=$(ask_instance "${database}" "${instance}" postgres "${sql}")
-  if [[ "${segment}" == 'null' ]]; then
-    echo null
-    return
-  fi
-  sql=$(sql_is_archived segment="${segment//\"/}")
-  poll_until "${DEADLINE_ETCD}" "${instance} to archive its WAL" 'true' \
-    ask_instance "${database}" "${instance}" postgres "${sql}" || true
-  echo "${LAST_STATE}"
+add_archive_question() {
+  local database="$1" instance="$2" segment="$3"
+  local sql=''
+  if [[ "${segment}" != 'null' ]]; then sql=$(sql_is_archived segment="${segment}"); fi
+  add_question "${database}" "${instance}" archived "${sql}"
+}
+
+list_primaries() {
+  jq -r 'to_entries[] | select(.value.state.is_primary)
+    | "\(.key) " + (.value | "\(has("spock")) \(.state.is_archiving) \(.segment)")'
+}
+
+# Prints the evidence once every segment has been archived, or the time is up.
+wait_for_archivers() {
+  local database="$1" database_name="$2" evidence="$3"
+  local deadline waiting instance segment
+  deadline=$(($(get_uptime) + DEADLINE_ETCD))
+  while is_before "${deadline}"; do
+    waiting=$(jq -r 'to_entries[] | select(.value | .state.is_primary and .archived == false)
+      | "\(.key) \(.value.segment)"' <<<"${evidence}")
+    if [[ -z "${waiting}" ]]; then break; fi
+    sleep 0.5
+    while read -r instance segment; do add_archive_question "${database}" "${instance}" "${segment}"; done <<<"${waiting}"
+    evidence=$(ask_questions "${database}" "${database_name}") || return
+  done
+  echo "${evidence}"
 }
 
 # == report.sh
@@ -3592,40 +3615,51 @@ list_repairs() {
     END { if (NR) print "when you have dealt with that (see Repairing a node in databases.md), delete " file }'
 }
 
-# Reports closed nodes. This is separate from get_database_row, which a node must pass while it is still closed.
-# If somebody has closed a node again by sending an old spec, recover.sh has no record of that and needs --database.
-add_closed_nodes() {
-  local database="$1" row="$2"
-  local file="${SCRATCH}/sampled-${database}.json" record closed command='bash recover.sh'
+# Prints what a replacement has left to do for a database, as {follow_ups, problems}. This is separate from
+# get_database_row, which a node must pass while it is still closed.
+get_unfinished_work() {
+  local database="$1"
+  local file="${SCRATCH}/sampled-${database}.json" record
   record=$(retry_once get_removal_record "${database}" "${file}") || return
-  closed=$(jq_list_closed_nodes -nr - "${file}" <<<"${record}") || return
-  if ! jq -e '.closed[0]' <<<"${record}" >/dev/null; then command+=" --database ${database}"; fi
-  jq -c --arg closed "${closed}" --arg command "${command}" \
-    '.problems += ($closed / "," | map(
-      "\(.) is closed to clients, because its rebuild is unfinished: run \($command)"))' <<<"${row}"
+  jq_list_unfinished_work -c --slurpfile database "${file}" --rawfile voters "${SCRATCH}/voters" \
+    --rawfile retired "${SCRATCH}/retired" <<<"${record}"
+}
+
+add_notes() {
+  local database="$1" row="$2" remote_notes="$3"
+  local work repairs
+  work=$(<"${SCRATCH}/work-${database}")
+  if [[ -z "${work}" ]]; then die_etcd_unreadable; fi
+  row=$(jq -c '.id as $id | .new_repairs += [input | to_entries[] | select(.key | startswith("\($id)/")).value]' \
+    <<<"${row} ${remote_notes}")
+  repairs=$(list_repairs "${row}")
+  jq -c --argjson work "${work}" --arg repairs "${repairs}" '.problems += $work.problems
+    | .notes = .excuses + .chores + $work.follow_ups + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"
+}
+
+# Reads the rows of prove_databases, and adds what the scripts have recorded about each database.
+add_records() {
+  local rows row databases database remote_notes
+  rows=$({ get_keys_below plan-recovery/promotions/ </dev/null && cat; } | jq_add_unfinished_promotions -nc)
+  databases=$(jq -r .id <<<"${rows}")
+  get_voters >"${SCRATCH}/voters"
+  read_etcd get --prefix --keys-only plan-recovery/retired/ >"${SCRATCH}/retired"
+  remote_notes=$(get_keys_below plan-recovery/repairs/)
+  ask_databases "${databases}" work get_unfinished_work
+  for database in ${databases}; do
+    read -r row
+    add_notes "${database}" "${row}" "${remote_notes}"
+  done <<<"${rows}"
 }
 
 # Prints the rows of the final table.
 build_database_report() {
-  local rows row database voters remote_notes follow_ups repairs unknown advice
+  local rows database unknown advice
   wait_for_stale_leases
   rows=$(prove_databases)
   if [[ -n "${rows}" ]]; then
-    voters=$(get_voters)
-    remote_notes=$(get_keys_below plan-recovery/repairs/)
-    rows=$({ get_keys_below plan-recovery/promotions/ && echo "${rows}"; } | jq_add_unfinished_promotions -nc)
-    while read -r row; do
-      database=$(jq -r .id <<<"${row}")
-      follow_ups=$(retry_once list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}") \
-        || die_etcd_unreadable
-      row=$(jq -c '.id as $id | .new_repairs += [input | to_entries[] | select(.key | startswith("\($id)/")).value]' \
-        <<<"${row} ${remote_notes}")
-      row=$(add_closed_nodes "${database}" "${row}") || die_etcd_unreadable
-      repairs=$(list_repairs "${row}")
-      row=$(jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
-        '.notes = .excuses + .chores + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}")
-      add_schema_differences "${database}" "${row}" </dev/null
-    done <<<"${rows}"
+    rows=$(add_records <<<"${rows}")
+    judge_schemas "${rows}"
   fi
   has_marker from-backup || return 0
   unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
@@ -3736,7 +3770,7 @@ get_database_row() {
       unknowns: ["\($host) has no instance of it, so Postgres accepts no query from there"]}' "${file}"
     return
   fi
-  evidence=$(collect_evidence "${file}") || return
+  evidence=$(collect_evidence "${database}" "${file}") || return
   if jq -e 'any(.[]; .state.is_primary | not)' <<<"${evidence}" >/dev/null; then
     held=$(get_keys_below plan-recovery/holds/ | jq -r --arg id "${database}" 'keys[] | select(startswith($id))') || return
   fi
@@ -3768,15 +3802,16 @@ get_gaps() {
   fi
 }
 
-# Writes the current row of each database to a file, several at a time. The file is empty if the row could not be read.
-sample_databases() (
-  local ids="$1"
-  local database row
+# Calls a function for each database, several at a time, with its output in the file SCRATCH/NAME-DATABASE. The file is
+# empty if the function has failed.
+ask_databases() (
+  local ids="$1" name="$2" ask=("${@:3}")
+  local database answer
   for database in ${ids}; do
     wait_for_job_slot
     {
-      row=$(get_database_row "${database}" 2>/dev/null) || row=''
-      echo "${row}" >"${SCRATCH}/row-${database}"
+      answer=$("${ask[@]}" "${database}" 2>/dev/null) || answer=''
+      echo "${answer}" >"${SCRATCH}/${name}-${database}"
     } &
   done
   wait
@@ -3785,13 +3820,13 @@ sample_databases() (
 # Prints the row of every database. One that is not proven is tried again until the deadline, because its instances
 # may still be starting or catching up.
 prove_databases() {
-  local deadline databases database row pending reported=''
+  local deadline databases database row pending
   deadline=$(($(get_uptime) + DEADLINE_FRESH))
   poll_until "${DEADLINE_FRESH}" 'the list of databases' '.*' list_databases 2>/dev/null || die_unreadable_databases
   databases="${LAST_STATE}"
   while [[ -n "${databases}" ]]; do
     pending=''
-    sample_databases "${databases}"
+    ask_databases "${databases}" row get_database_row
     for database in ${databases}; do
       row=$(<"${SCRATCH}/row-${database}")
       if [[ -n "${row}" ]] && jq -e '.is_final or .problems + .unknowns == []' <<<"${row}" >/dev/null; then
@@ -3806,8 +3841,7 @@ prove_databases() {
     done
     databases="${pending}"
     if [[ -z "${pending}" ]]; then break; fi
-    if [[ "${pending}" != "${reported}" ]]; then info "Waiting for the instances and subscriptions of ${pending// /, }"; fi
-    reported="${pending}"
+    info "Waiting for the instances and subscriptions of ${pending// /, }"
     sleep 5
   done | jq -sc 'sort_by(.id)[]'
 }
@@ -3818,11 +3852,13 @@ die_unreadable_databases() {
 
 # == add-schema-differences.jq
 
-# Reads a row of the final table, and adds the $differences between the schemas that are neither $accepted nor $approved.
+# Reads a row of the final table, and adds the differences from a $comparison that are neither accepted nor $approved.
 jq_add_schema_differences() {
   jq '
-    ($differences / "\n" - $accepted / "\n") as $new
-    | if $new == [] then .
+    ($comparison[0] // {differences: "", accepted: ""}) as {$differences, $accepted, $id}
+    | ($differences / "\n" - $accepted / "\n") as $new
+    | if $comparison == [] then .unknowns += ["the schemas of its nodes could not be read: plan-recovery/log says why"]
+      elif $new == [] then .
       elif IN($id; $approved / "," | .[]) then .approved_schema = $differences
       else .needs_repair = true | .notes += $new[:10] + [$new[10:] | select(. != []) | "and \(length) more differences"]
         + ["make the schemas equal (see Schemas differ in databases.md). If they differ on purpose, run bash recover.sh --approve \($id)"]
@@ -4064,15 +4100,52 @@ jq_list_remarks() {
       | "Nothing shows a missed commit, so no rows were compared in this step. To compare them, run: bash recover.sh --compare \(join(","))")' "$@"
 }
 
+# == list-unfinished-work.jq
+
+# Reads the removal record of $database, and prints what is left to do: the follow_ups, and the problems of closed nodes.
+jq_list_unfinished_work() {
+  jq '
+    # The Control Plane puts the rules for its own users, which Spock and Patroni connect as, ahead of this one.
+    def closing_rule: "host all all all reject # closed by plan-recovery until this node is verified";
+    def has_closing_rule: any(.pg_hba_conf[]?; . == closing_rule);
+
+    # The API stores a spec before it applies it, so a node also counts as closed from the moment that its opening
+    # is sent until that has succeeded.
+    def list_closed_nodes($record): [.spec.nodes[] | select(has_closing_rule or IN(.name; $record.closed[]?)).name];
+
+    def list_follow_ups:
+      ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
+      | (.hosts | with_entries(select(.value.is_postponed)) | keys) as $postponed
+      | (($removed - $postponed - ($retired / "\n" | map(ltrimstr("plan-recovery/retired/"))))[]
+          | "\(.) was removed: once it has joined again, run bash recover.sh here"),
+        ($postponed[] | "\(.) is waiting for its replicas or services: run bash recover.sh here"),
+        (select(.voters) | ($voters / "\n" - [""] - .voters - $removed)[]
+          | "Patroni does not know etcd member \(.): run bash recover.sh here"),
+        (.first_backups // [] | unique[] | select(IN($database[0].spec.nodes[].name))
+          | "\(.) has no backup yet: run bash recover.sh here");
+
+    # If somebody has closed a node again by sending an old spec, recover.sh has no record of that and needs --database.
+    def list_problems:
+      . as $record | $database[0] | (if $record.closed[0] then "" else " --database \(.id)" end) as $option
+      | list_closed_nodes($record)[]
+      | "\(.) is closed to clients, because its rebuild is unfinished: run bash recover.sh\($option)";
+
+    {follow_ups: [list_follow_ups], problems: [list_problems]}' "$@"
+}
+
 # == merge-evidence.jq
 
-# Merges an array of answers. A later answer replaces an earlier one. The first sync event and the first commits of a
-# primary are kept as targets, because on a busy database the others never reach the newest.
+# Reads psql's output, in which "answer INSTANCE SUBJECT HAS_FAILED" follows each result, and prints the evidence.
+# A later answer replaces an earlier one. The first sync event and the first commits of a primary are kept as targets,
+# because on a busy database the others never reach the newest.
 jq_merge_evidence() {
   jq '
-    reduce (.[] | to_entries[]) as {$key, $value} ({}; .[$key] += $value
-      | .[$key].first_sync_event //= $value.sync_event
-      | .[$key].first_commits //= (if $value.state.is_primary then $value.state.commits else null end))' "$@"
+    ["", inputs] as $lines
+    | reduce (range($lines | length) | select($lines[.] | startswith("answer "))) as $i ({};
+      ($lines[$i] / " ") as [$word, $id, $subject, $has_failed]
+      | .[$id][$subject] = [select($has_failed == "false") | $lines[$i - 1] | fromjson?][0]
+      | .[$id] |= (.first_sync_event //= .sync_event
+        | .first_commits //= (if .state.is_primary then .state.commits else null end)))' "$@"
 }
 
 # == pair-replicas.jq

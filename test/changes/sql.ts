@@ -22,7 +22,7 @@ export function isWritingSql(sql: string): boolean {
 /** The SQL of a call that runs psql, directly or in a container. */
 export function getSql(argv: readonly string[]): string | undefined {
   return argv.some((word) => /(?:^|\/)psql$/u.test(word)) && argv.at(-2) === '-c'
-    ? argv.at(-1)
+    ? argv.filter((_, index) => argv[index - 1] === '-c').join(';\n')
     : undefined;
 }
 

@@ -176,6 +176,7 @@ function changeApi(cluster: Cluster, method: string, path: string, body: string)
 
 function runTool(cluster: Cluster, argv: readonly string[]): string | undefined {
   const [tool, ...args] = argv.slice(0, -1);
+  if (args.at(-1)?.startsWith('\\echo ')) return runSession(cluster, argv.slice(0, -1));
   const command = args.join(' ');
   cluster.commands.push(`${tool} ${command}`);
   if (cluster.failingCommand !== null && command.includes(cluster.failingCommand)) return undefined;
@@ -198,6 +199,20 @@ function runTool(cluster: Cluster, argv: readonly string[]): string | undefined 
   const rows = positions.map(([provider, lsn]) => [provider, { lsn, ...times }]);
   cluster.docker['service logs'] = JSON.stringify(Object.fromEntries(rows));
   return cluster.docker['service logs'];
+}
+
+/** Answers a session's questions one by one. An echo follows each, and says whether it has failed. */
+function runSession(cluster: Cluster, argv: readonly string[]): string {
+  const start = argv.indexOf('-c') + 2;
+  let output = '';
+  for (let index = start; index < argv.length; index += 4) {
+    const [, sql = '', , echo = ''] = argv.slice(index);
+    const answer = runTool(cluster, [...argv.slice(0, start), '-c', sql, '']);
+    const label = echo.replace('\\echo ', '').replace(':ERROR', String(answer === undefined));
+    output += `${answer ?? ''}\n${label}\n`;
+  }
+  cluster.docker['service logs'] = output;
+  return output;
 }
 
 function listClearedHosts({ hosts, uncleared }: Cluster): string {

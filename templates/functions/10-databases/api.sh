@@ -60,7 +60,8 @@ write_certificates() {
 
 forget_instance_access() {
   local database="$1"
-  : >"${SCRATCH}/access.${database}"
+  local file
+  for file in $(compgen -G "${SCRATCH}/access.${database}.*") "${SCRATCH}/access.${database}"; do : >"${file}"; done
 }
 
 # Prints the database's instances that belong on this host but have no data directory here.

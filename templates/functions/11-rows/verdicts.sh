@@ -14,17 +14,22 @@ save_verdict() {
 
 # Prints {verdict, losses, notes, nodes} for these primaries, given as {NODE: INSTANCE}, or fails. Each of the nodes has
 # its `node`, its `instance`, and the result of sql_find_irregularities.
-observe_rows() {
+observe_rows() (
   local database="$1" database_name="$2" primaries="$3"
-  local verdict losses notes='' nodes node instance checked age sql
-  verdict=$(get_verdict "${database}") && losses=$(get_losses "${database}") || return
-  if [[ -e "plan-recovery/repairs/${database}" ]]; then notes=$(sort -u -- "plan-recovery/repairs/${database}"); fi
-  nodes=$(jq -r 'to_entries[] | "\(.key) \(.value)"' <<<"${primaries}" | while read -r node instance; do
-    checked=$(jq -r --arg node "${node}" '.checked[$node] // ""' <<<"${verdict}")
-    age=$(get_incident_age)
+  local verdict losses notes='' listing nodes node instance checked age sql
+  verdict=$(get_verdict "${database}") && age=$(get_incident_age) || return
+  listing=$(jq -r 'input.checked as $checked | to_entries[] | "\(.key) \(.value) \($checked[.key] // "")"' \
+    <<<"${primaries} ${verdict}")
+  while read -r node instance checked; do
     sql=$(sql_find_irregularities checked="${checked}" incident_age="${age}")
-    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
-      | jq -ce --arg node "${node}" --arg instance "${instance}" 'values | {$node, $instance} + .' || exit
-  done) || return
+    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" >"${SCRATCH}/irregularities.${instance}" &
+  done <<<"${listing}"
+  wait
+  nodes=$(while read -r node instance _; do
+    jq -ce --arg node "${node}" --arg instance "${instance}" 'values | {$node, $instance} + .' \
+      "${SCRATCH}/irregularities.${instance}" || exit
+  done <<<"${listing}") || return
+  losses=$(get_losses "${database}") || return
+  if [[ -e "plan-recovery/repairs/${database}" ]]; then notes=$(sort -u -- "plan-recovery/repairs/${database}"); fi
   jq -nc --arg notes "${notes}" '{verdict: input, losses: input, $notes, nodes: [inputs]}' <<<"${verdict} ${losses} ${nodes}"
-}
+)

@@ -10,13 +10,3 @@ show_closed_nodes() {
     run rm -- "plan-recovery/closed/${database}"
   fi
 }
-
-# Prints what host removals have left to do for a database, one item per line.
-list_missing_redundancy() {
-  local database="$1" database_file="$2" voters="$3"
-  local retired
-  retired=$(etcdctl_timed get --prefix --keys-only plan-recovery/retired/) || return
-  get_removal_record "${database}" "${database_file}" \
-    | jq_list_missing_redundancy -r --slurpfile database "${database_file}" --arg voters "${voters}" \
-      --arg retired "${retired}"
-}

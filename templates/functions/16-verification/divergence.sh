@@ -1,35 +1,46 @@
 # Adds to the final table whether the nodes of a database have diverged, in their schemas or in their rows. Only a database
 # that replicates as it should can be judged.
 
-is_comparable() {
-  local row="$1"
-  jq -e '.replicating and .problems + .unknowns == []' <<<"${row}" >/dev/null
+list_comparable_databases() { jq -r 'select(.replicating and .problems + .unknowns == []).id'; }
+
+# Calls compare_schemas or observe_rows for the primaries that were found last.
+ask_primaries() {
+  local ask="$1" database="$2"
+  local name primaries
+  name=$(jq -r .spec.database_name "${SCRATCH}/sampled-${database}.json")
+  primaries=$(jq -c .replicating "${SCRATCH}/row-${database}")
+  "${ask}" "${database}" "${name}" "${primaries}"
 }
 
-get_sampled_name() {
+# Prints the rows of the table with the verdicts on their schemas.
+judge_schemas() {
+  local rows="$1"
+  local databases database row
+  databases=$(list_comparable_databases <<<"${rows}")
+  ask_databases "${databases}" schema describe_schema_differences
+  while read -r row; do
+    database=$(jq -r .id <<<"${row}")
+    if is_listed "${database}" "${databases}"; then
+      jq_add_schema_differences -c --slurpfile comparison "${SCRATCH}/schema-${database}" \
+        --arg approved "${OPTIONS[--approve]:-}" <<<"${row}"
+    else
+      echo "${row}"
+    fi
+  done <<<"${rows}"
+}
+
+# Prints {differences, accepted, id}, or fails. The id depends on the text of the differences.
+describe_schema_differences() {
   local database="$1"
-  jq -r .spec.database_name "${SCRATCH}/sampled-${database}.json"
-}
-
-# Prints the row with the differences that the operator has not accepted. Their id depends on their text.
-add_schema_differences() {
-  local database="$1" row="$2"
-  local name primaries accepted differences id
-  if ! is_comparable "${row}"; then
-    echo "${row}"
-    return
-  fi
-  name=$(get_sampled_name "${database}")
-  primaries=$(jq -c .replicating <<<"${row}")
+  local differences id accepted=''
   info "Database ${database} replicates. Comparing the schemas of its nodes"
-  if ! differences=$(compare_schemas "${database}" "${name}" "${primaries}") \
-    || ! accepted=$(read_etcd get --print-value-only "plan-recovery/schemas/${database}"); then
-    jq -c '.unknowns += ["the schemas of its nodes could not be read: plan-recovery/log says why"]' <<<"${row}"
-    return
+  differences=$(ask_primaries compare_schemas "${database}") || return
+  if [[ -n "${differences}" ]]; then
+    accepted=$(read_etcd get --print-value-only "plan-recovery/schemas/${database}") || return
   fi
   id=$(sha256sum <<<"${database} ${differences}")
-  jq_add_schema_differences -c --rawfile differences <(printf '%s' "${differences}") --arg id "${id:0:8}" \
-    --rawfile accepted <(printf '%s' "${accepted}") --arg approved "${OPTIONS[--approve]:-}" <<<"${row}"
+  jq -nc --rawfile differences <(printf '%s' "${differences}") --rawfile accepted <(printf '%s' "${accepted}") \
+    --arg id "${id:0:8}" '{$differences, $accepted, $id}'
 }
 
 save_approved_schemas() {
@@ -46,11 +57,14 @@ save_approved_schemas() {
 # repair script first, to `preview` it, or to `skip` it.
 judge_rows() {
   local mode="$1"
-  local row judged=''
+  local databases database row judged=''
   if [[ -z "${DATABASE_ROWS}" ]]; then return 0; fi
+  databases=$(list_comparable_databases <<<"${DATABASE_ROWS}")
+  ask_databases "${databases}" observation ask_primaries observe_rows
   while read -r row; do
     DATABASE_REPORT="${row}"
-    if is_comparable "${row}"; then check_or_repair_rows "${mode}" </dev/null; fi
+    database=$(jq -r .id <<<"${row}")
+    if is_listed "${database}" "${databases}"; then check_or_repair_rows "${database}" "${mode}" </dev/null; fi
     judged+="${judged:+$'\n'}${DATABASE_REPORT}"
   done <<<"${DATABASE_ROWS}"
   DATABASE_ROWS="${judged}"
@@ -58,13 +72,11 @@ judge_rows() {
 
 # Adds the verdict on its application rows to DATABASE_REPORT, which is one line of the final table.
 check_or_repair_rows() {
-  local mode="$1"
-  local database name primaries observation reasons verdict status='null'
+  local database="$1" mode="$2"
+  local observation reasons verdict status='null'
   local -a arguments=()
-  database=$(jq -r .id <<<"${DATABASE_REPORT}")
-  name=$(get_sampled_name "${database}")
-  primaries=$(jq -c .replicating <<<"${DATABASE_REPORT}")
-  if ! observation=$(observe_rows "${database}" "${name}" "${primaries}"); then
+  observation=$(<"${SCRATCH}/observation-${database}")
+  if [[ -z "${observation}" ]]; then
     DATABASE_REPORT=$(jq -c '.unknowns += ["could not tell whether its nodes have missed anything"]' <<<"${DATABASE_REPORT}")
     return
   fi
@@ -76,8 +88,10 @@ check_or_repair_rows() {
     # When: a node may have missed something
     run_repair_script "${database}" "${arguments[@]}" || status=$?
     if ((status == 64)); then exit "${status}"; fi
+    verdict=$(get_verdict "${database}") || die_etcd_unreadable
+  else
+    verdict=$(jq -c .verdict <<<"${observation}")
   fi
-  verdict=$(get_verdict "${database}") || die_etcd_unreadable
   DATABASE_REPORT=$(jq_add_verdict -nc --arg reasons "${reasons}" --arg mode "${mode}" --argjson status "${status}" \
     --argjson may_compare "$(may_read_rows && echo true || echo false)" <<<"${DATABASE_REPORT} ${verdict}")
 }

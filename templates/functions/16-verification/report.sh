@@ -12,40 +12,51 @@ list_repairs() {
     END { if (NR) print "when you have dealt with that (see Repairing a node in databases.md), delete " file }'
 }
 
-# Reports closed nodes. This is separate from get_database_row, which a node must pass while it is still closed.
-# If somebody has closed a node again by sending an old spec, recover.sh has no record of that and needs --database.
-add_closed_nodes() {
-  local database="$1" row="$2"
-  local file="${SCRATCH}/sampled-${database}.json" record closed command='bash recover.sh'
+# Prints what a replacement has left to do for a database, as {follow_ups, problems}. This is separate from
+# get_database_row, which a node must pass while it is still closed.
+get_unfinished_work() {
+  local database="$1"
+  local file="${SCRATCH}/sampled-${database}.json" record
   record=$(retry_once get_removal_record "${database}" "${file}") || return
-  closed=$(jq_list_closed_nodes -nr - "${file}" <<<"${record}") || return
-  if ! jq -e '.closed[0]' <<<"${record}" >/dev/null; then command+=" --database ${database}"; fi
-  jq -c --arg closed "${closed}" --arg command "${command}" \
-    '.problems += ($closed / "," | map(
-      "\(.) is closed to clients, because its rebuild is unfinished: run \($command)"))' <<<"${row}"
+  jq_list_unfinished_work -c --slurpfile database "${file}" --rawfile voters "${SCRATCH}/voters" \
+    --rawfile retired "${SCRATCH}/retired" <<<"${record}"
+}
+
+add_notes() {
+  local database="$1" row="$2" remote_notes="$3"
+  local work repairs
+  work=$(<"${SCRATCH}/work-${database}")
+  if [[ -z "${work}" ]]; then die_etcd_unreadable; fi
+  row=$(jq -c '.id as $id | .new_repairs += [input | to_entries[] | select(.key | startswith("\($id)/")).value]' \
+    <<<"${row} ${remote_notes}")
+  repairs=$(list_repairs "${row}")
+  jq -c --argjson work "${work}" --arg repairs "${repairs}" '.problems += $work.problems
+    | .notes = .excuses + .chores + $work.follow_ups + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"
+}
+
+# Reads the rows of prove_databases, and adds what the scripts have recorded about each database.
+add_records() {
+  local rows row databases database remote_notes
+  rows=$({ get_keys_below plan-recovery/promotions/ </dev/null && cat; } | jq_add_unfinished_promotions -nc)
+  databases=$(jq -r .id <<<"${rows}")
+  get_voters >"${SCRATCH}/voters"
+  read_etcd get --prefix --keys-only plan-recovery/retired/ >"${SCRATCH}/retired"
+  remote_notes=$(get_keys_below plan-recovery/repairs/)
+  ask_databases "${databases}" work get_unfinished_work
+  for database in ${databases}; do
+    read -r row
+    add_notes "${database}" "${row}" "${remote_notes}"
+  done <<<"${rows}"
 }
 
 # Prints the rows of the final table.
 build_database_report() {
-  local rows row database voters remote_notes follow_ups repairs unknown advice
+  local rows database unknown advice
   wait_for_stale_leases
   rows=$(prove_databases)
   if [[ -n "${rows}" ]]; then
-    voters=$(get_voters)
-    remote_notes=$(get_keys_below plan-recovery/repairs/)
-    rows=$({ get_keys_below plan-recovery/promotions/ && echo "${rows}"; } | jq_add_unfinished_promotions -nc)
-    while read -r row; do
-      database=$(jq -r .id <<<"${row}")
-      follow_ups=$(retry_once list_missing_redundancy "${database}" "${SCRATCH}/sampled-${database}.json" "${voters}") \
-        || die_etcd_unreadable
-      row=$(jq -c '.id as $id | .new_repairs += [input | to_entries[] | select(.key | startswith("\($id)/")).value]' \
-        <<<"${row} ${remote_notes}")
-      row=$(add_closed_nodes "${database}" "${row}") || die_etcd_unreadable
-      repairs=$(list_repairs "${row}")
-      row=$(jq -c --arg follow_ups "${follow_ups}" --arg repairs "${repairs}" \
-        '.notes = .excuses + .chores + $follow_ups / "\n" + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}")
-      add_schema_differences "${database}" "${row}" </dev/null
-    done <<<"${rows}"
+    rows=$(add_records <<<"${rows}")
+    judge_schemas "${rows}"
   fi
   has_marker from-backup || return 0
   unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'

@@ -15,7 +15,7 @@ get_database_row() {
       unknowns: ["\($host) has no instance of it, so Postgres accepts no query from there"]}' "${file}"
     return
   fi
-  evidence=$(collect_evidence "${file}") || return
+  evidence=$(collect_evidence "${database}" "${file}") || return
   if jq -e 'any(.[]; .state.is_primary | not)' <<<"${evidence}" >/dev/null; then
     held=$(get_keys_below plan-recovery/holds/ | jq -r --arg id "${database}" 'keys[] | select(startswith($id))') || return
   fi
@@ -47,15 +47,16 @@ get_gaps() {
   fi
 }
 
-# Writes the current row of each database to a file, several at a time. The file is empty if the row could not be read.
-sample_databases() (
-  local ids="$1"
-  local database row
+# Calls a function for each database, several at a time, with its output in the file SCRATCH/NAME-DATABASE. The file is
+# empty if the function has failed.
+ask_databases() (
+  local ids="$1" name="$2" ask=("${@:3}")
+  local database answer
   for database in ${ids}; do
     wait_for_job_slot
     {
-      row=$(get_database_row "${database}" 2>/dev/null) || row=''
-      echo "${row}" >"${SCRATCH}/row-${database}"
+      answer=$("${ask[@]}" "${database}" 2>/dev/null) || answer=''
+      echo "${answer}" >"${SCRATCH}/${name}-${database}"
     } &
   done
   wait
@@ -64,13 +65,13 @@ sample_databases() (
 # Prints the row of every database. One that is not proven is tried again until the deadline, because its instances
 # may still be starting or catching up.
 prove_databases() {
-  local deadline databases database row pending reported=''
+  local deadline databases database row pending
   deadline=$(($(get_uptime) + DEADLINE_FRESH))
   poll_until "${DEADLINE_FRESH}" 'the list of databases' '.*' list_databases 2>/dev/null || die_unreadable_databases
   databases="${LAST_STATE}"
   while [[ -n "${databases}" ]]; do
     pending=''
-    sample_databases "${databases}"
+    ask_databases "${databases}" row get_database_row
     for database in ${databases}; do
       row=$(<"${SCRATCH}/row-${database}")
       if [[ -n "${row}" ]] && jq -e '.is_final or .problems + .unknowns == []' <<<"${row}" >/dev/null; then
@@ -85,8 +86,7 @@ prove_databases() {
     done
     databases="${pending}"
     if [[ -z "${pending}" ]]; then break; fi
-    if [[ "${pending}" != "${reported}" ]]; then info "Waiting for the instances and subscriptions of ${pending// /, }"; fi
-    reported="${pending}"
+    info "Waiting for the instances and subscriptions of ${pending// /, }"
     sleep 5
   done | jq -sc 'sort_by(.id)[]'
 }

@@ -283,21 +283,15 @@ export async function startNodes(...nodes: readonly Instance[]) {
   host.cluster.forwardQuery = async (args) => {
     const [, database, instance = ''] =
       /PGDATABASE=(\w+).* host=postgres-db1-n\d-(\w+)/u.exec(args.join(' ')) ?? [];
-    const query = args.at(-1) ?? '';
+    const [settings = '', ...queries] = args.slice(args.indexOf('-c') + 1);
+    const query = queries.join(' ');
     try {
-      const settings = args.at(-3) ?? '';
       const standInPath = hasSpock || !query.includes("'spock_output'") ? '' : 'RESET search_path';
-      const psql = [
-        '-XAtq',
-        connectTo(instance, database),
-        '-c',
-        settings + standInPath,
-        '-c',
-        query,
-      ];
-      const { stdout } = await runAsync(join(programs, 'psql'), psql, { maxBuffer: 2 ** 28 });
+      const psql = ['-XAtq', connectTo(instance, database), '-c', settings + standInPath, ...queries];
+      const { stdout, stderr } = await runAsync(join(programs, 'psql'), psql, { maxBuffer: 2 ** 28 });
+      if (/^answer .* true$/mu.test(stdout)) failures.push(stderr);
       if (!hasSpock && query.includes('sync_event() -'))
-        deliver(instance as Instance, stdout.trim());
+        deliver(instance as Instance, stdout.split('\n', 1).join());
       return [200, stdout];
     } catch (error) {
       const { stderr } = error as { stderr: string };

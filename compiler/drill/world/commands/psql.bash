@@ -8,7 +8,7 @@
 is_mutation() { false; }
 
 respond() {
-  local sql="${*: -1}" file host
+  local file host
   [[ "$*" =~ host=([^ ]+) ]] || unsupported "$*"
   TARGET="${BASH_REMATCH[1]}" INSTANCE='' LSN=50331648
   load cluster model/postgres
@@ -24,7 +24,18 @@ respond() {
     printf 'psql: error: connection to server at "%s" failed: Connection refused\n' "${TARGET}" >&2
     return 2
   fi
+  while [[ "$1" != '-c' ]]; do shift; done
+  shift 2 # the session's settings
+  while (($# > 0)); do
+    answer_query "$2"
+    shift 2
+  done
+}
+
+answer_query() {
+  local sql="$1"
   case "${sql}" in
+    '\echo '*' :ERROR') echo "${sql:6:-7} false" ;;
     *'SELECT max(at)'*) echo '2026-11-03 02:00:00+00' ;;
     *pg_temp.advance*) echo '{"is_planned":true,"tables":0,"compared":0,"changes":[],"questions":[],"doubts":[]}' ;;
     *forget_streaming*) echo '[]' ;;

@@ -24,8 +24,7 @@ open_client_service() (
   service=$(get_client_service_name "${database}")
   container=$(find_service_container "${service}") || return
   if [[ -z "${container}" || "${container}" != "$(<"${client_file}")" ]]; then
-    add_exit_hook close_client_services
-    container=$(start_client_container "${database}" "${instance}" "${service}") || container=''
+    container=$(start_client_container "${database}" "${instance}" "${service}" "${container}") || container=''
     echo "${container:-failed}" >"${client_file}"
   fi
   echo "${container}"
@@ -46,24 +45,36 @@ find_service_container() {
 
 # Prints the container once it has the superuser's certificates. A calling or a killed script may have started it.
 start_client_container() {
-  local database="$1" instance="$2" service="$3"
-  local container access path content
-  container=$(find_service_container "${service}") || return
+  local database="$1" instance="$2" service="$3" container="$4"
+  if [[ -z "${container}" ]] || ! is_step_of_another_script; then
+    : >"${SCRATCH%%/databases/*}/own-client-service.${database}"
+    add_exit_hook close_client_services
+  fi
   if [[ -z "${container}" ]]; then
     create_client_service "${database}" "${service}" || return
-    poll_until "${DEADLINE_SWARM}" "a connection to database ${database}" '.+' \
-      find_service_container "${service}" || return
-    container="${LAST_STATE}"
+    poll_until "${DEADLINE_SWARM}" "a connection to database ${database}" 'container .+|Failed|Rejected' \
+      probe_client_service "${service}" && [[ "${LAST_STATE}" == container* ]] || return
+    container="${LAST_STATE#container }"
   fi
-  access=$(get_instance_access "${database}" "${instance}") || return
-  jq -r '"\(.PeerSSLRootCert) \(.ca_cert)", "\(.PeerSSLCert) \(.superuser_cert)", "\(.PeerSSLKey) \(.superuser_key)"' \
-    <<<"${access}" | while read -r path content; do
-    # shellcheck disable=SC2016  # for the container's shell
-    # Change: docker exec --interactive <container> sh -c ... (puts the superuser's certificates into that service's memory)
-    base64 -d <<<"${content}" | docker_once exec --interactive "${container}" \
-      sh -c 'umask 077 && mkdir -p "${0%/*}" && cat >"$0"' "${path}" || exit
-  done || return
-  echo "${container}"
+  install_certificates "${database}" "${instance}" "${container}" && echo "${container}"
+}
+
+probe_client_service() {
+  local service="$1"
+  local container
+  container=$(find_service_container "${service}") || return
+  if [[ -n "${container}" ]]; then echo "container ${container}"; else probe_service_task "${service}"; fi
+}
+
+install_certificates() {
+  local database="$1" instance="$2" container="$3"
+  local files
+  files=$(get_instance_access "${database}" "${instance}" | jq -r '"\(.PeerSSLRootCert) \(.ca_cert)",
+    "\(.PeerSSLCert) \(.superuser_cert)", "\(.PeerSSLKey) \(.superuser_key)"') || return
+  # shellcheck disable=SC2016  # for the container's shell
+  # Change: docker exec --interactive <container> sh -c ... (puts the superuser's certificates into that service's memory)
+  docker_once exec --interactive "${container}" sh -c 'umask 077; while read -r to data; do
+    mkdir -p "${to%/*}" && echo "$data" | base64 -d >"$to" || exit; done' <<<"${files}"
 }
 
 # It does not wait for a download, because applications may be waiting.
@@ -106,7 +117,7 @@ disconnect_database() {
 
 close_client_services() {
   local file
-  for file in "${SCRATCH}"/client-service.*; do disconnect_database "${file##*/client-service.}"; done
+  for file in "${SCRATCH}"/own-client-service.*; do disconnect_database "${file##*.}"; done
 }
 
 # Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks

@@ -27,12 +27,14 @@ can_query_database() {
   jq -e --arg host "${HOST}" 'any(.spec.nodes[].host_ids[]; . == $host)' "${database_file}" >/dev/null
 }
 
-# Prints the result of a query on any host's instance. A caller may raise query_seconds.
+# Prints the results of queries on any host's instance, in one session. A caller may raise query_seconds.
 query_instance() {
-  local database="$1" instance="$2" database_name="$3" sql="$4"
-  local settings
+  local database="$1" instance="$2" database_name="$3"
+  local settings sql
+  local -a queries=()
   settings=$(sql_configure_session)
-  run_client "${database}" "${instance}" "${database_name}" psql -XAtwq -c "${settings}" -c "${sql}"
+  for sql in "${settings}" "${@:4}"; do queries+=(-c "${sql}"); done
+  run_client "${database}" "${instance}" "${database_name}" psql -XAtwq "${queries[@]}"
 }
 
 # Writes a dump in pg_dump's custom format.
