@@ -31,6 +31,7 @@ const role = z.enum([
   'client-join',
   'clients',
   'verify',
+  'verify-databases',
   're-add',
   'promote',
   'repair',

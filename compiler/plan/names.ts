@@ -21,6 +21,7 @@ export const actions: Readonly<Record<Script['role'], string>> = {
   'client-join': 'join-client',
   clients: 'start-clients',
   verify: 'verify',
+  'verify-databases': 'verify-databases',
   're-add': 're-add',
   promote: 'promote',
   repair: 'repair',

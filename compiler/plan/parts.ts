@@ -25,6 +25,7 @@ export const partOfRole: Readonly<Record<Role, PartName>> = {
   'client-restart': 'quorum',
   clients: 'quorum',
   verify: 'verification',
+  'verify-databases': 'verification',
   promote: 'promotion',
   repair: 'repair',
   remove: 'hosts',

@@ -61,6 +61,11 @@ export function planScripts(
       .map((host) => ({ ...onHost('re-add', host, 'if-needed'), host: chosen })),
     ...hosts.filter(mayReturn).map((host) => onHost('promote', host, 'if-needed')),
     onHost('repair', chosen, 'if-needed'),
+    // With systemd, only a database's own hosts can query it.
+    ...(swarm ? [] : others.filter(mayReturn)).flatMap((host) => [
+      onHost('verify-databases', host, 'if-needed'),
+      onHost('repair', host, 'if-needed'),
+    ]),
     // Phase 1 may find that it has to create a Swarm although the inventory does not say so.
     ...(swarm && !newSwarm ? clients.filter(hasDisk) : []).map((host) =>
       onHost('client-swarm', host, 'if-needed'),
@@ -156,6 +161,7 @@ const closingAdvice: Partial<Readonly<Record<Role, string>>> = {
   verify:
     'take a backup now (see before/), and keep plan-recovery/ until you no longer need the old data',
   're-add': 'resume writes, and run bash recover.sh to verify again',
+  'verify-databases': 'on the recovery host, name these databases with --skip-verification',
   promote: 'continue with bash recover.sh',
   repair: 'continue with bash recover.sh',
   'client-swarm': 'run bash recover.sh on the recovery host',

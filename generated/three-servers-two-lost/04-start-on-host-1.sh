@@ -366,6 +366,20 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
+# Calls a function for each item of a list, all at once, and prints one line for each, in order. A call to another
+# region takes several round trips.
+ask_each() (
+  local list="$1" ask=("${@:2}")
+  local item position=0 answer
+  for item in ${list}; do
+    position=$((position + 1))
+    {
+      answer=$("${ask[@]}" "${item}") || true
+      echo "${position} ${answer}"
+    } &
+  done | sort -n | cut -d ' ' -f 2-
+)
+
 # == network.sh
 
 # Prints the IP addresses of a host name or address.
@@ -1058,6 +1072,21 @@ is_registered() {
   is_listed "${host}" "${REGISTERED_HOSTS}"
 }
 
+# Reads that many states, and prints the first that is not `healthy`, or else that word.
+find_unhealthy() {
+  local count="$1"
+  local index
+  local -a states
+  mapfile -t states
+  for ((index = 0; index < count; index++)); do
+    if [[ "${states[index]:-}" != 'healthy' ]]; then
+      echo "${states[index]:-unknown}"
+      return
+    fi
+  done
+  echo healthy
+}
+
 # == etcd-client.sh
 
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
@@ -1088,16 +1117,17 @@ require_only_voter() {
 }
 
 # Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
-probe_etcd_health() {
-  local host client_url
-  for host in "$@"; do
-    if ! client_url=$(get_client_url "${host}") \
-      || ! ETCDCTL_ENDPOINTS="${client_url}" etcdctl_within 10 endpoint health >/dev/null 2>&1; then
-      echo "etcd on ${host} is not healthy"
-      return
-    fi
-  done
-  echo healthy
+probe_etcd_health() { ask_each "$*" probe_member_health | find_unhealthy "$#"; }
+
+probe_member_health() {
+  local host="$1"
+  local client_url
+  if client_url=$(get_client_url "${host}") \
+    && ETCDCTL_ENDPOINTS="${client_url}" etcdctl_within 10 endpoint health >/dev/null 2>&1; then
+    echo healthy
+  else
+    echo "etcd on ${host} is not healthy"
+  fi
 }
 
 # A server that was added after the recovery is not in the inventory.

@@ -446,6 +446,20 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
+# Calls a function for each item of a list, all at once, and prints one line for each, in order. A call to another
+# region takes several round trips.
+ask_each() (
+  local list="$1" ask=("${@:2}")
+  local item position=0 answer
+  for item in ${list}; do
+    position=$((position + 1))
+    {
+      answer=$("${ask[@]}" "${item}") || true
+      echo "${position} ${answer}"
+    } &
+  done | sort -n | cut -d ' ' -f 2-
+)
+
 # == network.sh
 
 # Prints the IP addresses of a host name or address.
@@ -1129,19 +1143,35 @@ wait_for_healthy_hosts() {
 # Prints `healthy`, or the first of the hosts that is not. A dead host is still listed as healthy for 30 s, so each
 # must also answer itself, or have reported since the given Unix time.
 probe_hosts() {
-  local since="$1"
-  local statuses host state updated_at reported api_state
+  local since="$1" hosts=("${@:2}")
+  local statuses
   statuses=$(get_host_entries | jq -r '.[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
-  for host in "${@:2}"; do
-    read -r _ state updated_at < <(grep "^${host} " <<<"${statuses}" || true) || state='unknown'
-    if [[ "${state}" != 'healthy' ]]; then
-      echo "${host} is ${state}"
-      return
-    fi
-    if reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then continue; fi
-    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 2)
-    if [[ "${api_state}" != 'serving' ]]; then
-      echo "${host} has not reported since ${updated_at}"
+  ask_each "${hosts[*]}" probe_host_health "${since}" "${statuses}" | find_unhealthy "${#hosts[@]}"
+}
+
+probe_host_health() {
+  local since="$1" statuses="$2" host="$3"
+  local state updated_at reported api_state
+  read -r _ state updated_at < <(grep "^${host} " <<<"${statuses}" || true) || state='unknown'
+  if [[ "${state}" != 'healthy' ]]; then
+    echo "${host} is ${state}"
+  elif reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then
+    echo healthy
+  else
+    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 3)
+    if [[ "${api_state}" == 'serving' ]]; then echo healthy; else echo "${host} has not reported since ${updated_at}"; fi
+  fi
+}
+
+# Reads that many states, and prints the first that is not `healthy`, or else that word.
+find_unhealthy() {
+  local count="$1"
+  local index
+  local -a states
+  mapfile -t states
+  for ((index = 0; index < count; index++)); do
+    if [[ "${states[index]:-}" != 'healthy' ]]; then
+      echo "${states[index]:-unknown}"
       return
     fi
   done

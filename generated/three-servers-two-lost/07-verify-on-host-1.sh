@@ -366,6 +366,20 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
+# Calls a function for each item of a list, all at once, and prints one line for each, in order. A call to another
+# region takes several round trips.
+ask_each() (
+  local list="$1" ask=("${@:2}")
+  local item position=0 answer
+  for item in ${list}; do
+    position=$((position + 1))
+    {
+      answer=$("${ask[@]}" "${item}") || true
+      echo "${position} ${answer}"
+    } &
+  done | sort -n | cut -d ' ' -f 2-
+)
+
 # == network.sh
 
 # Prints the IP addresses of a host name or address.
@@ -1137,19 +1151,35 @@ wait_for_healthy_hosts() {
 # Prints `healthy`, or the first of the hosts that is not. A dead host is still listed as healthy for 30 s, so each
 # must also answer itself, or have reported since the given Unix time.
 probe_hosts() {
-  local since="$1"
-  local statuses host state updated_at reported api_state
+  local since="$1" hosts=("${@:2}")
+  local statuses
   statuses=$(get_host_entries | jq -r '.[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
-  for host in "${@:2}"; do
-    read -r _ state updated_at < <(grep "^${host} " <<<"${statuses}" || true) || state='unknown'
-    if [[ "${state}" != 'healthy' ]]; then
-      echo "${host} is ${state}"
-      return
-    fi
-    if reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then continue; fi
-    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 2)
-    if [[ "${api_state}" != 'serving' ]]; then
-      echo "${host} has not reported since ${updated_at}"
+  ask_each "${hosts[*]}" probe_host_health "${since}" "${statuses}" | find_unhealthy "${#hosts[@]}"
+}
+
+probe_host_health() {
+  local since="$1" statuses="$2" host="$3"
+  local state updated_at reported api_state
+  read -r _ state updated_at < <(grep "^${host} " <<<"${statuses}" || true) || state='unknown'
+  if [[ "${state}" != 'healthy' ]]; then
+    echo "${host} is ${state}"
+  elif reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then
+    echo healthy
+  else
+    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 3)
+    if [[ "${api_state}" == 'serving' ]]; then echo healthy; else echo "${host} has not reported since ${updated_at}"; fi
+  fi
+}
+
+# Reads that many states, and prints the first that is not `healthy`, or else that word.
+find_unhealthy() {
+  local count="$1"
+  local index
+  local -a states
+  mapfile -t states
+  for ((index = 0; index < count; index++)); do
+    if [[ "${states[index]:-}" != 'healthy' ]]; then
+      echo "${states[index]:-unknown}"
       return
     fi
   done
@@ -1177,16 +1207,17 @@ get_members() {
 get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 
 # Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
-probe_etcd_health() {
-  local host client_url
-  for host in "$@"; do
-    if ! client_url=$(get_client_url "${host}") \
-      || ! ETCDCTL_ENDPOINTS="${client_url}" etcdctl_within 10 endpoint health >/dev/null 2>&1; then
-      echo "etcd on ${host} is not healthy"
-      return
-    fi
-  done
-  echo healthy
+probe_etcd_health() { ask_each "$*" probe_member_health | find_unhealthy "$#"; }
+
+probe_member_health() {
+  local host="$1"
+  local client_url
+  if client_url=$(get_client_url "${host}") \
+    && ETCDCTL_ENDPOINTS="${client_url}" etcdctl_within 10 endpoint health >/dev/null 2>&1; then
+    echo healthy
+  else
+    echo "etcd on ${host} is not healthy"
+  fi
 }
 
 # A server that was added after the recovery is not in the inventory.
@@ -1663,7 +1694,6 @@ wait_for_service() {
 # own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
 # Sets: ETCDCTL_ENDPOINTS, RECOVERY_ID, RUN_DIR
-# State in $RUN_DIR: id
 
 # == progress.sh
 # Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
@@ -1695,19 +1725,6 @@ get_recovery_stage() {
 has_opened_own_gate() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
-}
-
-# Prints how many seconds ago the recovery in RUN_DIR began. Attempts in the preceding 24 hours count as the same incident.
-get_incident_age() {
-  local now current first file began
-  now=$(date +%s)
-  current=$(stat -c %Y -- "${RUN_DIR}/id" 2>/dev/null) || current="${now}"
-  first="${current}"
-  for file in plan-recovery/*-[0-9]*/id; do # not snapshots/, which may hang
-    began=$(stat -c %Y -- "${file}" 2>/dev/null) || continue
-    if ((began < first && began > current - 86400)); then first="${began}"; fi
-  done
-  echo "$((now > first ? now - first : 0))"
 }
 
 # Succeeds if the furthest stage of the recovery in RUN_DIR is one of these.
@@ -2298,8 +2315,8 @@ install_certificates() {
     "\(.PeerSSLCert) \(.superuser_cert)", "\(.PeerSSLKey) \(.superuser_key)"') || return
   # shellcheck disable=SC2016  # for the container's shell
   # Change: docker exec --interactive <container> sh -c ... (puts the superuser's certificates into that service's memory)
-  echo "${files}" | docker_once exec --interactive "${container}" sh -c \
-    'umask 077; while read -r to data; do mkdir -p "${to%/*}" && echo "$data" | base64 -d >"$to" || exit; done'
+  docker_once exec --interactive "${container}" sh -c 'umask 077; while read -r to data; do
+    mkdir -p "${to%/*}" && echo "$data" | base64 -d >"$to" || exit; done' <<<"${files}"
 }
 
 # It does not wait for a download, because applications may be waiting.
@@ -2954,7 +2971,36 @@ SQL
 # Finds out from positions and logs whether a node has missed anything, and compares the nodes' schemas. Only the repair script
 # reads or writes an application's rows. It changes one only if evidence ties it to a known loss, or the operator has approved.
 #
-# State in plan-recovery/, on disk or in etcd: losses, repairs, verdicts
+# State in $RUN_DIR: id
+# State in plan-recovery/, on disk or in etcd: began, losses, repairs, verdicts
+
+# == incident.sh
+# A crash matters for the rows only if it belongs to this incident. The recovery host knows when that began.
+
+# Prints how many seconds ago that was, or fails.
+get_incident_age() {
+  local began now
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then began=$(get_incident_start); else began=$(get_published_incident_start); fi
+  [[ -n "${began}" ]] || return
+  now=$(date +%s)
+  echo "$((now > began ? now - began : 0))"
+}
+
+# Prints when the recovery in RUN_DIR began. Attempts in the preceding 24 hours count as the same incident.
+get_incident_start() {
+  local current first file began
+  current=$(stat -c %Y -- "${RUN_DIR}/id" 2>/dev/null) || current=$(date +%s)
+  first="${current}"
+  for file in plan-recovery/*-[0-9]*/id; do # not snapshots/, which may hang
+    began=$(stat -c %Y -- "${file}" 2>/dev/null) || continue
+    if ((began < first && began > current - 86400)); then first="${began}"; fi
+  done
+  echo "${first}"
+}
+
+get_published_incident_start() {
+  read_etcd get --print-value-only plan-recovery/began | awk -v id="${RECOVERY_ID}" '$1 == id { print $2 }'
+}
 
 # == losses.sh
 # A loss says which commits a node has missed. Its times are those of the origin's clock, in seconds:
@@ -3469,11 +3515,10 @@ wait_for_stale_leases() {
   ttl=$(get_keys_below /patroni/ | jq '[to_entries[] | select(.key | endswith("/config")).value.ttl // 30] | max // 0')
   if ((ttl == 0)); then return 0; fi
   age=$(get_seconds_since_restart)
-  remaining=$((ttl + margin - age))
-  if ((remaining > 0)); then
+  for ((remaining = ttl + margin - age; remaining > 0; remaining -= 15)); do
     info "Waiting ${remaining} s to see that every Patroni has reconnected to etcd"
-    sleep "${remaining}"
-  fi
+    sleep "$((remaining < 15 ? remaining : 15))"
+  done
 }
 
 # Prints how long ago this recovery last started a server, or 0 if the clock has been set back since.
@@ -3726,8 +3771,9 @@ require_healthy_databases() {
   fi
   unverified=$(jq -sr 'map(select(any(.unknowns[]?; .)).id) | join(",")' <<<"${DATABASE_ROWS}")
   if [[ -n "${unverified}" ]]; then
+    report_remote_verifications
     die 75 "the Control Plane has recovered, but these databases could not be verified: ${unverified//,/, }" \
-      "run this script again. If they cannot be queried from ${HOST}, check them yourself and add --skip-verification ${unverified}"
+      "run this script again. If they cannot be queried from ${HOST}, check them on their own hosts, then add --skip-verification ${unverified}"
   fi
   unfinished=$(jq -sr 'map(select(.notes != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
   if [[ -n "${unfinished}" ]]; then advise "WARNING: the table above lists work that is left for ${unfinished}"; fi
@@ -3752,6 +3798,11 @@ verify_databases() {
   require_healthy_databases
 }
 
+# == swarm/remote.sh
+
+# Every database can be queried from here.
+report_remote_verifications() { :; }
+
 # == verification.sh
 # Verifies every database by what its instances answer. The API only says which instances there should be.
 
@@ -3766,7 +3817,7 @@ get_database_row() {
     jq -c '{id, problems: [], excuses: ["skipped with --skip-verification"]}' "${file}"
     return
   elif ! can_query_database "${file}"; then
-    jq -c --arg host "${HOST}" '{id, problems: [], is_final: true,
+    jq -c --arg host "${HOST}" '{id, problems: [], is_final: true, elsewhere: .spec.nodes[0].host_ids[0],
       unknowns: ["\($host) has no instance of it, so Postgres accepts no query from there"]}' "${file}"
     return
   fi
@@ -3817,16 +3868,22 @@ ask_databases() (
   wait
 )
 
+sample_database() {
+  local database="$1"
+  info "Checking database ${database}"
+  get_database_row "${database}"
+}
+
 # Prints the row of every database. One that is not proven is tried again until the deadline, because its instances
-# may still be starting or catching up.
+# may still be starting or catching up. A caller may set only_databases.
 prove_databases() {
   local deadline databases database row pending
   deadline=$(($(get_uptime) + DEADLINE_FRESH))
   poll_until "${DEADLINE_FRESH}" 'the list of databases' '.*' list_databases 2>/dev/null || die_unreadable_databases
-  databases="${LAST_STATE}"
+  databases="${only_databases:-${LAST_STATE}}"
   while [[ -n "${databases}" ]]; do
     pending=''
-    ask_databases "${databases}" row get_database_row
+    ask_databases "${databases}" row sample_database
     for database in ${databases}; do
       row=$(<"${SCRATCH}/row-${database}")
       if [[ -n "${row}" ]] && jq -e '.is_final or .problems + .unknowns == []' <<<"${row}" >/dev/null; then
@@ -3888,6 +3945,8 @@ jq_add_verdict() {
       elif $mode == "apply" and $status != null and ($is_fresh | not) then
         .unknowns += ["its rows could not be compared: see the error above"]
       elif $findings != [] then .needs_repair = true | .notes += $findings
+      elif $reasons != "" and $mode == "preview" then
+        .unknowns += ["a dry run records no verdict on its rows: see the comparison above"]
       elif $reasons != "" and ($is_fresh | not) then .unknowns += [$reasons / "\n" | .[] | "\(.): run bash recover.sh"]
       elif $is_fresh then .is_compared = true
       else .remarks = $verdict.remarks[1:] end' "$@"

@@ -284,3 +284,22 @@ test('a node that cannot be opened holds up no other, and still fails the script
     finish_promotions`;
   expectExit(await call('promote', steps), 75, 'n1 is stuck', /opened db1:n2.*resumed/su);
 });
+
+test('a statement that fails gives no answer, whatever its session has printed or answered before', async () => {
+  const { call } = await startHost();
+  const steps = `mkdir "$SCRATCH/evidence-db1"
+    ask() { for subject in a b c; do add_question db1 i "$subject" sql; done; ask_questions db1 app; }
+    query_instance() { printf 'true\\nanswer i %s false\\n' a b c; }
+    ask
+    query_instance() { printf 'false\\nanswer i a false\\ntrue\\nanswer i b true\\ntrue'; return 124; }
+    ask`;
+  expectExit(await call('verify', steps), 0, /"b":true,"c":true.*"a":false,.*"b":null,"c":null/su);
+});
+
+test('on systemd, a node is not rebuilt from a host that cannot dump it', async () => {
+  const { cluster, call } = await startHost('systemd');
+  cluster.database.spec.nodes.shift();
+  const steps = `load_databases; cp "$SCRATCH"/databases/db1/{request,removal}.json
+    require_rebuildable_node db1 n2`;
+  expectExit(await call('re-add-host-1', steps), 78, 'cannot dump node n2', 'pg_dump on host-2');
+});

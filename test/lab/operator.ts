@@ -120,7 +120,7 @@ export async function compileBundle(
   const file = join(folder, `${name}.json`);
   await writeFile(file, JSON.stringify(inventory, null, 2));
   const goal = join(folder, name);
-  const cli = join(project, 'dist/cli.js');
+  const cli = process.env.PLAN_LAB_COMPILER ?? join(project, 'dist/cli.js');
   // The test suite already lints the templates.
   const answer = await $({
     nothrow: true,

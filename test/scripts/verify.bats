@@ -160,3 +160,19 @@ load case
   assert_not_ran 'docker service update .*host-3'
   already_done guide-rejoin/10-verify-on-host-1.sh
 }
+
+@test "on systemd, a database without an instance on the recovery host is verified where the advice says" {
+  local here='systemd/09-verify-on-host-1.sh' there='systemd/if-needed/verify-databases-on-host-2.sh'
+  world_before "${here}"
+  in_world edit_database app '(.spec.nodes, .instances) |= .[1:]'
+  refused 78 'has not reached its verification' "${there}" --database app
+  fails 75 'these databases could not be verified: app' "${here}"
+  assert_line --regexp "run on host-2: bash .*/${there##*/} --apply --ask --database app$"
+  refused 64 'no database was named' "${there}"
+  applied "${there}" --ask --database app --compare app
+  assert_line --partial 'repair-on-host-2.sh'
+  assert_line --regexp 'app +ok '
+  in_world edit_database app '(.spec.nodes, .instances) |= .[1:]'
+  refused 78 'host-2 has no instance of database app' "${there}" --database app
+  applied "${here}" --skip-verification app
+}

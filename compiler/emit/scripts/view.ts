@@ -32,7 +32,7 @@ export function createViewBuilder(plan: Plan) {
       removal: getPath('remove', subject),
       join: getPath('join', subject) || getPath('client-clear', subject),
       promote: getPath('promote', host),
-      repair: getPath('repair', plan.recovery.host),
+      repair: getPath('repair', host) || getPath('repair', plan.recovery.host),
       saving: getPath('snapshot', subject),
       ifNeeded: when === 'if-needed',
       isRecoveryHost: host === plan.recovery.host,

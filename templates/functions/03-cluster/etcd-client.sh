@@ -55,16 +55,17 @@ require_only_voter() {
 }
 
 # Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
-probe_etcd_health() {
-  local host client_url
-  for host in "$@"; do
-    if ! client_url=$(get_client_url "${host}") \
-      || ! ETCDCTL_ENDPOINTS="${client_url}" etcdctl_within 10 endpoint health >/dev/null 2>&1; then
-      echo "etcd on ${host} is not healthy"
-      return
-    fi
-  done
-  echo healthy
+probe_etcd_health() { ask_each "$*" probe_member_health | find_unhealthy "$#"; }
+
+probe_member_health() {
+  local host="$1"
+  local client_url
+  if client_url=$(get_client_url "${host}") \
+    && ETCDCTL_ENDPOINTS="${client_url}" etcdctl_within 10 endpoint health >/dev/null 2>&1; then
+    echo healthy
+  else
+    echo "etcd on ${host} is not healthy"
+  fi
 }
 
 # A server that was added after the recovery is not in the inventory.

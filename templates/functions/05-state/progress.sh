@@ -61,19 +61,6 @@ get_current_run() {
   printf '%s\n' "${current}"
 }
 
-# Prints how many seconds ago the recovery in RUN_DIR began. Attempts in the preceding 24 hours count as the same incident.
-get_incident_age() {
-  local now current first file began
-  now=$(date +%s)
-  current=$(stat -c %Y -- "${RUN_DIR}/id" 2>/dev/null) || current="${now}"
-  first="${current}"
-  for file in plan-recovery/*-[0-9]*/id; do # not snapshots/, which may hang
-    began=$(stat -c %Y -- "${file}" 2>/dev/null) || continue
-    if ((began < first && began > current - 86400)); then first="${began}"; fi
-  done
-  echo "$((now > first ? now - first : 0))"
-}
-
 # Succeeds if the recovery in RUN_DIR is in one of these states.
 is_in_state() {
   local state

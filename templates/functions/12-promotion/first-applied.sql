@@ -1,6 +1,6 @@
--- The moment before the first commit that this node has applied from a provider after a time. If there is none, it is a
--- moment ago, when the node had just caught up.
-SELECT to_jsonb(extract(epoch FROM coalesce(min(c.timestamp) - interval '1 us', now() - interval '5 s'))::text)
+-- The moment before the first commit that this node has applied from a provider after a time. If there is none, it is the
+-- provider's time up to which the node has caught up.
+SELECT to_jsonb(coalesce(extract(epoch FROM min(c.timestamp) - interval '1 us')::text, :'caught_up'))
 FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
   generate_series(greatest(next - 1000000, 3), next) AS id,
   pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c

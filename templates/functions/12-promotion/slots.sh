@@ -14,11 +14,15 @@
 # Prepares an instance of a replicated database for its promotion. Fails if the instance does not answer.
 park_slots() {
   local scope="$1" instance="$2" may_lag="$3"
-  local database="${scope%%:*}" name sql is_synced peers progress record
+  local database="${scope%%:*}" name sql is_synced peers progress record job status=0
   name=$(get_database "${database}" | jq -r '.spec | select(.nodes[1]).database_name') || return
   if [[ -z "${name}" ]]; then return 0; fi
+  sql=$(sql_progress)
+  ask_instance "${database}" "${instance}" "${name}" "${sql}" >"${SCRATCH}/progress" &
+  job="$!" # applications are waiting, so what does not depend on the other runs next to it
   sql=$(sql_has_synced_slots)
   is_synced=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
+  wait "${job}" || return
   [[ "${is_synced}" != 'null' ]] || return
   if [[ "${is_synced}" == 'true' ]]; then
     warn "Postgres synchronizes the slots of ${instance}, as it does with Spock 6, and these scripts cannot check those"
@@ -30,8 +34,7 @@ park_slots() {
   # Change: psql SELECT pg_copy_logical_replication_slot(...) (copies each Spock slot to plan_recovery_<subscriber>)
   # Irreversible: psql SELECT pg_drop_replication_slot(...) (each original, even one that is invalid or too far ahead to be copied)
   peers=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
-  sql=$(sql_progress)
-  progress=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
+  progress=$(<"${SCRATCH}/progress")
   if [[ "${peers}" == '{}' ]]; then return 0; fi
   [[ "${peers}" != 'null' && "${progress}" != 'null' ]] || return
   record=$(get_promotion "${scope}") || return
@@ -39,9 +42,12 @@ park_slots() {
     <<<"${record} ${peers} ${progress}")
   save_promotion "${scope}" "${record}" || return
   # When: the database has other nodes
-  advance_provider_slots "${database}" "${name}" "${progress}"
+  advance_provider_slots "${database}" "${name}" "${progress}" &
+  job="$!"
   # When: an instance is left out, or the replica has no copy of a slot yet
-  if is_read_only_until_promoted "${scope}"; then set_read_only "${database}" "${instance}" on; fi
+  if jq -e '.read_only[0]' <<<"${record}" >/dev/null; then set_read_only "${database}" "${instance}" on || status=$?; fi
+  wait "${job}" || true
+  return "${status}"
 }
 
 get_promotion() {
@@ -70,13 +76,12 @@ is_read_only_until_promoted() {
 # ALTER SYSTEM has to be the only statement of its query.
 set_read_only() {
   local database="$1" instance="$2" value="$3"
-  local sql
+  local sql reload
   if [[ "${value}" == 'on' ]]; then sql=$(sql_refuse_writes); else sql=$(sql_accept_writes); fi
+  reload=$(sql_reload_settings)
   # Change: psql ALTER SYSTEM ... default_transaction_read_only (on, until the new primary is prepared)
-  run query_instance "${database}" "${instance}" postgres "${sql}" </dev/null || return
-  sql=$(sql_reload_settings)
   # Change: psql SELECT pg_reload_conf()
-  run query_instance "${database}" "${instance}" postgres "${sql}" </dev/null
+  run query_instance "${database}" "${instance}" postgres '\set ON_ERROR_STOP on' "${sql}" "${reload}" </dev/null
 }
 
 # A slot can only be created on a primary, and misses whatever was written before. Leaves the node read-only if that fails.
@@ -95,7 +100,7 @@ open_promoted_node() {
   sql=$(sql_create_parked_slots peers="${missing}")
   # Rarely: the replica has no copy of a slot yet
   # Change: psql SELECT pg_create_logical_replication_slot(...)
-  run query_instance "${database}" "${primary}" "${name}" "${sql}" </dev/null
+  if [[ "${missing}" != '[]' ]]; then run query_instance "${database}" "${primary}" "${name}" "${sql}" </dev/null; fi
   if jq -e .may_lag <<<"${record}" >/dev/null; then
     sql=$(sql_skip_keys)
     # When: an instance is left out
@@ -110,6 +115,7 @@ open_promoted_node() {
   done
   record=$(jq -c '.is_promoted = true | .read_only = []' <<<"${record}")
   save_promotion "${scope}" "${record}"
+  info "${primary} is now the primary of ${scope}"
   report_awaited_standbys "${scope}" "${primary}"
 }
 

@@ -69,6 +69,7 @@ list_peers() {
     warn "could not read database ${database}, so the other nodes do not receive the changes of ${scope} yet"
     return 0
   fi
+  info "Looking for the nodes that have to subscribe to ${scope} again"
   poll_until "${DEADLINE_FRESH}" "the nodes of ${database} on ${HOST}" ready probe_local_nodes "${scope}" || true
   jq_list_peers -nr --arg node "${scope#*:}" - "${database_file}" "${SCRATCH}/profiles-${scope}" <<<"${record}"
 }
@@ -95,7 +96,7 @@ resume_subscriber() {
   # A peer that has its slot has been checked, or has been added again.
   if [[ -n "${slot}" ]] && ! jq -e --arg node "${node}" --arg slot "${slot}" \
     'any(.[$node].slots[]; . == $slot)' "${SCRATCH}/profiles-${scope}" >/dev/null; then
-    info "Resuming replication from ${scope} to ${peer}, and checking it for gaps"
+    info "Resuming replication from ${scope} to ${peer}"
     check_subscriber "$@" "${progress}"
   fi
   sql=$(sql_unpark_slot peer="${peer}" slot="${slot}")
@@ -142,18 +143,21 @@ move_subscription() {
 # If either node cannot tell yet, the promotion stays unfinished for a later script.
 check_gaps() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
-  local database="${scope%%:*}" node="${scope#*:}" record after before
+  local database="${scope%%:*}" node="${scope#*:}" record sent received job losses loss is_known='yes'
   record=$(get_promotion "${scope}")
   if [[ "${theirs}" != 'removed' ]]; then
-    after=$(jq -r --arg peer "${peer}" '.peers[$peer].sent_until // empty' <<<"${record}")
-    if [[ -n "${after}" ]]; then
-      before=$(find_end_of_gap "${database}" "${name}" "${node}" "${own}" "${theirs}" "${after}") || return 0
-      record_gap "${database}" "${name}" "${node}" "${own}" "${peer}" "${after}" "${before}"
-    fi
-    after=$(jq -r --arg peer "${peer}" '.peers[$peer].received_until' <<<"${record}")
-    before=$(find_end_of_gap "${database}" "${name}" "${peer}" "${theirs}" "${own}" "${after}") || return 0
-    record_gap "${database}" "${name}" "${peer}" "${theirs}" "${node}" "${after}" "${before}"
+    info "Checking the replication between ${scope} and ${peer} for gaps"
+    sent=$(jq -r --arg peer "${peer}" '.peers[$peer].sent_until // empty' <<<"${record}")
+    received=$(jq -r --arg peer "${peer}" '.peers[$peer].received_until' <<<"${record}")
+    find_loss "${database}" "${name}" "${node}" "${own}" "${peer}" "${theirs}" "${sent}" >"${SCRATCH}/loss" &
+    job="$!"
+    losses=$(find_loss "${database}" "${name}" "${peer}" "${theirs}" "${node}" "${own}" "${received}")
+    wait "${job}"
+    for loss in $(<"${SCRATCH}/loss") ${losses}; do
+      if [[ "${loss}" == 'unknown' ]]; then is_known='no'; else record_loss "${database}" "${loss}"; fi
+    done
   fi
+  if [[ "${is_known}" == 'no' ]]; then return 0; fi
   record=$(jq -c --arg peer "${peer}" 'del(.peers[$peer])' <<<"${record}")
   save_promotion "${scope}" "${record}"
 }
@@ -161,20 +165,26 @@ check_gaps() {
 # Prints when an instance has next received a commit of a provider after a time. Fails if it does not catch up or answer.
 find_end_of_gap() {
   local database="$1" name="$2" provider="$3" from="$4" to="$5" after="$6"
-  local sql
+  local sql caught_up
+  sql=$(sql_commit_clock)
+  caught_up=$(ask_instance "${database}" "${from}" "${name}" "${sql}" | jq -er .) || return
   catch_up "${database}" "${name}" "${provider}" "${from}" "${to}" || return
-  sql=$(sql_first_applied provider="${provider}" after="${after}")
+  sql=$(sql_first_applied provider="${provider}" after="${after}" caught_up="${caught_up}")
   ask_instance "${database}" "${to}" "${name}" "${sql}" | jq -er .
 }
 
-# Records a loss, unless the provider has committed nothing between two times in which a subscriber has received nothing.
-record_gap() {
-  local database="$1" name="$2" provider="$3" instance="$4" subscriber="$5" after="$6" before="$7"
-  local sql answer loss
+# Prints a loss or `unknown`, unless the provider has committed nothing while a subscriber has received nothing.
+find_loss() {
+  local database="$1" name="$2" provider="$3" from="$4" subscriber="$5" to="$6" after="$7"
+  local before sql answer
+  if [[ -z "${after}" ]]; then return 0; fi
+  if ! before=$(find_end_of_gap "${database}" "${name}" "${provider}" "${from}" "${to}" "${after}"); then
+    echo unknown
+    return
+  fi
   sql=$(sql_has_own_commits after="${after}" before="${before}")
-  answer=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
+  answer=$(ask_instance "${database}" "${from}" "${name}" "${sql}")
   if [[ "${answer}" == 'false' ]]; then return 0; fi
-  loss=$(jq -nc --arg node "${subscriber}" --arg origin "${provider}" --argjson after "${after}" \
-    --argjson before "${before}" '{$node, $origin, $after, $before}')
-  record_loss "${database}" "${loss}"
+  jq -nc --arg node "${subscriber}" --arg origin "${provider}" --argjson after "${after}" \
+    --argjson before "${before}" '{$node, $origin, $after, $before}'
 }

@@ -29,13 +29,18 @@ is_set_aside() {
 
 require_rebuildable_node() {
   local database="$1" node="$2"
-  local directory choices
+  local directory choices hosts
   directory=$(get_database_directory "${database}")
   if is_set_aside "${database}" "${node}"; then return 0; fi
   if ! jq -se --arg node "${node}" 'any(.[0].spec.nodes[]; .name == $node) and .[1].spec.nodes != []' \
     "${directory}"/{request,removal}.json >/dev/null; then
     choices=$(jq -r '[.spec.nodes[].name] | join(", ")' "${directory}/request.json")
     die 64 "${node} is not a node of database ${database} that another one can replace" "its nodes are: ${choices}"
+  fi
+  if ! can_query_database "${directory}/database.json"; then
+    hosts=$(get_node_hosts "${database}" "${node}")
+    die 78 "${HOST} cannot dump node ${node}, because it has no instance of database ${database}" \
+      "run pg_dump on ${hosts%%,*}, and go on as A database on other hosts in systemd.md says"
   fi
   require_room_for_dump "${database}"
   warn "node ${node} of database ${database} will refuse writes, and is then dropped. What only it has stays in \

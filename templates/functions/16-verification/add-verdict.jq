@@ -7,6 +7,8 @@ input as $row | input as $verdict | $row | ($verdict.findings // []) as $finding
   elif $mode == "apply" and $status != null and ($is_fresh | not) then
     .unknowns += ["its rows could not be compared: see the error above"]
   elif $findings != [] then .needs_repair = true | .notes += $findings
+  elif $reasons != "" and $mode == "preview" then
+    .unknowns += ["a dry run records no verdict on its rows: see the comparison above"]
   elif $reasons != "" and ($is_fresh | not) then .unknowns += [$reasons / "\n" | .[] | "\(.): run bash recover.sh"]
   elif $is_fresh then .is_compared = true
   else .remarks = $verdict.remarks[1:] end

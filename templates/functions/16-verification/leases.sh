@@ -14,11 +14,10 @@ wait_for_stale_leases() {
   ttl=$(get_keys_below /patroni/ | jq '[to_entries[] | select(.key | endswith("/config")).value.ttl // 30] | max // 0')
   if ((ttl == 0)); then return 0; fi
   age=$(get_seconds_since_restart)
-  remaining=$((ttl + margin - age))
-  if ((remaining > 0)); then
+  for ((remaining = ttl + margin - age; remaining > 0; remaining -= 15)); do
     info "Waiting ${remaining} s to see that every Patroni has reconnected to etcd"
-    sleep "${remaining}"
-  fi
+    sleep "$((remaining < 15 ? remaining : 15))"
+  done
 }
 
 # Prints how long ago this recovery last started a server, or 0 if the clock has been set back since.

@@ -123,8 +123,9 @@ require_healthy_databases() {
   fi
   unverified=$(jq -sr 'map(select(any(.unknowns[]?; .)).id) | join(",")' <<<"${DATABASE_ROWS}")
   if [[ -n "${unverified}" ]]; then
+    report_remote_verifications
     die 75 "the Control Plane has recovered, but these databases could not be verified: ${unverified//,/, }" \
-      "run this script again. If they cannot be queried from ${HOST}, check them yourself and add --skip-verification ${unverified}"
+      "run this script again. If they cannot be queried from ${HOST}, check them on their own hosts, then add --skip-verification ${unverified}"
   fi
   unfinished=$(jq -sr 'map(select(.notes != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
   if [[ -n "${unfinished}" ]]; then advise "WARNING: the table above lists work that is left for ${unfinished}"; fi

@@ -11,7 +11,7 @@ get_database_row() {
     jq -c '{id, problems: [], excuses: ["skipped with --skip-verification"]}' "${file}"
     return
   elif ! can_query_database "${file}"; then
-    jq -c --arg host "${HOST}" '{id, problems: [], is_final: true,
+    jq -c --arg host "${HOST}" '{id, problems: [], is_final: true, elsewhere: .spec.nodes[0].host_ids[0],
       unknowns: ["\($host) has no instance of it, so Postgres accepts no query from there"]}' "${file}"
     return
   fi
@@ -62,16 +62,22 @@ ask_databases() (
   wait
 )
 
+sample_database() {
+  local database="$1"
+  info "Checking database ${database}"
+  get_database_row "${database}"
+}
+
 # Prints the row of every database. One that is not proven is tried again until the deadline, because its instances
-# may still be starting or catching up.
+# may still be starting or catching up. A caller may set only_databases.
 prove_databases() {
   local deadline databases database row pending
   deadline=$(($(get_uptime) + DEADLINE_FRESH))
   poll_until "${DEADLINE_FRESH}" 'the list of databases' '.*' list_databases 2>/dev/null || die_unreadable_databases
-  databases="${LAST_STATE}"
+  databases="${only_databases:-${LAST_STATE}}"
   while [[ -n "${databases}" ]]; do
     pending=''
-    ask_databases "${databases}" row get_database_row
+    ask_databases "${databases}" row sample_database
     for database in ${databases}; do
       row=$(<"${SCRATCH}/row-${database}")
       if [[ -n "${row}" ]] && jq -e '.is_final or .problems + .unknowns == []' <<<"${row}" >/dev/null; then

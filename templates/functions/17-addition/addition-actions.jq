@@ -35,10 +35,12 @@ def note_new_nodes($request):
   | .first_backups |= earlier + [$new[] | select(.backup_config.repositories[0]).name];
 
 # See find_update_to_resume.
+def is_sent($kind; $request):
+  .record.update.kind == $kind and (.update.outcome | IN("running", "completed"))
+  and (.request | placement) == ($request | placement);
+
 def describe_sending($kind; $request; $preparations):
-  if .record.update.kind == $kind and (.update.outcome | IN("running", "completed"))
-    and (.request | placement) == ($request | placement)
-  then ["Waits for the update that an earlier run has sent"]
+  if is_sent($kind; $request) then ["Waits for the update that an earlier run has sent"]
   else $preparations + describe_update($request; "") end;
 
 # See prepare_sources and mark_patroni_configs.
@@ -69,6 +71,7 @@ def addition:
     | if .[0] == .[1] then $hosts else [] end) as $complete
   | (.record | .hosts[$absent[]].is_being_added = true | note_new_nodes($request)) as $record_before
   | {action: "add", kind: "addition", is_forced: needs_forced_update, $request, $hosts, $record_before,
+    is_sent: is_sent("addition"; $request),
     text: (if $parts == [] then "Update the etcd members in the Patroni configuration of database \($id)"
       else "Add \($hosts | names) to database \($id): \($parts | join("; "))" end),
     $copies, details: describe_sending("addition"; $request; describe_preparations($copies)),

@@ -6,7 +6,8 @@ def names: join(", ");
   elif .action == "add" then
     ($request.spec.nodes[] | select(.source_node)
       | "\($id)/\(.name) is copied from \(.source_node) to \(.host_ids | names), while \(.source_node) keeps running"),
-    (select(.is_forced) | "\($id) gets new etcd passwords for Patroni. If that update stalls, its primaries step down"),
+    (select(.is_forced and (.is_sent | not))
+      | "\($id) gets new etcd passwords for Patroni. If that update stalls, its primaries step down"),
     (select(.hosts == []) | "\($id) gets the current etcd members in its Patroni configuration"),
     (select(.hosts != []) | "\($id) gets back the instances and services that it had on \(.hosts | names)")
   elif .action == "open" then

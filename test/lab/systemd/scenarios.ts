@@ -327,6 +327,8 @@ async function restoreBackupFromBeforeFailover(incident: Incident): Promise<void
   // Postgres only accepts the scripts' queries from the database's own hosts, and host-1 is none of them.
   const report = await runScript(incident, survivor, 'recover.sh --yes --skip-verification shop');
   assert.match(report, /shop +NOT VERIFIED/u);
+  const script = `if-needed/verify-databases-on-${newest.id}.sh --apply --database shop`;
+  assert.match(await runScript(incident, newest, script), /shop +ok/u);
   note(['both instances have all 50000 rows', ...findTable(report)].join('\n'));
   await assertRecovered(incident);
 }

@@ -36,6 +36,7 @@ answer_query() {
   local sql="$1"
   case "${sql}" in
     '\echo '*' :ERROR') echo "${sql:6:-7} false" ;;
+    '\set ON_ERROR_STOP on') ;;
     *'SELECT max(at)'*) echo '2026-11-03 02:00:00+00' ;;
     *pg_temp.advance*) echo '{"is_planned":true,"tables":0,"compared":0,"changes":[],"questions":[],"doubts":[]}' ;;
     *forget_streaming*) echo '[]' ;;
@@ -56,7 +57,7 @@ answer_query() {
     *plan_recovery_* | *pg_replication_origin_advance* | *setval*) ;;
     *default_transaction_read_only* | *pg_reload_conf*) ;;
     *has_own_commits*) echo false ;;
-    *'min(c.timestamp)'*) echo '"0"' ;;
+    *'min(c.timestamp)'* | *commit_clock*) echo '"0"' ;;
     *spock.sync_event*) printf '%s\n' "${LSN}" ;;
     *spock.progress*) print_progress ;;
     *pg_switch_wal*) printf '"000000010000000000000003"\n' ;;

@@ -1,0 +1,42 @@
+# A crash matters for the rows only if it belongs to this incident. The recovery host knows when that began.
+
+# Prints how many seconds ago that was, or fails.
+get_incident_age() {
+  local began now
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then began=$(get_incident_start); else began=$(get_published_incident_start); fi
+  [[ -n "${began}" ]] || return
+  now=$(date +%s)
+  echo "$((now > began ? now - began : 0))"
+}
+
+# Prints when the recovery in RUN_DIR began. Attempts in the preceding 24 hours count as the same incident.
+get_incident_start() {
+  local current first file began
+  current=$(stat -c %Y -- "${RUN_DIR}/id" 2>/dev/null) || current=$(date +%s)
+  first="${current}"
+  for file in plan-recovery/*-[0-9]*/id; do # not snapshots/, which may hang
+    began=$(stat -c %Y -- "${file}" 2>/dev/null) || continue
+    if ((began < first && began > current - 86400)); then first="${began}"; fi
+  done
+  echo "${first}"
+}
+
+publish_incident_start() {
+  local began
+  began=$(get_incident_start)
+  # Change: etcdctl put plan-recovery/began
+  run etcdctl_timed put plan-recovery/began <<<"${RECOVERY_ID} ${began}"
+}
+
+get_published_incident_start() {
+  read_etcd get --print-value-only plan-recovery/began | awk -v id="${RECOVERY_ID}" '$1 == id { print $2 }'
+}
+
+# Requires that the recovery host has verified the cluster.
+require_published_incident_start() {
+  local began
+  began=$(get_published_incident_start)
+  if [[ -z "${began}" ]]; then
+    die 78 'the recovery has not reached its verification' "first run bash recover.sh on ${RECOVERY_HOST}"
+  fi
+}
