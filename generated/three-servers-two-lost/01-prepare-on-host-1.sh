@@ -4223,9 +4223,12 @@ get_instances() {
 # Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
 get_keys_below() {
   local prefix="$1"
-  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
-    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
-    | from_entries'
+  if [[ -n "${etcd_records:-}" && "${prefix}" == plan-recovery/* ]]; then
+    echo "${etcd_records}"
+  else
+    read_etcd get -w json --prefix "${prefix}"
+  fi | jq -c --arg prefix "${prefix}" '.kvs // [] | map((.key | @base64d | select(startswith($prefix))) as $key
+    | {key: ($key | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))}) | from_entries'
 }
 
 # ==== 12. Promotion ===================================================================================================
@@ -4330,6 +4333,9 @@ jq_forecast_nodes() {
       elif $awaited == [] then promote("")
       elif $current == "yes" and $leader != "plan-recovery-hold" and ($awaited - $servers / " " - [$primary]) == [] then
         promote(" if that replica has caught up")
+      # Without quorum, a client host'\''s Control Plane may have exited while its Postgres runs on.
+      elif $awaited - $servers / " " == $awaited then
+        {promotes: true, text: "gets a primary if Postgres is running on \($awaited | names), and is otherwise read-only"}
       else {text: "is read-only until it can be compared with \($awaited | names)"} end;
 
     if .instances == null then

@@ -1863,9 +1863,12 @@ get_instances() {
 # Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
 get_keys_below() {
   local prefix="$1"
-  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
-    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
-    | from_entries'
+  if [[ -n "${etcd_records:-}" && "${prefix}" == plan-recovery/* ]]; then
+    echo "${etcd_records}"
+  else
+    read_etcd get -w json --prefix "${prefix}"
+  fi | jq -c --arg prefix "${prefix}" '.kvs // [] | map((.key | @base64d | select(startswith($prefix))) as $key
+    | {key: ($key | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))}) | from_entries'
 }
 
 # Prints a line of JSON for each node that has replicas or is held:

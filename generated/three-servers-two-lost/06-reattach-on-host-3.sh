@@ -2549,9 +2549,12 @@ get_instances() {
 # Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
 get_keys_below() {
   local prefix="$1"
-  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
-    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
-    | from_entries'
+  if [[ -n "${etcd_records:-}" && "${prefix}" == plan-recovery/* ]]; then
+    echo "${etcd_records}"
+  else
+    read_etcd get -w json --prefix "${prefix}"
+  fi | jq -c --arg prefix "${prefix}" '.kvs // [] | map((.key | @base64d | select(startswith($prefix))) as $key
+    | {key: ($key | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))}) | from_entries'
 }
 
 # == relocation.sh
@@ -2848,12 +2851,12 @@ record_cleared_host() {
 
 # Prints the databases that are waiting to put an instance on this host again, unless it has been cleared.
 list_databases_to_clear() {
-  local keys
-  keys=$(read_etcd get --prefix --keys-only plan-recovery/) || return
-  if [[ "${keys}" == *plan-recovery/removed/* ]] && ! is_listed "plan-recovery/cleared/${HOST}" "${keys}"; then
-    { get_keys_below plan-recovery/removed/ && get_keys_below plan-recovery/restore/; } \
-      | jq_list_waiting_databases -nr --arg host "${HOST}"
-  fi
+  local removals cleared
+  removals=$(get_keys_below plan-recovery/removed/) || return
+  if [[ "${removals}" == '{}' ]]; then return 0; fi
+  cleared=$(get_keys_below plan-recovery/cleared/ | jq -r 'keys[]') || return
+  if is_listed "${HOST}" "${cleared}"; then return 0; fi
+  { echo "${removals}" && get_keys_below plan-recovery/restore/; } | jq_list_waiting_databases -nr --arg host "${HOST}"
 }
 
 # The recovery host needs no record, because the re-add script looks at its disk.

@@ -152,7 +152,7 @@ preflight() {
   assess_stack_file
   if ((${#RESTARTS[@]} > 0)) || is_corrected_stack_pending; then return; fi
   if has_marker "${SELF##*/}.done" && ! is_corrected_inventory_pending; then
-    verify_cluster
+    require_healthy_hosts
     DATABASE_ROWS=$(build_database_report)
     if has_pending_work; then
       if is_dry_run; then report_databases; fi
@@ -224,11 +224,15 @@ require_hosts_back() {
   fi
 }
 
-# Requires that every voting member and every registered host is healthy.
 verify_cluster() {
+  require_healthy_voters
+  require_healthy_hosts
+}
+
+# Requires that every registered host is healthy.
+require_healthy_hosts() {
   local -a registered
   mapfile -t registered <<<"${REGISTERED_HOSTS}"
-  require_healthy_voters
   wait_for_healthy_hosts "${registered[@]}"
 }
 
@@ -683,6 +687,18 @@ is_before() {
   local now
   now=$(get_uptime)
   ((now < deadline))
+}
+
+# Returns the status of a background job that has its own time limit, and says every 12 s that it is still running.
+await_job() {
+  local pid="$1" subject="$2"
+  local elapsed=0
+  until with_timeout 12 tail --pid "${pid}" --sleep-interval 0.05 --follow /dev/null </dev/null; do
+    if ! kill -0 "${pid}" 2>/dev/null; then break; fi
+    elapsed=$((elapsed + 12))
+    info "Waiting for ${subject} (${elapsed} s)"
+  done
+  wait "${pid}"
 }
 
 # == tools.sh
@@ -2120,7 +2136,7 @@ list_stopped_instances() {
 # The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
 get_removal_record() {
   local database="$1" database_file="$2"
-  etcdctl_timed get --print-value-only "plan-recovery/removed/${database}" \
+  get_record "plan-recovery/removed/${database}" \
     | jq -sc --slurpfile database "${database_file}" '$database[0].created_at as $created_at
       | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
 }
@@ -2137,7 +2153,7 @@ die_unreadable() {
 # Prints {NODE: PROFILE} as of the last backup, or {}.
 get_baseline() {
   local database="$1"
-  etcdctl_timed get --print-value-only "plan-recovery/baselines/${database}" | base64 -d | gzip -cdf | jq -sc 'add // {}'
+  get_record "plan-recovery/baselines/${database}" | base64 -d | gzip -cdf | jq -sc 'add // {}'
 }
 
 # Reads profiles, and prints them with the baseline as {profiles, baseline, rebuilt}. A node that was restored from its
@@ -2203,12 +2219,29 @@ get_instances() {
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
 }
 
+# Prints all keys of these scripts. Every etcdctl logs in, which takes longer than any read. So a function that only reads
+# may keep this in a local etcd_records, from which get_keys_below and get_record then answer.
+read_records() { read_etcd get -w json --prefix plan-recovery/; }
+
 # Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
 get_keys_below() {
   local prefix="$1"
-  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
-    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
-    | from_entries'
+  if [[ -n "${etcd_records:-}" && "${prefix}" == plan-recovery/* ]]; then
+    echo "${etcd_records}"
+  else
+    read_etcd get -w json --prefix "${prefix}"
+  fi | jq -c --arg prefix "${prefix}" '.kvs // [] | map((.key | @base64d | select(startswith($prefix))) as $key
+    | {key: ($key | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))}) | from_entries'
+}
+
+# Prints the value of one of these scripts' keys, or nothing. Fails if etcd does not answer.
+get_record() {
+  local key="$1"
+  if [[ -n "${etcd_records:-}" ]]; then
+    jq -r --arg key "${key}" '.kvs[]? | select(.key == ($key | @base64)).value // "" | @base64d' <<<"${etcd_records}"
+  else
+    etcdctl_timed get --print-value-only "${key}"
+  fi
 }
 
 # == postgres.sh
@@ -2242,8 +2275,21 @@ finished, ${task}, and set up every server with the new bundle"
 # == swarm/client-containers.sh
 # Where psql runs. Postgres admits its superuser only from the database's own network, to which only services can attach.
 
-# Prints a container on this host that is in the database's network, or nothing if there can be none.
-get_client_container() {
+# Prints a container on this host that is in the database's network, or nothing if there can be none. Swarm may replace it,
+# so it is remembered only for a few seconds, and until a query fails.
+get_client_container() (
+  local database="$1" instance="$2"
+  local file="${SCRATCH}/client.${database}" lock expiry container
+  exec {lock}>>"${file}"
+  flock "${lock}" # instances are queried side by side
+  if ! read -r expiry container <"${file}" || ! is_before "${expiry}"; then
+    container=$(find_client_container "${database}" "${instance}") || return
+    echo "$(($(get_uptime) + 5)) ${container}" >"${file}"
+  fi
+  echo "${container}"
+)
+
+find_client_container() {
   local database="$1" instance="$2"
   local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
@@ -2257,11 +2303,10 @@ get_client_container() {
 }
 
 # Prints the container of an idle service, which lasts until this script exits. After one failure, it prints nothing.
-open_client_service() (
+open_client_service() {
   local database="$1" instance="$2"
-  local client_file="${SCRATCH%%/databases/*}/client-service.${database}" service container lock
-  exec {lock}>>"${client_file}"
-  flock "${lock}" # instances are queried side by side
+  local client_file="${SCRATCH%%/databases/*}/client-service.${database}" service container
+  : >>"${client_file}"
   if [[ "$(<"${client_file}")" == 'failed' ]]; then return 0; fi
   service=$(get_client_service_name "${database}")
   container=$(find_service_container "${service}") || return
@@ -2270,7 +2315,7 @@ open_client_service() (
     echo "${container:-failed}" >"${client_file}"
   fi
   echo "${container}"
-)
+}
 
 # A name has at most 63 characters.
 get_client_service_name() {
@@ -2425,10 +2470,10 @@ can_query_database() { true; }
 # own network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3"
-  local route container connection settings sql status=0
+  local container connection settings sql status=0
   local -a psql_command
-  route=$(get_route "${database}" "${instance}") || return
-  IFS='|' read -r container connection <<<"${route}"
+  connection=$(get_connection "${database}" "${instance}") || return
+  container=$(get_client_container "${database}" "${instance}") || return
   settings=$(sql_configure_session)
   psql_command=(env "PGDATABASE=${database_name}" psql -XAtwq -d "${connection}")
   for sql in "${settings}" "${@:4}"; do psql_command+=(-c "${sql}"); done
@@ -2438,22 +2483,8 @@ query_instance() {
     # Rarely: this host has neither an instance of the database nor its image
     run_beside_instance "${database}" "${instance}" "${psql_command[@]}" || status=$?
   fi
-  if ((status != 0)); then : >"${SCRATCH}/access.${database}.${instance}"; fi
+  if ((status != 0)); then : >"${SCRATCH}/client.${database}"; fi
   return "${status}"
-}
-
-# Prints CONTAINER|CONNECTION. Swarm may replace the container, so it is remembered only for a few seconds after each use,
-# and until a query fails.
-get_route() {
-  local database="$1" instance="$2"
-  local file="${SCRATCH}/access.${database}.${instance}" expiry route connection container
-  if ! read -r expiry route 2>/dev/null <"${file}" || ! is_before "${expiry}"; then
-    connection=$(get_connection "${database}" "${instance}") || return
-    container=$(get_client_container "${database}" "${instance}") || return
-    route="${container}|${connection}"
-  fi
-  echo "$(($(get_uptime) + 5)) ${route}" >"${file}"
-  echo "${route}"
 }
 
 get_connection() {
@@ -3083,14 +3114,14 @@ read_schema_differences() (
 # Prints the latest verdict, or {}. See jq_build_verdict.
 get_verdict() {
   local database="$1"
-  read_etcd get --print-value-only "plan-recovery/verdicts/${database}" | jq -sc 'add // {}'
+  retry_once get_record "plan-recovery/verdicts/${database}" | jq -sc 'add // {}' || die_etcd_unreadable
 }
 
 # Prints {verdict, losses, notes, nodes} for these primaries, given as {NODE: INSTANCE}, or fails. Each of the nodes has
 # its `node`, its `instance`, and the result of sql_find_irregularities.
 observe_rows() (
   local database="$1" database_name="$2" primaries="$3"
-  local verdict losses notes='' listing nodes node instance checked age sql
+  local verdict losses listing nodes node instance checked age sql
   verdict=$(get_verdict "${database}") && age=$(get_incident_age) || return
   listing=$(jq -r 'input.checked as $checked | to_entries[] | "\(.key) \(.value) \($checked[.key] // "")"' \
     <<<"${primaries} ${verdict}")
@@ -3104,9 +3135,17 @@ observe_rows() (
       "${SCRATCH}/irregularities.${instance}" || exit
   done <<<"${listing}") || return
   losses=$(get_losses "${database}") || return
-  if [[ -e "plan-recovery/repairs/${database}" ]]; then notes=$(sort -u -- "plan-recovery/repairs/${database}"); fi
-  jq -nc --arg notes "${notes}" '{verdict: input, losses: input, $notes, nodes: [inputs]}' <<<"${verdict} ${losses} ${nodes}"
+  jq -nc '{verdict: input, losses: input, nodes: [inputs]}' <<<"${verdict} ${losses} ${nodes}" \
+    | attach_repair_notes "${database}"
 )
+
+# Reads an observation, and prints it with the database's current repair notes.
+attach_repair_notes() {
+  local database="$1"
+  local notes=''
+  if [[ -e "plan-recovery/repairs/${database}" ]]; then notes=$(sort -u -- "plan-recovery/repairs/${database}"); fi
+  jq -c --arg notes "${notes}" '.notes = $notes'
+}
 
 # == compare-schemas.jq
 
@@ -3375,12 +3414,21 @@ ask_primaries() {
   "${ask}" "${database}" "${name}" "${primaries}"
 }
 
+# Asks the primaries for all that judge_schemas and judge_rows need.
+observe_divergence() (
+  local rows="$1"
+  local databases
+  databases=$(list_comparable_databases <<<"${rows}")
+  ask_databases "${databases}" schema describe_schema_differences &
+  ask_databases "${databases}" observation ask_primaries observe_rows
+  wait
+)
+
 # Prints the rows of the table with the verdicts on their schemas.
 judge_schemas() {
   local rows="$1"
   local databases database row
   databases=$(list_comparable_databases <<<"${rows}")
-  ask_databases "${databases}" schema describe_schema_differences
   while read -r row; do
     database=$(jq -r .id <<<"${row}")
     if is_listed "${database}" "${databases}"; then
@@ -3423,7 +3471,6 @@ judge_rows() {
   local databases database row judged=''
   if [[ -z "${DATABASE_ROWS}" ]]; then return 0; fi
   databases=$(list_comparable_databases <<<"${DATABASE_ROWS}")
-  ask_databases "${databases}" observation ask_primaries observe_rows
   while read -r row; do
     DATABASE_REPORT="${row}"
     database=$(jq -r .id <<<"${row}")
@@ -3443,7 +3490,7 @@ check_or_repair_rows() {
     DATABASE_REPORT=$(jq -c '.unknowns += ["could not tell whether its nodes have missed anything"]' <<<"${DATABASE_REPORT}")
     return
   fi
-  reasons=$(jq_list_reasons -r <<<"${observation}")
+  reasons=$(attach_repair_notes "${database}" <<<"${observation}" | jq_list_reasons -r) # some may be new
   if is_comparison_requested "${database}"; then reasons+="${reasons:+$'\n'}you have asked for a comparison"; fi
   if [[ "${mode}" != 'skip' ]] && { [[ -n "${reasons}" ]] || jq -e '.verdict.findings[0]' <<<"${observation}" >/dev/null; }; then
     if [[ "${mode}" == 'apply' ]]; then arguments=(--apply); fi
@@ -3650,9 +3697,8 @@ wait_for_archivers() {
 
 # Prints the repair notes of a database: those in its file, and the new ones in its row.
 list_repairs() {
-  local row="$1"
-  local file
-  file="${DATA_DIR}/plan-recovery/repairs/$(jq -r .id <<<"${row}")"
+  local database="$1" row="$2"
+  local file="${DATA_DIR}/plan-recovery/repairs/${database}"
   {
     if [[ -e "${file}" ]]; then cat -- "${file}"; fi
     jq -r '.new_repairs[]?' <<<"${row}"
@@ -3660,50 +3706,41 @@ list_repairs() {
     END { if (NR) print "when you have dealt with that (see Repairing a node in databases.md), delete " file }'
 }
 
-# Prints what a replacement has left to do for a database, as {follow_ups, problems}. This is separate from
-# get_database_row, which a node must pass while it is still closed.
-get_unfinished_work() {
-  local database="$1"
-  local file="${SCRATCH}/sampled-${database}.json" record
-  record=$(retry_once get_removal_record "${database}" "${file}") || return
-  jq_list_unfinished_work -c --slurpfile database "${file}" --rawfile voters "${SCRATCH}/voters" \
-    --rawfile retired "${SCRATCH}/retired" <<<"${record}"
-}
-
+# This is separate from get_database_row, which a node must pass while it is still closed.
 add_notes() {
-  local database="$1" row="$2" remote_notes="$3"
-  local work repairs
-  work=$(<"${SCRATCH}/work-${database}")
-  if [[ -z "${work}" ]]; then die_etcd_unreadable; fi
+  local row="$1" voters="$2" retired="$3" remote_notes="$4"
+  local database file work repairs
+  database=$(jq -r .id <<<"${row}")
+  file="${SCRATCH}/sampled-${database}.json"
+  work=$(get_removal_record "${database}" "${file}" \
+    | jq_list_unfinished_work -c --slurpfile database "${file}" --arg voters "${voters}" --argjson retired "${retired}")
   row=$(jq -c '.id as $id | .new_repairs += [input | to_entries[] | select(.key | startswith("\($id)/")).value]' \
     <<<"${row} ${remote_notes}")
-  repairs=$(list_repairs "${row}")
+  repairs=$(list_repairs "${database}" "${row}")
   jq -c --argjson work "${work}" --arg repairs "${repairs}" '.problems += $work.problems
     | .notes = .excuses + .chores + $work.follow_ups + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"
 }
 
-# Reads the rows of prove_databases, and adds what the scripts have recorded about each database.
+# Prints the rows of prove_databases with what the scripts have recorded about each database.
 add_records() {
-  local rows row databases database remote_notes
-  rows=$({ get_keys_below plan-recovery/promotions/ </dev/null && cat; } | jq_add_unfinished_promotions -nc)
-  databases=$(jq -r .id <<<"${rows}")
-  get_voters >"${SCRATCH}/voters"
-  read_etcd get --prefix --keys-only plan-recovery/retired/ >"${SCRATCH}/retired"
+  local rows="$1"
+  local row voters retired remote_notes
+  voters=$(get_voters)
+  retired=$(get_keys_below plan-recovery/retired/)
   remote_notes=$(get_keys_below plan-recovery/repairs/)
-  ask_databases "${databases}" work get_unfinished_work
-  for database in ${databases}; do
-    read -r row
-    add_notes "${database}" "${row}" "${remote_notes}"
-  done <<<"${rows}"
+  { get_keys_below plan-recovery/promotions/ && echo "${rows}"; } | jq_add_unfinished_promotions -nc \
+    | while read -r row; do add_notes "${row}" "${voters}" "${retired}" "${remote_notes}"; done
 }
 
 # Prints the rows of the final table.
 build_database_report() {
-  local rows database unknown advice
+  local rows database unknown advice etcd_records
   wait_for_stale_leases
   rows=$(prove_databases)
   if [[ -n "${rows}" ]]; then
-    rows=$(add_records <<<"${rows}")
+    etcd_records=$(read_records)
+    rows=$(add_records "${rows}")
+    observe_divergence "${rows}"
     judge_schemas "${rows}"
   fi
   has_marker from-backup || return 0
@@ -3858,14 +3895,17 @@ get_gaps() {
 ask_databases() (
   local ids="$1" name="$2" ask=("${@:3}")
   local database answer
+  local -A job_of=()
   for database in ${ids}; do
+    : >"${SCRATCH}/${name}-${database}"
     wait_for_job_slot
     {
       answer=$("${ask[@]}" "${database}" 2>/dev/null) || answer=''
       echo "${answer}" >"${SCRATCH}/${name}-${database}"
     } &
+    job_of["${database}"]="$!"
   done
-  wait
+  for database in ${ids}; do await_job "${job_of["${database}"]}" "database ${database}" 2>/dev/null || true; done
 )
 
 sample_database() {
@@ -3877,12 +3917,12 @@ sample_database() {
 # Prints the row of every database. One that is not proven is tried again until the deadline, because its instances
 # may still be starting or catching up. A caller may set only_databases.
 prove_databases() {
-  local deadline databases database row pending
+  local deadline databases database row pending etcd_records
   deadline=$(($(get_uptime) + DEADLINE_FRESH))
   poll_until "${DEADLINE_FRESH}" 'the list of databases' '.*' list_databases 2>/dev/null || die_unreadable_databases
   databases="${only_databases:-${LAST_STATE}}"
   while [[ -n "${databases}" ]]; do
-    pending=''
+    pending='' etcd_records=$(read_records)
     ask_databases "${databases}" row sample_database
     for database in ${databases}; do
       row=$(<"${SCRATCH}/row-${database}")
@@ -4175,10 +4215,10 @@ jq_list_unfinished_work() {
     def list_follow_ups:
       ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
       | (.hosts | with_entries(select(.value.is_postponed)) | keys) as $postponed
-      | (($removed - $postponed - ($retired / "\n" | map(ltrimstr("plan-recovery/retired/"))))[]
+      | (($removed - $postponed - ($retired | keys))[]
           | "\(.) was removed: once it has joined again, run bash recover.sh here"),
         ($postponed[] | "\(.) is waiting for its replicas or services: run bash recover.sh here"),
-        (select(.voters) | ($voters / "\n" - [""] - .voters - $removed)[]
+        (select(.voters) | ($voters / "\n" - .voters - $removed)[]
           | "Patroni does not know etcd member \(.): run bash recover.sh here"),
         (.first_backups // [] | unique[] | select(IN($database[0].spec.nodes[].name))
           | "\(.) has no backup yet: run bash recover.sh here");

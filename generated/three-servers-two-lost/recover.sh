@@ -464,13 +464,14 @@ has_nodes_to_add() {
 
 # Fails unless this host is part of a running cluster. It changes the working directory, so call it in a subshell.
 get_promotion_work() {
-  local has_leader
+  local has_leader etcd_records
   cd -- "${DATA_DIR_OF["${HOST}"]}" && load_credentials . || return
   # Without quorum the API does not fail but hangs, while the databases are read-only.
   has_leader=$(probe_leader "${RECOVERY_ETCD}")
   [[ "${has_leader}" != 'no' ]] && HOST_ENTRIES=$(get_host_entries) || return
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
-  has_joined "${HOST}" "${API_URL_OF["${HOST}"]}" && list_promotion_work && list_clearing_work
+  has_joined "${HOST}" "${API_URL_OF["${HOST}"]}" && etcd_records=$(read_records) || return
+  list_promotion_work && list_clearing_work
 }
 
 # Succeeds if the recovery that this host led last is being rolled back, or has been.
@@ -2228,12 +2229,19 @@ get_instances() {
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
 }
 
+# Prints all keys of these scripts. Every etcdctl logs in, which takes longer than any read. So a function that only reads
+# may keep this in a local etcd_records, from which get_keys_below and get_record then answer.
+read_records() { read_etcd get -w json --prefix plan-recovery/; }
+
 # Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
 get_keys_below() {
   local prefix="$1"
-  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
-    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
-    | from_entries'
+  if [[ -n "${etcd_records:-}" && "${prefix}" == plan-recovery/* ]]; then
+    echo "${etcd_records}"
+  else
+    read_etcd get -w json --prefix "${prefix}"
+  fi | jq -c --arg prefix "${prefix}" '.kvs // [] | map((.key | @base64d | select(startswith($prefix))) as $key
+    | {key: ($key | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))}) | from_entries'
 }
 
 get_hold_name() { echo plan-recovery-hold; }
@@ -2323,12 +2331,12 @@ jq_list_due_promotions() {
 
 # Prints the databases that are waiting to put an instance on this host again, unless it has been cleared.
 list_databases_to_clear() {
-  local keys
-  keys=$(read_etcd get --prefix --keys-only plan-recovery/) || return
-  if [[ "${keys}" == *plan-recovery/removed/* ]] && ! is_listed "plan-recovery/cleared/${HOST}" "${keys}"; then
-    { get_keys_below plan-recovery/removed/ && get_keys_below plan-recovery/restore/; } \
-      | jq_list_waiting_databases -nr --arg host "${HOST}"
-  fi
+  local removals cleared
+  removals=$(get_keys_below plan-recovery/removed/) || return
+  if [[ "${removals}" == '{}' ]]; then return 0; fi
+  cleared=$(get_keys_below plan-recovery/cleared/ | jq -r 'keys[]') || return
+  if is_listed "${HOST}" "${cleared}"; then return 0; fi
+  { echo "${removals}" && get_keys_below plan-recovery/restore/; } | jq_list_waiting_databases -nr --arg host "${HOST}"
 }
 
 # The recovery host needs no record, because the re-add script looks at its disk.

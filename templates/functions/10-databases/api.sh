@@ -60,8 +60,8 @@ write_certificates() {
 
 forget_instance_access() {
   local database="$1"
-  local file
-  for file in $(compgen -G "${SCRATCH}/access.${database}.*") "${SCRATCH}/access.${database}"; do : >"${file}"; done
+  : >"${SCRATCH}/access.${database}"
+  : >"${SCRATCH}/client.${database}"
 }
 
 # Prints the database's instances that belong on this host but have no data directory here.
@@ -103,7 +103,7 @@ list_stopped_instances() {
 # The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
 get_removal_record() {
   local database="$1" database_file="$2"
-  etcdctl_timed get --print-value-only "plan-recovery/removed/${database}" \
+  get_record "plan-recovery/removed/${database}" \
     | jq -sc --slurpfile database "${database_file}" '$database[0].created_at as $created_at
       | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
 }

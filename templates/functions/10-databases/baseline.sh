@@ -22,7 +22,7 @@ get_profiles() {
 # Prints {NODE: PROFILE} as of the last backup, or {}.
 get_baseline() {
   local database="$1"
-  etcdctl_timed get --print-value-only "plan-recovery/baselines/${database}" | base64 -d | gzip -cdf | jq -sc 'add // {}'
+  get_record "plan-recovery/baselines/${database}" | base64 -d | gzip -cdf | jq -sc 'add // {}'
 }
 
 # Stores the baseline on standard input. Compressed, one with thousands of tables fits into an etcd request.

@@ -14,12 +14,29 @@ get_instances() {
     host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
 }
 
+# Prints all keys of these scripts. Every etcdctl logs in, which takes longer than any read. So a function that only reads
+# may keep this in a local etcd_records, from which get_keys_below and get_record then answer.
+read_records() { read_etcd get -w json --prefix plan-recovery/; }
+
 # Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
 get_keys_below() {
   local prefix="$1"
-  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
-    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
-    | from_entries'
+  if [[ -n "${etcd_records:-}" && "${prefix}" == plan-recovery/* ]]; then
+    echo "${etcd_records}"
+  else
+    read_etcd get -w json --prefix "${prefix}"
+  fi | jq -c --arg prefix "${prefix}" '.kvs // [] | map((.key | @base64d | select(startswith($prefix))) as $key
+    | {key: ($key | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))}) | from_entries'
+}
+
+# Prints the value of one of these scripts' keys, or nothing. Fails if etcd does not answer.
+get_record() {
+  local key="$1"
+  if [[ -n "${etcd_records:-}" ]]; then
+    jq -r --arg key "${key}" '.kvs[]? | select(.key == ($key | @base64)).value // "" | @base64d' <<<"${etcd_records}"
+  else
+    etcdctl_timed get --print-value-only "${key}"
+  fi
 }
 
 # Prints a line of JSON for each node that has replicas or is held:

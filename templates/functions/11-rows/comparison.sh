@@ -39,7 +39,7 @@ call_comparison() {
   sql=$(sql_prepare_session && sql_connect_nodes session='plan-recovery comparison' \
     settings="$(sql_configure_session)" prelude="${prelude}" request="${request}" && echo "${sql}")
   query_instance "${COMPARISON[@]}" postgres "${sql}" >"${SCRATCH}/response" 2>"${SCRATCH}/error" </dev/null &
-  wait "$!" || status=$?
+  await_job "$!" "the nodes of database ${database}" || status=$?
   if ((status == 0)); then
     COMPARISON=()
     tail -n 1 -- "${SCRATCH}/response" >"${response_file}"

@@ -3,7 +3,7 @@
 # Prints the latest verdict, or {}. See jq_build_verdict.
 get_verdict() {
   local database="$1"
-  read_etcd get --print-value-only "plan-recovery/verdicts/${database}" | jq -sc 'add // {}'
+  retry_once get_record "plan-recovery/verdicts/${database}" | jq -sc 'add // {}' || die_etcd_unreadable
 }
 
 save_verdict() {
@@ -16,7 +16,7 @@ save_verdict() {
 # its `node`, its `instance`, and the result of sql_find_irregularities.
 observe_rows() (
   local database="$1" database_name="$2" primaries="$3"
-  local verdict losses notes='' listing nodes node instance checked age sql
+  local verdict losses listing nodes node instance checked age sql
   verdict=$(get_verdict "${database}") && age=$(get_incident_age) || return
   listing=$(jq -r 'input.checked as $checked | to_entries[] | "\(.key) \(.value) \($checked[.key] // "")"' \
     <<<"${primaries} ${verdict}")
@@ -30,6 +30,14 @@ observe_rows() (
       "${SCRATCH}/irregularities.${instance}" || exit
   done <<<"${listing}") || return
   losses=$(get_losses "${database}") || return
-  if [[ -e "plan-recovery/repairs/${database}" ]]; then notes=$(sort -u -- "plan-recovery/repairs/${database}"); fi
-  jq -nc --arg notes "${notes}" '{verdict: input, losses: input, $notes, nodes: [inputs]}' <<<"${verdict} ${losses} ${nodes}"
+  jq -nc '{verdict: input, losses: input, nodes: [inputs]}' <<<"${verdict} ${losses} ${nodes}" \
+    | attach_repair_notes "${database}"
 )
+
+# Reads an observation, and prints it with the database's current repair notes.
+attach_repair_notes() {
+  local database="$1"
+  local notes=''
+  if [[ -e "plan-recovery/repairs/${database}" ]]; then notes=$(sort -u -- "plan-recovery/repairs/${database}"); fi
+  jq -c --arg notes "${notes}" '.notes = $notes'
+}

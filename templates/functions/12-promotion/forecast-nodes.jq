@@ -18,6 +18,9 @@ def forecast($leader):
   elif $awaited == [] then promote("")
   elif $current == "yes" and $leader != "plan-recovery-hold" and ($awaited - $servers / " " - [$primary]) == [] then
     promote(" if that replica has caught up")
+  # Without quorum, a client host's Control Plane may have exited while its Postgres runs on.
+  elif $awaited - $servers / " " == $awaited then
+    {promotes: true, text: "gets a primary if Postgres is running on \($awaited | names), and is otherwise read-only"}
   else {text: "is read-only until it can be compared with \($awaited | names)"} end;
 
 if .instances == null then

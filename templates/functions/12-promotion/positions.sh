@@ -27,6 +27,7 @@ advance_provider_slots() (
 advance_subscriptions() {
   local scope="$1"
   local database="${scope%%:*}" name instances instance sql missed
+  local -A job_of=()
   # shellcheck disable=SC2034 # query_instance reads it
   local query_seconds=60
   if [[ ! -s "${SCRATCH}/profiles-${scope}" || -e "${SCRATCH}/advanced-${database}" ]]; then return 0; fi
@@ -38,7 +39,12 @@ advance_subscriptions() {
   sql=$(sql_prepare_session && sql_list_wal && sql_advance_origins)
   for instance in ${instances}; do
     # Irreversible: psql SELECT pg_replication_origin_advance(...) (to the last commit that the node has applied)
-    missed=$(ask_instance "${database}" "${instance}" "${name}" "${sql}" | jq -r '. // ["the other nodes"] | join(", ")')
+    ask_instance "${database}" "${instance}" "${name}" "${sql}" >"${SCRATCH}/stale.${instance}" &
+    job_of["${instance}"]="$!"
+  done
+  for instance in ${instances}; do
+    await_job "${job_of["${instance}"]}" "the subscriptions of ${instance}"
+    missed=$(jq -r '. // ["the other nodes"] | join(", ")' "${SCRATCH}/stale.${instance}")
     if [[ -n "${missed}" ]]; then
       info "Could not correct where ${instance} resumes replication from ${missed}. Verification looks for commits applied twice"
     fi

@@ -18,12 +18,12 @@ forget_cleared_hosts() {
 
 # Prints the databases that are waiting to put an instance on this host again, unless it has been cleared.
 list_databases_to_clear() {
-  local keys
-  keys=$(read_etcd get --prefix --keys-only plan-recovery/) || return
-  if [[ "${keys}" == *plan-recovery/removed/* ]] && ! is_listed "plan-recovery/cleared/${HOST}" "${keys}"; then
-    { get_keys_below plan-recovery/removed/ && get_keys_below plan-recovery/restore/; } \
-      | jq_list_waiting_databases -nr --arg host "${HOST}"
-  fi
+  local removals cleared
+  removals=$(get_keys_below plan-recovery/removed/) || return
+  if [[ "${removals}" == '{}' ]]; then return 0; fi
+  cleared=$(get_keys_below plan-recovery/cleared/ | jq -r 'keys[]') || return
+  if is_listed "${HOST}" "${cleared}"; then return 0; fi
+  { echo "${removals}" && get_keys_below plan-recovery/restore/; } | jq_list_waiting_databases -nr --arg host "${HOST}"
 }
 
 # The recovery host needs no record, because the re-add script looks at its disk.

@@ -12,12 +12,21 @@ ask_primaries() {
   "${ask}" "${database}" "${name}" "${primaries}"
 }
 
+# Asks the primaries for all that judge_schemas and judge_rows need.
+observe_divergence() (
+  local rows="$1"
+  local databases
+  databases=$(list_comparable_databases <<<"${rows}")
+  ask_databases "${databases}" schema describe_schema_differences &
+  ask_databases "${databases}" observation ask_primaries observe_rows
+  wait
+)
+
 # Prints the rows of the table with the verdicts on their schemas.
 judge_schemas() {
   local rows="$1"
   local databases database row
   databases=$(list_comparable_databases <<<"${rows}")
-  ask_databases "${databases}" schema describe_schema_differences
   while read -r row; do
     database=$(jq -r .id <<<"${row}")
     if is_listed "${database}" "${databases}"; then
@@ -60,7 +69,6 @@ judge_rows() {
   local databases database row judged=''
   if [[ -z "${DATABASE_ROWS}" ]]; then return 0; fi
   databases=$(list_comparable_databases <<<"${DATABASE_ROWS}")
-  ask_databases "${databases}" observation ask_primaries observe_rows
   while read -r row; do
     DATABASE_REPORT="${row}"
     database=$(jq -r .id <<<"${row}")
@@ -80,7 +88,7 @@ check_or_repair_rows() {
     DATABASE_REPORT=$(jq -c '.unknowns += ["could not tell whether its nodes have missed anything"]' <<<"${DATABASE_REPORT}")
     return
   fi
-  reasons=$(jq_list_reasons -r <<<"${observation}")
+  reasons=$(attach_repair_notes "${database}" <<<"${observation}" | jq_list_reasons -r) # some may be new
   if is_comparison_requested "${database}"; then reasons+="${reasons:+$'\n'}you have asked for a comparison"; fi
   if [[ "${mode}" != 'skip' ]] && { [[ -n "${reasons}" ]] || jq -e '.verdict.findings[0]' <<<"${observation}" >/dev/null; }; then
     if [[ "${mode}" == 'apply' ]]; then arguments=(--apply); fi

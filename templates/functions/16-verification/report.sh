@@ -2,9 +2,8 @@
 
 # Prints the repair notes of a database: those in its file, and the new ones in its row.
 list_repairs() {
-  local row="$1"
-  local file
-  file="${DATA_DIR}/plan-recovery/repairs/$(jq -r .id <<<"${row}")"
+  local database="$1" row="$2"
+  local file="${DATA_DIR}/plan-recovery/repairs/${database}"
   {
     if [[ -e "${file}" ]]; then cat -- "${file}"; fi
     jq -r '.new_repairs[]?' <<<"${row}"
@@ -12,50 +11,41 @@ list_repairs() {
     END { if (NR) print "when you have dealt with that (see Repairing a node in databases.md), delete " file }'
 }
 
-# Prints what a replacement has left to do for a database, as {follow_ups, problems}. This is separate from
-# get_database_row, which a node must pass while it is still closed.
-get_unfinished_work() {
-  local database="$1"
-  local file="${SCRATCH}/sampled-${database}.json" record
-  record=$(retry_once get_removal_record "${database}" "${file}") || return
-  jq_list_unfinished_work -c --slurpfile database "${file}" --rawfile voters "${SCRATCH}/voters" \
-    --rawfile retired "${SCRATCH}/retired" <<<"${record}"
-}
-
+# This is separate from get_database_row, which a node must pass while it is still closed.
 add_notes() {
-  local database="$1" row="$2" remote_notes="$3"
-  local work repairs
-  work=$(<"${SCRATCH}/work-${database}")
-  if [[ -z "${work}" ]]; then die_etcd_unreadable; fi
+  local row="$1" voters="$2" retired="$3" remote_notes="$4"
+  local database file work repairs
+  database=$(jq -r .id <<<"${row}")
+  file="${SCRATCH}/sampled-${database}.json"
+  work=$(get_removal_record "${database}" "${file}" \
+    | jq_list_unfinished_work -c --slurpfile database "${file}" --arg voters "${voters}" --argjson retired "${retired}")
   row=$(jq -c '.id as $id | .new_repairs += [input | to_entries[] | select(.key | startswith("\($id)/")).value]' \
     <<<"${row} ${remote_notes}")
-  repairs=$(list_repairs "${row}")
+  repairs=$(list_repairs "${database}" "${row}")
   jq -c --argjson work "${work}" --arg repairs "${repairs}" '.problems += $work.problems
     | .notes = .excuses + .chores + $work.follow_ups + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"
 }
 
-# Reads the rows of prove_databases, and adds what the scripts have recorded about each database.
+# Prints the rows of prove_databases with what the scripts have recorded about each database.
 add_records() {
-  local rows row databases database remote_notes
-  rows=$({ get_keys_below plan-recovery/promotions/ </dev/null && cat; } | jq_add_unfinished_promotions -nc)
-  databases=$(jq -r .id <<<"${rows}")
-  get_voters >"${SCRATCH}/voters"
-  read_etcd get --prefix --keys-only plan-recovery/retired/ >"${SCRATCH}/retired"
+  local rows="$1"
+  local row voters retired remote_notes
+  voters=$(get_voters)
+  retired=$(get_keys_below plan-recovery/retired/)
   remote_notes=$(get_keys_below plan-recovery/repairs/)
-  ask_databases "${databases}" work get_unfinished_work
-  for database in ${databases}; do
-    read -r row
-    add_notes "${database}" "${row}" "${remote_notes}"
-  done <<<"${rows}"
+  { get_keys_below plan-recovery/promotions/ && echo "${rows}"; } | jq_add_unfinished_promotions -nc \
+    | while read -r row; do add_notes "${row}" "${voters}" "${retired}" "${remote_notes}"; done
 }
 
 # Prints the rows of the final table.
 build_database_report() {
-  local rows database unknown advice
+  local rows database unknown advice etcd_records
   wait_for_stale_leases
   rows=$(prove_databases)
   if [[ -n "${rows}" ]]; then
-    rows=$(add_records <<<"${rows}")
+    etcd_records=$(read_records)
+    rows=$(add_records "${rows}")
+    observe_divergence "${rows}"
     judge_schemas "${rows}"
   fi
   has_marker from-backup || return 0

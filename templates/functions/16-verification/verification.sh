@@ -52,14 +52,17 @@ get_gaps() {
 ask_databases() (
   local ids="$1" name="$2" ask=("${@:3}")
   local database answer
+  local -A job_of=()
   for database in ${ids}; do
+    : >"${SCRATCH}/${name}-${database}"
     wait_for_job_slot
     {
       answer=$("${ask[@]}" "${database}" 2>/dev/null) || answer=''
       echo "${answer}" >"${SCRATCH}/${name}-${database}"
     } &
+    job_of["${database}"]="$!"
   done
-  wait
+  for database in ${ids}; do await_job "${job_of["${database}"]}" "database ${database}" 2>/dev/null || true; done
 )
 
 sample_database() {
@@ -71,12 +74,12 @@ sample_database() {
 # Prints the row of every database. One that is not proven is tried again until the deadline, because its instances
 # may still be starting or catching up. A caller may set only_databases.
 prove_databases() {
-  local deadline databases database row pending
+  local deadline databases database row pending etcd_records
   deadline=$(($(get_uptime) + DEADLINE_FRESH))
   poll_until "${DEADLINE_FRESH}" 'the list of databases' '.*' list_databases 2>/dev/null || die_unreadable_databases
   databases="${only_databases:-${LAST_STATE}}"
   while [[ -n "${databases}" ]]; do
-    pending=''
+    pending='' etcd_records=$(read_records)
     ask_databases "${databases}" row sample_database
     for database in ${databases}; do
       row=$(<"${SCRATCH}/row-${database}")

@@ -1,7 +1,20 @@
 # Where psql runs. Postgres admits its superuser only from the database's own network, to which only services can attach.
 
-# Prints a container on this host that is in the database's network, or nothing if there can be none.
-get_client_container() {
+# Prints a container on this host that is in the database's network, or nothing if there can be none. Swarm may replace it,
+# so it is remembered only for a few seconds, and until a query fails.
+get_client_container() (
+  local database="$1" instance="$2"
+  local file="${SCRATCH}/client.${database}" lock expiry container
+  exec {lock}>>"${file}"
+  flock "${lock}" # instances are queried side by side
+  if ! read -r expiry container <"${file}" || ! is_before "${expiry}"; then
+    container=$(find_client_container "${database}" "${instance}") || return
+    echo "$(($(get_uptime) + 5)) ${container}" >"${file}"
+  fi
+  echo "${container}"
+)
+
+find_client_container() {
   local database="$1" instance="$2"
   local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
@@ -15,11 +28,10 @@ get_client_container() {
 }
 
 # Prints the container of an idle service, which lasts until this script exits. After one failure, it prints nothing.
-open_client_service() (
+open_client_service() {
   local database="$1" instance="$2"
-  local client_file="${SCRATCH%%/databases/*}/client-service.${database}" service container lock
-  exec {lock}>>"${client_file}"
-  flock "${lock}" # instances are queried side by side
+  local client_file="${SCRATCH%%/databases/*}/client-service.${database}" service container
+  : >>"${client_file}"
   if [[ "$(<"${client_file}")" == 'failed' ]]; then return 0; fi
   service=$(get_client_service_name "${database}")
   container=$(find_service_container "${service}") || return
@@ -28,7 +40,7 @@ open_client_service() (
     echo "${container:-failed}" >"${client_file}"
   fi
   echo "${container}"
-)
+}
 
 # A name has at most 63 characters.
 get_client_service_name() {

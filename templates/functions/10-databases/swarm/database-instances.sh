@@ -37,10 +37,10 @@ can_query_database() { true; }
 # own network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
 query_instance() {
   local database="$1" instance="$2" database_name="$3"
-  local route container connection settings sql status=0
+  local container connection settings sql status=0
   local -a psql_command
-  route=$(get_route "${database}" "${instance}") || return
-  IFS='|' read -r container connection <<<"${route}"
+  connection=$(get_connection "${database}" "${instance}") || return
+  container=$(get_client_container "${database}" "${instance}") || return
   settings=$(sql_configure_session)
   psql_command=(env "PGDATABASE=${database_name}" psql -XAtwq -d "${connection}")
   for sql in "${settings}" "${@:4}"; do psql_command+=(-c "${sql}"); done
@@ -50,22 +50,8 @@ query_instance() {
     # Rarely: this host has neither an instance of the database nor its image
     run_beside_instance "${database}" "${instance}" "${psql_command[@]}" || status=$?
   fi
-  if ((status != 0)); then : >"${SCRATCH}/access.${database}.${instance}"; fi
+  if ((status != 0)); then : >"${SCRATCH}/client.${database}"; fi
   return "${status}"
-}
-
-# Prints CONTAINER|CONNECTION. Swarm may replace the container, so it is remembered only for a few seconds after each use,
-# and until a query fails.
-get_route() {
-  local database="$1" instance="$2"
-  local file="${SCRATCH}/access.${database}.${instance}" expiry route connection container
-  if ! read -r expiry route 2>/dev/null <"${file}" || ! is_before "${expiry}"; then
-    connection=$(get_connection "${database}" "${instance}") || return
-    container=$(get_client_container "${database}" "${instance}") || return
-    route="${container}|${connection}"
-  fi
-  echo "$(($(get_uptime) + 5)) ${route}" >"${file}"
-  echo "${route}"
 }
 
 get_connection() {
