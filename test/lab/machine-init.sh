@@ -33,8 +33,8 @@ main() {
 skip_dead_virtual_ips() {
   local id pid
   until [[ -S /run/docker.sock ]]; do sleep 0.5; done
-  docker events --since 1 --filter event=start --filter label=pgedge.component=postgres \
-    --format '{{.Actor.ID}}' | while read -r id; do
+  docker events --since 1 --filter event=start --format '{{.Actor.ID}} {{.Actor.Attributes}}' \
+    | grep --line-buffered -E 'pgedge.component:postgres|name:plan-recovery-query' | while read -r id _; do
     if [[ -e /proc/net/ip_vs ]] || ! pid=$(docker inspect --format '{{.State.Pid}}' "${id}"); then continue; fi
     nsenter --target "${pid}" --net sh -c 'echo 20 | tee /proc/sys/net/ipv4/neigh/eth*/retrans_time_ms' || true
   done

@@ -287,8 +287,16 @@ export async function startNodes(...nodes: readonly Instance[]) {
     const query = queries.join(' ');
     try {
       const standInPath = hasSpock || !query.includes("'spock_output'") ? '' : 'RESET search_path';
-      const psql = ['-XAtq', connectTo(instance, database), '-c', settings + standInPath, ...queries];
-      const { stdout, stderr } = await runAsync(join(programs, 'psql'), psql, { maxBuffer: 2 ** 28 });
+      const psql = [
+        '-XAtq',
+        connectTo(instance, database),
+        '-c',
+        settings + standInPath,
+        ...queries,
+      ];
+      const { stdout, stderr } = await runAsync(join(programs, 'psql'), psql, {
+        maxBuffer: 2 ** 28,
+      });
       if (/^answer .* true$/mu.test(stdout)) failures.push(stderr);
       if (!hasSpock && query.includes('sync_event() -'))
         deliver(instance as Instance, stdout.split('\n', 1).join());

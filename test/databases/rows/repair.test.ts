@@ -110,6 +110,7 @@ test('the WAL names each missed delete, so older rows that only the lagging node
   onlyOn('n2', 'INSERT INTO orders VALUES (5501)');
   const verification = await verifyWith(`--approve ${stale}`);
   expectExit(verification, 0, /db1 +REPAIR/u, '501 rows of public.orders: bash recover.sh shows');
+  expect(verification.output).toContain('NOT SETTLED. It needs your decision on public.');
   const choice = findChoice(verification.output, 'n2 is right: change n1 (501 inserts)');
   expectExit(await verifyWith(`--approve ${choice}`), 0, 'approved: n2 is right', /db1 +ok/u);
   expectEqual('orders');
@@ -270,7 +271,7 @@ test('a site can forbid repairs, with an option or in the inventory, and still v
   );
   expect(rowsOf('n2', 'orders')).toBe('');
   onlyOn('n2', 'INSERT INTO orders VALUES (1)');
-  expectExit(await verifyWith('--compare db1'), 0, 'compared 2 of its 2');
+  expectExit(await verifyWith('--compare db1'), 0, 'compared 2 of its 2', 'the nodes agree');
 });
 
 test('with --ask, verification has a plan applied only after the operator has typed yes', async () => {

@@ -8,6 +8,8 @@ def describe_choice: "    --approve \(.id)   " + if .source then "\(.source) is 
 
 (.changes | select(. != []) | [["NODE", "TABLE", "INSERTS", "UPDATES", "DELETES", "EVIDENCE"]]
   + map([.node, .table, .inserts, .updates, .deletes, .evidence]) | table),
+(select(.questions and ($is_final | not)) | open_questions | select(. != [])
+  | "  Left as they are, with choices to follow: \(map(.table) | list)"),
 (select($is_final) | (
   (select(open_questions != []) | .doubts[]
     | "  The commits that \(.node) has \(if .origin then "missed from \(.origin)" else "discarded" end) \(.text)"),

@@ -52,7 +52,8 @@ BEGIN
     present := ARRAY(SELECT pg_temp.find_staged(link.parent, link.parent_match || ' FOR KEY SHARE')::text);
     DELETE FROM staged WHERE key::text IN (SELECT unnest(present));
     IF EXISTS (SELECT FROM pg_temp.find_staged(link.child, link.child_match)) THEN
-      RAISE foreign_key_violation USING MESSAGE = format('rows of %s would violate the foreign key %I', link.child, link.name);
+      RAISE foreign_key_violation USING MESSAGE = format('rows of %s would violate the foreign key %I to %s',
+        link.child, link.name, link.parent);
     END IF;
   END LOOP;
 END $$;

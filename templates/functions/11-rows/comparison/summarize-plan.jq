@@ -1,0 +1,6 @@
+# Reads a plan that has no changes left, and says where the nodes stand.
+include "plan-words";
+
+if open_questions != [] then "NOT SETTLED. It needs your decision on \(open_questions | map(.table) | list)"
+elif .questions != [] then "apart from what is listed above, the nodes agree on the compared tables"
+else "the nodes agree on the compared tables" end
