@@ -54,6 +54,8 @@
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @add_primary_questions:8
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @add_primary_questions:10
 #       etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]  @save_repair_notes:9
+#       psql SELECT pg_terminate_backend(...)  (a Spock worker whose connection is dead; Spock starts a new one)  [rarely, if a subscription has not noticed that its provider was lost]  @restart_stalled_workers:10
+#       etcdctl del plan-recovery/repairs/<instance>  [rarely, if a subscription has not noticed that its provider was lost]  @save_repair_notes:9
 #       etcdctl put plan-recovery/schemas/<database>  [rarely, if --approve is given]  @save_approved_schemas:6
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
@@ -209,13 +211,13 @@ require_no_old_cluster() {
 
 # Requires that every server that has not been removed is a voting member again.
 require_hosts_back() {
-  local host removed=''
+  local host offer removed=''
   for host in "${HOSTS[@]}"; do
     if ! is_registered "${host}"; then
       removed+="${removed:+, }${host}"
     elif is_one_of "${host}" "${SERVERS[@]}" && ! is_one_of "${host}" "${VOTERS[@]}"; then
-      die 78 "${host} has not rejoined" \
-        "on ${host}, run bash recover.sh. Only if its disk is lost for good, run here: bash recover.sh --replace ${host}"
+      offer=$(offer_removal "${host}" ". Only if its disk is lost for good, run here: bash recover.sh --replace ${host}")
+      die 78 "${host} has not rejoined" "on ${host}, run bash recover.sh${offer}"
     fi
   done
   if [[ -n "${removed}" ]]; then
@@ -433,6 +435,13 @@ try_connection() {
 
 # Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
 is_listening() { try_connection "$@" 2>/dev/null; }
+
+# A machine that is off neither accepts a connection nor refuses it. bash has no exit status for a refusal.
+is_machine_answering() {
+  local endpoint="$1"
+  local error
+  error=$(try_connection "${endpoint}" 1.3 2>&1) || [[ "${error}" == *'Connection refused'* ]]
+}
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
 get_listening() (
@@ -1507,6 +1516,16 @@ require_machine_id() {
   fi
 }
 
+# Prints advice on removing hosts, unless the old machine of one of them is known to be up.
+offer_removal() {
+  local hosts="$1" advice="$2"
+  local host
+  for host in ${hosts//,/ }; do
+    if is_machine_answering "${API_URL_OF["${host}"]:-}" && describe_ready_node "${host}" >/dev/null; then return 0; fi
+  done
+  printf '%s\n' "${advice}"
+}
+
 # == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
@@ -1622,6 +1641,14 @@ probe_service_node() {
   fi
   docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
 } 2>/dev/null
+
+# Fails unless the Swarm hears from the old machine of a host.
+describe_ready_node() {
+  local host="$1"
+  local state
+  state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}")
+  [[ "${state}" == 'ready' ]] && echo 'its old node is ready in the Swarm'
+}
 
 # == swarm/repetition.sh
 # A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
@@ -2919,6 +2946,7 @@ SQL
 
 # What a node has received from each provider, as {PROVIDER: {...}}:
 #   slot           its slot on the provider
+#   is_listening   its worker has been running for a while, and is waiting for data
 #   lsn            the position in the provider's WAL at which its subscription would resume. WAL replay does not move
 #                  it, so on a replica and after a crash it is too low until the next change arrives
 #   replayed_lsn   the highest position that WAL replay has seen, even of a node that has since been replaced
@@ -2936,6 +2964,8 @@ sql_progress() {
         WHERE current_setting('track_commit_timestamp')::boolean GROUP BY 1)
     SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
       'slot', s.sub_slot_name, 'lsn', coalesce(o.remote_lsn, '0/0') - '0/0',
+      'is_listening', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = format('spock apply %s:%s', datid, s.sub_id)
+        AND wait_event_type = 'Extension' AND backend_start < now() - interval '30 s'),
       'replayed_lsn', (SELECT remote_lsn - '0/0' FROM pg_replication_origin_status WHERE local_id = n.node_id),
       'recorded_lsn', coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn - '0/0',
       'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text,
@@ -3011,7 +3041,11 @@ SQL
 # Prints how many seconds ago that was, or fails.
 get_incident_age() {
   local began now
-  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then began=$(get_incident_start); else began=$(get_published_incident_start); fi
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
+    began=$(get_incident_start)
+  else
+    began=$(get_published_incident_start)
+  fi
   [[ -n "${began}" ]] || return
   now=$(date +%s)
   echo "$((now > began ? now - began : 0))"
@@ -3686,7 +3720,9 @@ wait_for_archivers() {
       | "\(.key) \(.value.segment)"' <<<"${evidence}")
     if [[ -z "${waiting}" ]]; then break; fi
     sleep 0.5
-    while read -r instance segment; do add_archive_question "${database}" "${instance}" "${segment}"; done <<<"${waiting}"
+    while read -r instance segment; do
+      add_archive_question "${database}" "${instance}" "${segment}"
+    done <<<"${waiting}"
     evidence=$(ask_questions "${database}" "${database_name}") || return
   done
   echo "${evidence}"
@@ -3821,13 +3857,33 @@ has_pending_work() {
   local notes
   notes=$(list_new_repair_notes)
   if is_dry_run && may_read_rows; then judge_rows preview; else judge_rows skip; fi
-  [[ -n "${notes}" ]] || jq -se 'any(.is_pending or .approved_schema)' <<<"${DATABASE_ROWS}" >/dev/null
+  [[ -n "${notes}" ]] || jq -se 'any(.is_pending or .approved_schema or .stalled[0])' <<<"${DATABASE_ROWS}" >/dev/null
+}
+
+# A provider that loses power may come back at another address. Nothing then resets its old connections, and TCP takes a
+# quarter of an hour to give up.
+restart_stalled_workers() {
+  local stalled database instance slot name sql
+  stalled=$(jq -r '"\(.id) \(.stalled[]?)"' <<<"${DATABASE_ROWS}")
+  while read -r database instance slot; do
+    info "Restarting the Spock worker for ${slot} on ${instance}, which is waiting on a dead connection"
+    name=$(jq -r .spec.database_name "${SCRATCH}/sampled-${database}.json")
+    sql=$(sql_restart_worker slot="${slot}")
+    # Change: psql SELECT pg_terminate_backend(...) (a Spock worker whose connection is dead; Spock starts a new one)
+    run query_instance "${database}" "${instance}" "${name}" "${sql}" </dev/null
+  done <<<"${stalled}"
 }
 
 verify_databases() {
   DATABASE_ROWS=$(build_database_report)
   # Rarely: rows may be missing
   save_repair_notes
+  # Rarely: a subscription has not noticed that its provider was lost
+  if jq -se 'any(.stalled[0])' <<<"${DATABASE_ROWS}" >/dev/null; then
+    restart_stalled_workers
+    DATABASE_ROWS=$(build_database_report)
+    save_repair_notes
+  fi
   # Rarely: --approve is given
   save_approved_schemas
   judge_rows apply
@@ -4068,6 +4124,10 @@ jq_assess_database() {
             "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = \($slot); "
             + "SELECT pg_create_logical_replication_slot(\($slot), \u0027spock_output\u0027);"))
           + {is_final: true, repair: "\($to) may be missing rows of \($from), because its subscription had no slot"}
+        elif .received[$from].lsn < $provider.first_sync_event and all(.progress, .received; .[$from].is_listening)
+          and IN($subscription.slot; $provider.spock.idle_slots[]?) then
+          problem("\($subject) is waiting on a connection that \($from) has lost: run bash recover.sh, which ends it")
+          + {is_final: true, stalled: "\(.id) \($subscription.slot)"}
         elif .received[$from].lsn < $provider.first_sync_event then
           problem("\($subject) is down or behind: a test message has not arrived. Check the Postgres log of \($to)")
         else {kind: "proven"} end;
@@ -4144,6 +4204,7 @@ jq_assess_database() {
         ($primaries[] | select(.state.awaited_standbys)
           | "commits on \(.node_name) wait for a synchronous standby (\(.state.awaited_standbys)): see no-primary.md")],
       is_final: any($findings[]; .is_final),
+      stalled: [$findings[].stalled | values],
       new_repairs: [$findings[].repair | values]
     }' "$@"
 }
@@ -4256,6 +4317,18 @@ jq_pair_replicas() {
     | group_by(.node_name)[]
     | first(.[] | select(.state.is_primary)) as $primary | .[] | select(.state.is_primary | not)
     | "\($primary.id) \(.id) \($primary.first_commits | tojson) \(.state.commits | tojson)"' "$@"
+}
+
+# == restart-worker.sql
+
+# Ends the worker of a subscription if it is waiting for data. Spock starts a new one.
+# Writes: pg_terminate_backend
+sql_restart_worker() {
+  fill_sql "$@" <<'SQL'
+    SELECT count(pg_terminate_backend(pid, 5000)) AS restarted_workers FROM pg_stat_activity, spock.subscription
+    WHERE sub_slot_name = :'slot' AND backend_type = format('spock apply %s:%s', datid, sub_id)
+      AND wait_event_type = 'Extension'
+SQL
 }
 
 # == summarize-databases.jq

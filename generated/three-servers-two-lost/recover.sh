@@ -98,6 +98,11 @@ declare -A PEER_URL_OF=(
   ['host-2']='https://192.168.104.2:2380'
   ['host-3']='https://192.168.104.3:2380'
 )
+readonly -A SERVICE_OF=(
+  ['host-1']='control-plane_host-1'
+  ['host-2']='control-plane_host-2'
+  ['host-3']='control-plane_host-3'
+)
 readonly -A DATA_DIR_OF=(
   ['host-1']='/data/pgedge/control-plane'
   ['host-2']='/data/pgedge/control-plane'
@@ -939,7 +944,7 @@ list_restore_phases() {
 # An operator at a terminal is asked on the next host, and needs no options for that.
 hand_over() {
   local row="$1" status="${2:-0}"
-  local script role host subject machine destroyed command='bash recover.sh'
+  local script role host subject machine destroyed offer command='bash recover.sh'
   read -r script role host subject _ <<<"${row}"
   destroyed=$(list_pending_removals)
   machine="${ADDRESSES_OF["${host}"]%% *}"
@@ -961,7 +966,9 @@ hand_over() {
   elif is_attended; then
     info "Power ${host} on now, if it is off. If ${host} will not return after all, run bash recover.sh on ${RECOVERY_HOST}, and answer replace or retire"
   else
-    info "Only if the disk of ${host} is lost for good, run on ${RECOVERY_HOST}: bash recover.sh --replace ${destroyed}${destroyed:+,}${host}"
+    offer=$(offer_removal "${host}" \
+      "Only if the disk of ${host} is lost for good, run on ${RECOVERY_HOST}: bash recover.sh --replace ${destroyed}${destroyed:+,}${host}")
+    if [[ -n "${offer}" ]]; then info "${offer}"; fi
   fi
   if [[ "${host}" == "${RECOVERY_HOST}" ]]; then
     command+="${destroyed:+ --replace ${destroyed}}"
@@ -1251,6 +1258,13 @@ try_connection() {
 
 # Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
 is_listening() { try_connection "$@" 2>/dev/null; }
+
+# A machine that is off neither accepts a connection nor refuses it. bash has no exit status for a refusal.
+is_machine_answering() {
+  local endpoint="$1"
+  local error
+  error=$(try_connection "${endpoint}" 1.3 2>&1) || [[ "${error}" == *'Connection refused'* ]]
+}
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
 get_listening() (
@@ -1982,6 +1996,16 @@ get_hosts_by_address() (
   wait
 )
 
+# Prints advice on removing hosts, unless the old machine of one of them is known to be up.
+offer_removal() {
+  local hosts="$1" advice="$2"
+  local host
+  for host in ${hosts//,/ }; do
+    if is_machine_answering "${API_URL_OF["${host}"]:-}" && describe_ready_node "${host}" >/dev/null; then return 0; fi
+  done
+  printf '%s\n' "${advice}"
+}
+
 # == swarm/docker.sh
 
 # For probes. Docker itself takes 20 s to give up on finding a leader.
@@ -1994,6 +2018,28 @@ get_docker_info() {
 
 probe_swarm_leader() {
   if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
+}
+
+# == swarm/placement.sh
+
+# Prints the state of the node that a service runs on: ready, down or unknown.
+probe_service_node() {
+  local service="$1"
+  local node task
+  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || node=''
+  if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
+  fi
+  docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
+} 2>/dev/null
+
+# Fails unless the Swarm hears from the old machine of a host.
+describe_ready_node() {
+  local host="$1"
+  local state
+  state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}")
+  [[ "${state}" == 'ready' ]] && echo 'its old node is ready in the Swarm'
 }
 
 # ==== 5. State ========================================================================================================

@@ -38,7 +38,7 @@ const wrappers =
 
 /** Commands that look like changes but are none, as `FUNCTION: COMMAND`. */
 const harmless = [
-  /^(step|poll_until|retry_once|start_job|clean_up): \$/u, // the function is judged where it is named
+  /^(step|poll_until|retry_once|start_job|clean_up|ask_(each|databases|primaries)): \$/u, // the function is judged where it is named
   /^assess_consequences: describe_consequences$/u, // it is judged in the scripts that have one
   /^log: > \$\{LOG_FILE/u,
   /^require_etcd_tools: \$\{name\} \$\{argument\}$/u, // prints the version
@@ -58,13 +58,15 @@ const harmless = [
   /^(write_archive_head|collect_stack_file): (>|truncate .*) (\$\{target\}|manifest\.sha256)$/u,
   /^call_tar: tar /u, // to standard output; its other uses go through run
   /: > \$\{(samples|response|task|error|database|profiles|request|plan|verdict|pid|client)_file\}$/u,
+  /^get_client_container: > \$\{file\}$/u,
+  /^ask_questions: (> \S+answers|rm -f -- "\$\{directory\}"\/\*\.\*)$/u,
   /^write_certificates: > \$\{prefix\}/u,
   /^run_client: rm -f -- "\$\{certificates\}/u,
   /^run_child_script: (bash \$\{script\} |rm -f -- \$\{pid_file\})/u, // it logs for itself, and a dry run passes no --apply
   /^get_instance_access: > \$\{access_file\}$/u,
   // The one real exception: a temporary Swarm service is the only way to query a database on another host.
   /^(run_beside_instance|create_client_service|disconnect_database): docker(_once|_retry)? service (create|logs|rm) /u,
-  /^start_client_container: docker_once exec --interactive /u,
+  /^install_certificates: docker_once exec --interactive /u,
 ];
 
 /** Functions that only a test in the fake world can judge: hesitation.bats shows that a dry run changes nothing. */

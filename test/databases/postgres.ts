@@ -74,6 +74,7 @@ export function answerQuery(
     'pg_temp.change_nodes': () => [missedRows],
     'plan_comparison CASCADE': () => true,
     'plan-recovery comparison': () => true,
+    restarted_workers: () => delete postgres[id],
     forget_streaming: () => [],
     local_host: () => perNode({ id: 1, dsn: 'host=node' }),
     has_discards: () => (answers.irregularities === null ? null : { ...answers.irregularities }),

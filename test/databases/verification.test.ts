@@ -303,3 +303,14 @@ test('on systemd, a node is not rebuilt from a host that cannot dump it', async 
     require_rebuildable_node db1 n2`;
   expectExit(await call('re-add-host-1', steps), 78, 'cannot dump node n2', 'pg_dump on host-2');
 });
+
+test.each([
+  ['is restarted if its provider has no connection from it', ['spk'], 0, /Restarting.*db2 +ok/su],
+  ['is left alone if it is only behind', [], 75, /^(?!.*Restarting).*down or behind/su],
+])('a worker that waits for data %s', async (_, idle_slots, status, expected) => {
+  const { cluster, verify, findId } = await startWith('healthy-with-replicas');
+  const progress = { n2: { lsn: 1, is_listening: true } };
+  cluster.postgres[findId('n1')] = { progress, received: progress };
+  cluster.postgres[findId('n2')] = { spock: { idle_slots } };
+  expectExit(await verify(), status, expected);
+});

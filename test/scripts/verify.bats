@@ -176,3 +176,13 @@ load case
   refused 78 'host-2 has no instance of database app' "${there}" --database app
   applied "${here}" --skip-verification app
 }
+
+@test "removing a server that has not rejoined is suggested only while it is off" {
+  world_after "${start}"
+  refused 78 'host-2 has not rejoined' "${verify}"
+  assert_fix 'recover.sh --replace host-2'
+  switch_on host-2
+  set_state node/nd1xhost2/status ready
+  refused 78 'host-2 has not rejoined' "${verify}"
+  refute_output --partial 'recover.sh --replace'
+}

@@ -207,7 +207,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     },
   ],
   [
-    /Fix: wait for (\S+) to start, or run recover\.sh there.*run recover\.sh --replace/u,
+    /Fix: wait for (\S+) to start, or run recover\.sh there/u,
     (situation, list) => {
       const hosts = list.split(',');
       const intact = hosts.find((host) => !hasLostDisk(situation, host));

@@ -58,7 +58,7 @@ export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[
       hosts: swarm
         ? 'Restarts the Control Plane, and edits Swarm nodes and services. Runs short-lived containers for queries.'
         : 'Nothing.',
-      data: 'Changes no row, but may start a repair. Writes markers to the WAL, to test replication and archiving.',
+      data: 'Changes no row, but may start a repair. Writes markers to the WAL, to test replication and archiving. Ends dead replication sessions.',
       irreversible: 'Nothing.',
     },
     {

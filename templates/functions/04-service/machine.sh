@@ -85,3 +85,13 @@ get_hosts_by_address() (
   done
   wait
 )
+
+# Prints advice on removing hosts, unless the old machine of one of them is known to be up.
+offer_removal() {
+  local hosts="$1" advice="$2"
+  local host
+  for host in ${hosts//,/ }; do
+    if is_machine_answering "${API_URL_OF["${host}"]:-}" && describe_ready_node "${host}" >/dev/null; then return 0; fi
+  done
+  printf '%s\n' "${advice}"
+}

@@ -168,13 +168,14 @@ build_update_request() {
 # An update would wait forever for a host that is down, and would be rejected if a service has no user.
 require_valid_update() {
   local database="$1" request_file="$2" removed_hosts="$3" fix="$4"
-  local directory down users
+  local directory down offer users
   directory=$(get_database_directory "${database}")
   down=$(jq_list_unhealthy_hosts -nr --arg removed "${removed_hosts}" \
     "${request_file}" "${directory}/database.json" - <<<"${HOST_ENTRIES}")
   if [[ -n "${down}" ]]; then
+    offer=$(offer_removal "${down}" ". Only if it is permanently lost, ${fix} ${down}")
     die 78 "database ${database} is also on ${down}, which is not healthy, so its update would never finish" \
-      "wait for ${down} to start, or run recover.sh there. Only if it is permanently lost, ${fix} ${down}"
+      "wait for ${down} to start, or run recover.sh there${offer}"
   fi
   if jq -e 'any(.spec.services[]?; .connect_as == "")' "${request_file}" >/dev/null; then
     users=$(jq -r '[.spec.database_users[]?.username] | join(" or ")' "${request_file}")

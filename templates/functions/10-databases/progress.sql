@@ -1,5 +1,6 @@
 -- What a node has received from each provider, as {PROVIDER: {...}}:
 --   slot           its slot on the provider
+--   is_listening   its worker has been running for a while, and is waiting for data
 --   lsn            the position in the provider's WAL at which its subscription would resume. WAL replay does not move
 --                  it, so on a replica and after a crash it is too low until the next change arrives
 --   replayed_lsn   the highest position that WAL replay has seen, even of a node that has since been replaced
@@ -15,6 +16,8 @@ WITH applied AS (
     WHERE current_setting('track_commit_timestamp')::boolean GROUP BY 1)
 SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
   'slot', s.sub_slot_name, 'lsn', coalesce(o.remote_lsn, '0/0') - '0/0',
+  'is_listening', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = format('spock apply %s:%s', datid, s.sub_id)
+    AND wait_event_type = 'Extension' AND backend_start < now() - interval '30 s'),
   'replayed_lsn', (SELECT remote_lsn - '0/0' FROM pg_replication_origin_status WHERE local_id = n.node_id),
   'recorded_lsn', coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn - '0/0',
   'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text,

@@ -3,7 +3,11 @@
 # Prints how many seconds ago that was, or fails.
 get_incident_age() {
   local began now
-  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then began=$(get_incident_start); else began=$(get_published_incident_start); fi
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
+    began=$(get_incident_start)
+  else
+    began=$(get_published_incident_start)
+  fi
   [[ -n "${began}" ]] || return
   now=$(date +%s)
   echo "$((now > began ? now - began : 0))"

@@ -1,5 +1,6 @@
 -- Makes a subscription resume at another position. Its worker holds the origin for a moment each time it tries to connect.
--- Writes: pg_replication_origin_advance
+-- One that keeps it is still waiting for the old primary, and is ended.
+-- Writes: pg_replication_origin_advance and pg_terminate_backend
 SET plan.slot = :'slot';
 SET plan.position = :'position';
 DO $$ BEGIN
@@ -10,6 +11,9 @@ DO $$ BEGIN
       RETURN;
     EXCEPTION WHEN object_in_use THEN
       IF attempt = 0 THEN RAISE; END IF;
+      PERFORM pg_terminate_backend(pid) FROM pg_stat_activity, spock.subscription
+      WHERE attempt = 180 AND sub_slot_name = current_setting('plan.slot')
+        AND backend_type = format('spock apply %s:%s', datid, sub_id) AND wait_event_type = 'Extension';
       PERFORM pg_sleep(0.1);
     END;
   END LOOP;

@@ -134,6 +134,7 @@ move_subscription() {
   fi
   if [[ "${exact}" != 'null' ]]; then position="${exact}"; fi
   sql=$(sql_move_subscription slot="${slot}" position="${position}")
+  # Change: psql SELECT pg_terminate_backend(...) (a Spock worker that is still waiting for the old primary)
   # Irreversible: psql SELECT pg_replication_origin_advance(...) (to the last commit that the subscriber shares with the new primary)
   run query_instance "${database}" "${theirs}" "${name}" "${sql}"
 }

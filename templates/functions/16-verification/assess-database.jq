@@ -54,5 +54,6 @@ input | . as $database | input as $evidence | input as $gaps
     ($primaries[] | select(.state.awaited_standbys)
       | "commits on \(.node_name) wait for a synchronous standby (\(.state.awaited_standbys)): see no-primary.md")],
   is_final: any($findings[]; .is_final),
+  stalled: [$findings[].stalled | values],
   new_repairs: [$findings[].repair | values]
 }

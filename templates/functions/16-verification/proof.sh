@@ -103,7 +103,9 @@ wait_for_archivers() {
       | "\(.key) \(.value.segment)"' <<<"${evidence}")
     if [[ -z "${waiting}" ]]; then break; fi
     sleep 0.5
-    while read -r instance segment; do add_archive_question "${database}" "${instance}" "${segment}"; done <<<"${waiting}"
+    while read -r instance segment; do
+      add_archive_question "${database}" "${instance}" "${segment}"
+    done <<<"${waiting}"
     evidence=$(ask_questions "${database}" "${database_name}") || return
   done
   echo "${evidence}"

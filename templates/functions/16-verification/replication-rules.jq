@@ -25,6 +25,10 @@ def judge_subscription($provider; $had_failed):
         "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = \($slot); "
         + "SELECT pg_create_logical_replication_slot(\($slot), \u0027spock_output\u0027);"))
       + {is_final: true, repair: "\($to) may be missing rows of \($from), because its subscription had no slot"}
+    elif .received[$from].lsn < $provider.first_sync_event and all(.progress, .received; .[$from].is_listening)
+      and IN($subscription.slot; $provider.spock.idle_slots[]?) then
+      problem("\($subject) is waiting on a connection that \($from) has lost: run bash recover.sh, which ends it")
+      + {is_final: true, stalled: "\(.id) \($subscription.slot)"}
     elif .received[$from].lsn < $provider.first_sync_event then
       problem("\($subject) is down or behind: a test message has not arrived. Check the Postgres log of \($to)")
     else {kind: "proven"} end;

@@ -126,13 +126,33 @@ has_pending_work() {
   local notes
   notes=$(list_new_repair_notes)
   if is_dry_run && may_read_rows; then judge_rows preview; else judge_rows skip; fi
-  [[ -n "${notes}" ]] || jq -se 'any(.is_pending or .approved_schema)' <<<"${DATABASE_ROWS}" >/dev/null
+  [[ -n "${notes}" ]] || jq -se 'any(.is_pending or .approved_schema or .stalled[0])' <<<"${DATABASE_ROWS}" >/dev/null
+}
+
+# A provider that loses power may come back at another address. Nothing then resets its old connections, and TCP takes a
+# quarter of an hour to give up.
+restart_stalled_workers() {
+  local stalled database instance slot name sql
+  stalled=$(jq -r '"\(.id) \(.stalled[]?)"' <<<"${DATABASE_ROWS}")
+  while read -r database instance slot; do
+    info "Restarting the Spock worker for ${slot} on ${instance}, which is waiting on a dead connection"
+    name=$(jq -r .spec.database_name "${SCRATCH}/sampled-${database}.json")
+    sql=$(sql_restart_worker slot="${slot}")
+    # Change: psql SELECT pg_terminate_backend(...) (a Spock worker whose connection is dead; Spock starts a new one)
+    run query_instance "${database}" "${instance}" "${name}" "${sql}" </dev/null
+  done <<<"${stalled}"
 }
 
 verify_databases() {
   DATABASE_ROWS=$(build_database_report)
   # Rarely: rows may be missing
   save_repair_notes
+  # Rarely: a subscription has not noticed that its provider was lost
+  if jq -se 'any(.stalled[0])' <<<"${DATABASE_ROWS}" >/dev/null; then
+    restart_stalled_workers
+    DATABASE_ROWS=$(build_database_report)
+    save_repair_notes
+  fi
   # Rarely: --approve is given
   save_approved_schemas
   judge_rows apply

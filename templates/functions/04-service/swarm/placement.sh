@@ -68,3 +68,11 @@ probe_client_node() {
     | map(select(.Status | .State == "ready" and (.Addr | IN($addresses | splits("\n")))))
     | max_by(.CreatedAt) | "ready as \(.ID | strings)"' || probe_service_node "${SERVICE_OF["${host}"]}"
 }
+
+# Fails unless the Swarm hears from the old machine of a host.
+describe_ready_node() {
+  local host="$1"
+  local state
+  state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}")
+  [[ "${state}" == 'ready' ]] && echo 'its old node is ready in the Swarm'
+}

@@ -118,3 +118,6 @@ set_recovery_mark() {
 }
 
 clear_recovery_mark() { run rm -f -- plan-recovery/in-progress; }
+
+# systemd knows nothing about other machines.
+describe_ready_node() { false; }

@@ -4,14 +4,6 @@ get_instance_storage() { echo "${DATA_DIR}"; }
 # Its container has no time zone.
 get_control_plane_utc_offset() { echo '+0000'; }
 
-# Fails unless the Swarm hears from the old machine of a host.
-describe_ready_node() {
-  local host="$1"
-  local state
-  state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}")
-  [[ "${state}" == 'ready' ]] && echo 'its old node is ready in the Swarm'
-}
-
 # Phase 4 restarts the client hosts, and a database cannot be updated until they report again. A worker that has not
 # found the revived manager yet has no ready node, but its machine answers.
 wait_for_restarted_clients() {

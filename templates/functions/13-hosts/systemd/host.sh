@@ -9,6 +9,3 @@ get_instance_storage() {
 }
 
 get_control_plane_utc_offset() { date +%z; }
-
-# systemd knows nothing about other machines.
-describe_ready_node() { false; }
