@@ -66,7 +66,11 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
     if (detour !== undefined) await runAndCheck(detour, true);
     last = step;
     notes.recoveryHost = getOption(step, '--recovery-host') ?? notes.recoveryHost;
-    return runAndCheck(step, false);
+    const result = await runAndCheck(step, false);
+    // A new machine leaves the recovery to a server that has come back with its data.
+    const [, server] = /no Control Plane data, but etcd is running on (\S+)/u.exec(result.output) ?? [];
+    notes.recoveryHost = server ?? notes.recoveryHost;
+    return result;
   }
 
   async function runAndCheck(step: Step, isAstray: boolean): Promise<Result> {

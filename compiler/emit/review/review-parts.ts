@@ -95,7 +95,7 @@ export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[
       title: partTitles.nodes,
       etcd: "Edits the Control Plane's internal keys, and its own keys. Deletes the logins and leader keys of dropped nodes.",
       hosts: `Has the Control Plane create, restart and delete database instances. Runs shell commands through Postgres.${swarm ? ' Runs short-lived containers.' : ' May restart a new node through Patroni.'}`,
-      data: "Copies or restores a node, with its sequences, grants and slots. Edits Spock's catalogs. May repair rows and pause writes. **Drops a node** that is lost or named. **Deletes a database** you name.",
+      data: "Copies or restores a node, with its sequences, grants and slots. Edits Spock's catalogs, and ends its dead sessions. May repair rows and pause writes. **Drops a node** that is lost or named. **Deletes a database** you name.",
       irreversible: 'Removed logins, database nodes, databases and slots. A cancelled task.',
     },
     {

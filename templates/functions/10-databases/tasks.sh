@@ -66,7 +66,7 @@ follow_task() {
       end_wait_for_commit "${database}"
       # When: a replica is copied
       end_wait_for_checkpoint "${database}"
-      next_report=$((elapsed + 20))
+      next_report=$((elapsed + 12))
     fi
     if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 300)); then sleep 1; else sleep 3; fi
   done

@@ -132,6 +132,7 @@ plan_removal() {
     die 78 "removing a host from database ${database} requires Control Plane 0.7 or later" \
       'upgrade the Control Plane first'
   fi
+  info "Checking what the removal does to database ${database}"
   rebuilt=$(get_node_to_rebuild "${database}")
   jq_observe_removal -c --arg id "${database}" --arg api "${RECOVERY_API}" --arg hosts "${hosts}" \
     --arg rebuilt "${rebuilt}" --arg cancelling "${OPTIONS['--cancel-task']:-}" \

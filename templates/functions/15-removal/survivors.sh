@@ -56,6 +56,7 @@ compare_survivors() {
   if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)); then
     jq -n --arg node "${survivors[0]}" '{source_node: $node, findings: [], losses: []}'
   else
+    info "Comparing what the other nodes of database ${database} have received from ${lost_nodes}"
     get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" \
       | jq_compare_progress -sc --arg lost "${lost_nodes}" --argjson will_repair "${will_repair}"
   fi >"${directory}/progress.json"
