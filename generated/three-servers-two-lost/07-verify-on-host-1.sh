@@ -2279,7 +2279,7 @@ ask_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4"
   local answer error_file="${SCRATCH}/error.${BASHPID}"
   if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
-    && tail -n 1 <<<"${answer}" | jq -nc input 2>/dev/null; then
+    && tail -n 1 <<<"${answer:-null}" | jq -nc input 2>/dev/null; then
     return 0
   fi
   debug "could not query ${instance}: $(<"${error_file}")"

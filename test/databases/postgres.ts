@@ -42,6 +42,7 @@ export interface Answers {
   readonly backedUpMegabytes?: () => number;
   readonly copy?: () => object;
   readonly hasCommits?: boolean | null;
+  readonly changed?: readonly object[];
   readonly disk?: object;
   readonly irregularities?: object | null;
   readonly schema?: object | null;
@@ -71,7 +72,7 @@ export function answerQuery(
       const plan = plans.shift();
       return plan === null ? null : { ...equalRows, ...plan };
     },
-    'pg_temp.change_nodes': () => [missedRows],
+    'pg_temp.change_nodes': () => answers.changed ?? [missedRows],
     'plan_comparison CASCADE': () => true,
     'plan-recovery comparison': () => true,
     restarted_workers: () => delete postgres[id],

@@ -4,7 +4,7 @@ import { utimesSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { type Database, readRecording, storeCertificates } from './cluster.ts';
 import { expectExit, startHost } from './host.ts';
-import { type Answers, describeResources } from './postgres.ts';
+import { type Answers, describeResources, provedPlan } from './postgres.ts';
 
 async function startWith(recording: string) {
   const host = await startHost();
@@ -313,4 +313,12 @@ test.each([
   cluster.postgres[findId('n1')] = { progress, received: progress };
   cluster.postgres[findId('n2')] = { spock: { idle_slots } };
   expectExit(await verify(), status, expected);
+});
+
+test('a repair whose rows are always written first gives up, and asks for a pause', async () => {
+  const { cluster, run } = await startHost();
+  cluster.postgres['db1-n1-689qacsi'] = { changed: [] };
+  cluster.plans = Array.from({ length: 5 }, () => provedPlan);
+  expectExit(await run('repair', '--apply', '--compare', 'db1'), 78, 'Fix: pause the writes');
+  expect(cluster.plans).toHaveLength(1);
 });

@@ -68,7 +68,8 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
     notes.recoveryHost = getOption(step, '--recovery-host') ?? notes.recoveryHost;
     const result = await runAndCheck(step, false);
     // A new machine leaves the recovery to a server that has come back with its data.
-    const [, server] = /no Control Plane data, but etcd is running on (\S+)/u.exec(result.output) ?? [];
+    const [, server] =
+      /no Control Plane data, but etcd is running on (\S+)/u.exec(result.output) ?? [];
     notes.recoveryHost = server ?? notes.recoveryHost;
     return result;
   }

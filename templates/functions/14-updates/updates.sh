@@ -21,6 +21,7 @@ attempt_update() {
     # Rarely: the last update was cancelled
     save_cancelled_work "${database}"
     note_update "${database}" "${kind}"
+    info "Sending the update of ${database}"
     task=$(run_api_task POST "/v1/databases/${database}${query:+?${query}}" "${directory}/${kind}.json")
     # shellcheck disable=SC2016  # jq variables
     edit_removal_record "${database}" --arg task "${task}" '.update.task = $task'

@@ -138,9 +138,13 @@ function typeRemedies({ type }: Incident): Rule {
 
 /** The owner pauses the application, and takes the balances of the node that is said to have every commit. */
 function decideOnBalances({ pauseWrites }: Incident): Rule {
-  return async ({ step, output }) => {
+  return async ({ step, output, retries }) => {
     const complete = /(n\d) is the most complete copy/u.exec(output)?.[1];
     const questions = output.match(/Undecided: .*/gu) ?? [];
+    if (/Fix: pause the writes/u.test(output) && retries < 3) {
+      await pauseWrites();
+      return 'retry';
+    }
     if (complete === undefined || questions.length === 0) return;
     if (!questions.every((line) => line.includes('delta-apply'))) return;
     await pauseWrites();
