@@ -54,7 +54,7 @@
 #       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @add_primary_questions:8
 #       psql SELECT pg_switch_wal()  (even in a dry run)  @add_primary_questions:10
 #       etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]  @save_repair_notes:9
-#       psql SELECT pg_terminate_backend(...)  (a Spock worker whose connection is dead; Spock starts a new one)  [rarely, if a subscription has not noticed that its provider was lost]  @restart_stalled_workers:10
+#       psql SELECT pg_terminate_backend(...)  (a Spock worker whose connection is dead; Spock starts a new one)  [rarely, if a subscription has not noticed that its provider was lost]  @restart_stalled_workers:11
 #       etcdctl del plan-recovery/repairs/<instance>  [rarely, if a subscription has not noticed that its provider was lost]  @save_repair_notes:9
 #       etcdctl put plan-recovery/schemas/<database>  [rarely, if --approve is given]  @save_approved_schemas:6
 
@@ -3549,7 +3549,7 @@ check_or_repair_rows() {
 add_question() {
   local database="$1" instance="$2" subject="$3" sql="$4" about="${5:-$2}"
   local label="answer ${about} ${subject}"
-  echo "${label} true" >>"${SCRATCH}/evidence-${database}/answers"
+  printf '{"%s": {"%s": null}}\n' "${about}" "${subject}" >>"${SCRATCH}/evidence-${database}/answers"
   if [[ -z "${sql}" ]]; then return 0; fi
   printf '%s\0' "${sql}" "\\echo ${label} :ERROR" >>"${SCRATCH}/evidence-${database}/${instance}.questions"
 }
@@ -3563,9 +3563,9 @@ ask_questions() (
     ask_in_session "${database}" "${database_name}" "${file}" >"${file%.*}.answers" &
   done
   wait
-  awk 1 /dev/null "${directory}"/*.answers >>"${directory}/answers" # a timeout may have cut a line short
+  read_answers /dev/null "${directory}"/*.answers >>"${directory}/answers"
   rm -f -- "${directory}"/*.*
-  jq_merge_evidence -Rnc "${directory}/answers"
+  jq_merge_evidence -sc "${directory}/answers"
 )
 
 ask_in_session() {
@@ -3577,6 +3577,14 @@ ask_in_session() {
   query_seconds=60 query_instance "${database}" "${instance}" "${database_name}" "${statements[@]}" \
     2>"${error_file}" </dev/null || echo "exit status $?" >>"${error_file}"
   if [[ -s "${error_file}" ]]; then debug "could not query ${instance}: $(<"${error_file}")"; fi
+}
+
+# In psql's output, "answer INSTANCE SUBJECT HAS_FAILED" follows each result. Prints {INSTANCE: {SUBJECT: RESULT}} for each.
+# As raw input, jq would garble characters in long lines.
+read_answers() {
+  awk 'FNR == 1 { result = "" }
+    /^answer .* false$/ && result ~ /^([[{"0-9]|true$|false$)/ { print "{\"" $2 "\": {\"" $3 "\": " result "}}" }
+    { result = $0 }' "$@"
 }
 
 # == leases.sh
@@ -3863,8 +3871,9 @@ has_pending_work() {
 # A provider that loses power may come back at another address. Nothing then resets its old connections, and TCP takes a
 # quarter of an hour to give up.
 restart_stalled_workers() {
+  local rows="$1"
   local stalled database instance slot name sql
-  stalled=$(jq -r '"\(.id) \(.stalled[]?)"' <<<"${DATABASE_ROWS}")
+  stalled=$(jq -r '"\(.id) \(.stalled[]?)"' <<<"${rows}")
   while read -r database instance slot; do
     info "Restarting the Spock worker for ${slot} on ${instance}, which is waiting on a dead connection"
     name=$(jq -r .spec.database_name "${SCRATCH}/sampled-${database}.json")
@@ -3880,7 +3889,7 @@ verify_databases() {
   save_repair_notes
   # Rarely: a subscription has not noticed that its provider was lost
   if jq -se 'any(.stalled[0])' <<<"${DATABASE_ROWS}" >/dev/null; then
-    restart_stalled_workers
+    restart_stalled_workers "${DATABASE_ROWS}"
     DATABASE_ROWS=$(build_database_report)
     save_repair_notes
   fi
@@ -3950,8 +3959,7 @@ get_gaps() {
 # empty if the function has failed.
 ask_databases() (
   local ids="$1" name="$2" ask=("${@:3}")
-  local database answer
-  local -A job_of=()
+  local database answer job
   for database in ${ids}; do
     : >"${SCRATCH}/${name}-${database}"
     wait_for_job_slot
@@ -3959,9 +3967,8 @@ ask_databases() (
       answer=$("${ask[@]}" "${database}" 2>/dev/null) || answer=''
       echo "${answer}" >"${SCRATCH}/${name}-${database}"
     } &
-    job_of["${database}"]="$!"
   done
-  for database in ${ids}; do await_job "${job_of["${database}"]}" "database ${database}" 2>/dev/null || true; done
+  for job in $(jobs -pr); do await_job "${job}" 'the databases to answer' || true; done
 )
 
 sample_database() {
@@ -4295,17 +4302,13 @@ jq_list_unfinished_work() {
 
 # == merge-evidence.jq
 
-# Reads psql's output, in which "answer INSTANCE SUBJECT HAS_FAILED" follows each result, and prints the evidence.
-# A later answer replaces an earlier one. The first sync event and the first commits of a primary are kept as targets,
-# because on a busy database the others never reach the newest.
+# Merges an array of answers. A later answer replaces an earlier one. The first sync event and the first commits of a
+# primary are kept as targets, because on a busy database the others never reach the newest.
 jq_merge_evidence() {
   jq '
-    ["", inputs] as $lines
-    | reduce (range($lines | length) | select($lines[.] | startswith("answer "))) as $i ({};
-      ($lines[$i] / " ") as [$word, $id, $subject, $has_failed]
-      | .[$id][$subject] = [select($has_failed == "false") | $lines[$i - 1] | fromjson?][0]
-      | .[$id] |= (.first_sync_event //= .sync_event
-        | .first_commits //= (if .state.is_primary then .state.commits else null end)))' "$@"
+    reduce (.[] | to_entries[]) as {$key, $value} ({}; .[$key] += $value
+      | .[$key].first_sync_event //= $value.sync_event
+      | .[$key].first_commits //= (if $value.state.is_primary then $value.state.commits else null end))' "$@"
 }
 
 # == pair-replicas.jq

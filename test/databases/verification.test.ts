@@ -322,3 +322,13 @@ test('a repair whose rows are always written first gives up, and asks for a paus
   expectExit(await run('repair', '--apply', '--compare', 'db1'), 78, 'Fix: pause the writes');
   expect(cluster.plans).toHaveLength(1);
 });
+
+test('a long answer keeps its characters', async () => {
+  const { call, useInstalledJq } = await startHost();
+  useInstalledJq();
+  const name = 'xé'.repeat(5000);
+  const steps = `mkdir "$SCRATCH/evidence-db1"; add_question db1 i spock sql
+    query_instance() { printf '"%s"\\nanswer i spock false\\n' ${name}; }
+    ask_questions db1 app | jq '.i.spock == "xé" * 5000'`;
+  expectExit(await call('verify', steps), 0, /^true$/mu);
+});

@@ -6,7 +6,7 @@
 add_question() {
   local database="$1" instance="$2" subject="$3" sql="$4" about="${5:-$2}"
   local label="answer ${about} ${subject}"
-  echo "${label} true" >>"${SCRATCH}/evidence-${database}/answers"
+  printf '{"%s": {"%s": null}}\n' "${about}" "${subject}" >>"${SCRATCH}/evidence-${database}/answers"
   if [[ -z "${sql}" ]]; then return 0; fi
   printf '%s\0' "${sql}" "\\echo ${label} :ERROR" >>"${SCRATCH}/evidence-${database}/${instance}.questions"
 }
@@ -20,9 +20,9 @@ ask_questions() (
     ask_in_session "${database}" "${database_name}" "${file}" >"${file%.*}.answers" &
   done
   wait
-  awk 1 /dev/null "${directory}"/*.answers >>"${directory}/answers" # a timeout may have cut a line short
+  read_answers /dev/null "${directory}"/*.answers >>"${directory}/answers"
   rm -f -- "${directory}"/*.*
-  jq_merge_evidence -Rnc "${directory}/answers"
+  jq_merge_evidence -sc "${directory}/answers"
 )
 
 ask_in_session() {
@@ -34,4 +34,12 @@ ask_in_session() {
   query_seconds=60 query_instance "${database}" "${instance}" "${database_name}" "${statements[@]}" \
     2>"${error_file}" </dev/null || echo "exit status $?" >>"${error_file}"
   if [[ -s "${error_file}" ]]; then debug "could not query ${instance}: $(<"${error_file}")"; fi
+}
+
+# In psql's output, "answer INSTANCE SUBJECT HAS_FAILED" follows each result. Prints {INSTANCE: {SUBJECT: RESULT}} for each.
+# As raw input, jq would garble characters in long lines.
+read_answers() {
+  awk 'FNR == 1 { result = "" }
+    /^answer .* false$/ && result ~ /^([[{"0-9]|true$|false$)/ { print "{\"" $2 "\": {\"" $3 "\": " result "}}" }
+    { result = $0 }' "$@"
 }

@@ -132,8 +132,9 @@ has_pending_work() {
 # A provider that loses power may come back at another address. Nothing then resets its old connections, and TCP takes a
 # quarter of an hour to give up.
 restart_stalled_workers() {
+  local rows="$1"
   local stalled database instance slot name sql
-  stalled=$(jq -r '"\(.id) \(.stalled[]?)"' <<<"${DATABASE_ROWS}")
+  stalled=$(jq -r '"\(.id) \(.stalled[]?)"' <<<"${rows}")
   while read -r database instance slot; do
     info "Restarting the Spock worker for ${slot} on ${instance}, which is waiting on a dead connection"
     name=$(jq -r .spec.database_name "${SCRATCH}/sampled-${database}.json")
@@ -149,7 +150,7 @@ verify_databases() {
   save_repair_notes
   # Rarely: a subscription has not noticed that its provider was lost
   if jq -se 'any(.stalled[0])' <<<"${DATABASE_ROWS}" >/dev/null; then
-    restart_stalled_workers
+    restart_stalled_workers "${DATABASE_ROWS}"
     DATABASE_ROWS=$(build_database_report)
     save_repair_notes
   fi

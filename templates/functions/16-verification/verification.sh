@@ -51,8 +51,7 @@ get_gaps() {
 # empty if the function has failed.
 ask_databases() (
   local ids="$1" name="$2" ask=("${@:3}")
-  local database answer
-  local -A job_of=()
+  local database answer job
   for database in ${ids}; do
     : >"${SCRATCH}/${name}-${database}"
     wait_for_job_slot
@@ -60,9 +59,8 @@ ask_databases() (
       answer=$("${ask[@]}" "${database}" 2>/dev/null) || answer=''
       echo "${answer}" >"${SCRATCH}/${name}-${database}"
     } &
-    job_of["${database}"]="$!"
   done
-  for database in ${ids}; do await_job "${job_of["${database}"]}" "database ${database}" 2>/dev/null || true; done
+  for job in $(jobs -pr); do await_job "${job}" 'the databases to answer' || true; done
 )
 
 sample_database() {

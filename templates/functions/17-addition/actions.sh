@@ -169,7 +169,13 @@ complete_copies() {
 require_verified_nodes() {
   local database="$1"
   local nodes findings finding
-  poll_until "${DEADLINE_API}" "the verification of ${database}" 'verified|final' probe_verification "${database}" || true
+  info "Verifying the new nodes of database ${database}"
+  poll_verification "${database}"
+  # Rarely: a subscription has not noticed that its provider was lost
+  if jq -se 'any(.stalled[0])' "${SCRATCH}/row.json" >/dev/null; then
+    restart_stalled_workers "$(<"${SCRATCH}/row.json")"
+    poll_verification "${database}"
+  fi
   if [[ "${LAST_STATE}" == 'verified' ]]; then return 0; fi
   nodes=$(read_action '.nodes | join(", ")')
   findings=$(jq -r '(.problems + .unknowns)[]' "${SCRATCH}/row.json")
@@ -177,6 +183,11 @@ require_verified_nodes() {
   die 75 "node ${nodes} of database ${database} stays closed to clients" \
     "follow the warnings above (see Closed nodes in replacing-hosts.md), then run this script again. To open it \
 as it is, add --skip-verification ${database}"
+}
+
+poll_verification() {
+  local database="$1"
+  poll_until "${DEADLINE_API}" "the verification of ${database}" 'verified|final' probe_verification "${database}" || true
 }
 
 # Prints verified, final if waiting would not help, or the first finding. Saves the database's row to a file.
