@@ -110,3 +110,14 @@ host-4 |          | HAS_CREDENTIALS=no REGISTERED_HOSTS=host-1,host-2,host-3    
 host-1 | 06-remov | OPTIONS[--join]=host-4                                             | run 03-join-client-host-4-on-host-1
 ROWS
 }
+
+# bats test_tags=quick
+@test "every replaced client host joins before a database is updated" {
+  local joined='OPTIONS[--join]=eu-worker-1 LACKS_INSTANCES=maybe REGISTERED_HOSTS=eu-1,eu-2,eu-3,eu-4,eu-worker-1'
+  assert_decisions five-servers-and-clients <<ROWS
+eu-1 | start-clients | ${joined} LAST_APPLIED=x                           | hand-over 09-clear-on-eu-worker-2: eu-worker-2 has not been replaced
+eu-1 | start-clients | ${joined} LAST_APPLIED=x RETIRED_HOSTS=eu-worker-2 | run re-add-eu-1-on-eu-1
+eu-1 | start-clients | ${joined},eu-worker-2 LAST_APPLIED=x               | run re-add-eu-1-on-eu-1
+eu-1 | start-clients | ${joined}                                          | run re-add-eu-1-on-eu-1
+ROWS
+}
