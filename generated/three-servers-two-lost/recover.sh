@@ -503,6 +503,7 @@ readonly TRANSITIONS='
   removal    is_given_up                run remove
   join       is_joining                 run join
   clients    is_client_pending          run client-swarm client-clear client-join clients
+  clients    is_next_client_awaited     hand-over
   databases  needs_instances            run re-add
   verify     true                       run verify
   end        is_cluster_unreadable      inconclusive
@@ -527,6 +528,7 @@ decide() {
     fi
   done <<<"${TRANSITIONS}"
   if [[ "${stage}" == 'end' && "${ACTION}" != 'inconclusive' ]]; then note_what_is_left; fi
+  if [[ "${stage} ${ACTION}" == 'clients hand-over' ]]; then note_awaited_hosts; fi
 }
 
 # Sets ACTION to run this host's next script, or to skip one that is known to be done. Otherwise it notes the first
@@ -614,6 +616,14 @@ is_client_pending() {
   esac
 }
 
+# A client host joins from the recovery host, so the operator comes back here before the next one has been replaced.
+is_next_client_awaited() {
+  local role
+  [[ -n "${OPTIONS[--join]:-}" && -n "${LAST_APPLIED}" && -z "${ELSEWHERE}" ]] && is_replacement_awaited || return
+  read -r _ role _ <<<"${ROW}"
+  [[ "${role}" == 'client-clear' ]]
+}
+
 needs_instances() { [[ "${LACKS_INSTANCES}" != 'no' ]]; }
 
 is_cluster_unreadable() { [[ -z "${ELSEWHERE}" ]] && { ! is_cluster_up || [[ "${UNRESTORED}" == '?' ]]; }; }
@@ -639,10 +649,15 @@ has_other_databases() { [[ -n "${OPTIONS[--database]:-}" ]]; }
 has_unrestored_databases() { [[ -n "${UNRESTORED}" ]]; }
 
 note_what_is_left() {
-  local database host
+  local database
   if [[ -z "${ELSEWHERE}" ]]; then
     for database in ${UNRESTORED}; do LEFT+=("database ${database} has not been restored"); done
   fi
+  note_awaited_hosts
+}
+
+note_awaited_hosts() {
+  local host
   for host in $(list_awaited_hosts); do LEFT+=("${host} has not been replaced"); done
 }
 
@@ -960,6 +975,8 @@ hand_over() {
     info "Only if no machine will replace ${host}, run on ${RECOVERY_HOST}: bash recover.sh --retire ${host}"
     if [[ "${role}" == 'join' ]]; then
       info "To join the Swarm, ${host} needs a token, and will ask for it. To print it, run here: docker swarm join-token manager"
+    else
+      info "To join the Swarm, ${host} needs a token, and will ask for it. To print it, run on ${RECOVERY_HOST}: docker swarm join-token worker"
     fi
   elif [[ "${host}" == "${RECOVERY_HOST}" ]]; then
     if is_attended; then destroyed=''; fi

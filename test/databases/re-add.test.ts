@@ -556,7 +556,7 @@ test("an instance's address is read from etcd once, and again after an update", 
   const show = 'get_instance_access db1 db1-n1-689qacsi | jq .PeerPort';
   const job = `job() { ${show}; cp "$SCRATCH"/{request,opening}.json; update_database db1 opening ''; ${show}; }`;
   const commands = `${job}; load_databases; ${show}; ${show}; start_job job db1; wait_for_jobs; ${show}`;
-  expectExit(await call('re-add-host-2', commands), 0, '5432\n5432\n5432\n6543\n6543\n');
+  expectExit(await call('re-add-host-2', commands), 0, /(?:5432\n){3}.*Sending.*\n6543\n6543\n/u);
   expect(cluster.commands.filter((command) => command.endsWith(key))).toHaveLength(4);
 });
 

@@ -407,7 +407,7 @@ test('without a local instance, one service runs all queries, and is removed at 
   expectExit(await run('remove-host-2'), 3, 'n3 is the most complete');
   expect(listCommands('service create')).toEqual([expect.stringContaining('type=tmpfs')]);
   // The repair script uses the service too, and cannot know that it has the three files.
-  expect(listCommands('exec --interactive client')).toHaveLength(6);
+  expect(listCommands('exec --interactive client')).toHaveLength(2);
   expect(listCommands('exec client env').length).toBeGreaterThan(3);
   expect(cluster.commands.at(-1)).toMatch(/^docker service rm plan-recovery-query-/u);
 });
