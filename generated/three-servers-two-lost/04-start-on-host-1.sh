@@ -1076,11 +1076,11 @@ is_registered() {
 find_unhealthy() {
   local count="$1"
   local index
-  local -a states
-  mapfile -t states
+  local -a health_states
+  mapfile -t health_states
   for ((index = 0; index < count; index++)); do
-    if [[ "${states[index]:-}" != 'healthy' ]]; then
-      echo "${states[index]:-unknown}"
+    if [[ "${health_states[index]:-}" != 'healthy' ]]; then
+      echo "${health_states[index]:-unknown}"
       return
     fi
   done

@@ -1143,10 +1143,10 @@ wait_for_healthy_hosts() {
 # Prints `healthy`, or the first of the hosts that is not. A dead host is still listed as healthy for 30 s, so each
 # must also answer itself, or have reported since the given Unix time.
 probe_hosts() {
-  local since="$1" hosts=("${@:2}")
+  local since="$1"
   local statuses
   statuses=$(get_host_entries | jq -r '.[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
-  ask_each "${hosts[*]}" probe_host_health "${since}" "${statuses}" | find_unhealthy "${#hosts[@]}"
+  ask_each "${*:2}" probe_host_health "${since}" "${statuses}" | find_unhealthy "$(($# - 1))"
 }
 
 probe_host_health() {
@@ -1167,11 +1167,11 @@ probe_host_health() {
 find_unhealthy() {
   local count="$1"
   local index
-  local -a states
-  mapfile -t states
+  local -a health_states
+  mapfile -t health_states
   for ((index = 0; index < count; index++)); do
-    if [[ "${states[index]:-}" != 'healthy' ]]; then
-      echo "${states[index]:-unknown}"
+    if [[ "${health_states[index]:-}" != 'healthy' ]]; then
+      echo "${health_states[index]:-unknown}"
       return
     fi
   done

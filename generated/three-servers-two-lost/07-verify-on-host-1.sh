@@ -1176,10 +1176,10 @@ wait_for_healthy_hosts() {
 # Prints `healthy`, or the first of the hosts that is not. A dead host is still listed as healthy for 30 s, so each
 # must also answer itself, or have reported since the given Unix time.
 probe_hosts() {
-  local since="$1" hosts=("${@:2}")
+  local since="$1"
   local statuses
   statuses=$(get_host_entries | jq -r '.[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
-  ask_each "${hosts[*]}" probe_host_health "${since}" "${statuses}" | find_unhealthy "${#hosts[@]}"
+  ask_each "${*:2}" probe_host_health "${since}" "${statuses}" | find_unhealthy "$(($# - 1))"
 }
 
 probe_host_health() {
@@ -1200,11 +1200,11 @@ probe_host_health() {
 find_unhealthy() {
   local count="$1"
   local index
-  local -a states
-  mapfile -t states
+  local -a health_states
+  mapfile -t health_states
   for ((index = 0; index < count; index++)); do
-    if [[ "${states[index]:-}" != 'healthy' ]]; then
-      echo "${states[index]:-unknown}"
+    if [[ "${health_states[index]:-}" != 'healthy' ]]; then
+      echo "${health_states[index]:-unknown}"
       return
     fi
   done
@@ -3441,11 +3441,11 @@ list_comparable_databases() { jq -r 'select(.replicating and .problems + .unknow
 
 # Calls compare_schemas or observe_rows for the primaries that were found last.
 ask_primaries() {
-  local ask="$1" database="$2"
+  local reader="$1" database="$2"
   local name primaries
   name=$(jq -r .spec.database_name "${SCRATCH}/sampled-${database}.json")
   primaries=$(jq -c .replicating "${SCRATCH}/row-${database}")
-  "${ask}" "${database}" "${name}" "${primaries}"
+  "${reader}" "${database}" "${name}" "${primaries}"
 }
 
 # Asks the primaries for all that judge_schemas and judge_rows need.
@@ -3571,10 +3571,10 @@ ask_questions() (
 ask_in_session() {
   local database="$1" database_name="$2" file="$3"
   local instance="${file##*/}" error_file="${file%.*}.error"
-  local -a statements
+  local -a session_queries
   instance="${instance%.*}"
-  mapfile -d '' statements <"${file}"
-  query_seconds=60 query_instance "${database}" "${instance}" "${database_name}" "${statements[@]}" \
+  mapfile -d '' session_queries <"${file}"
+  query_seconds=60 query_instance "${database}" "${instance}" "${database_name}" "${session_queries[@]}" \
     2>"${error_file}" </dev/null || echo "exit status $?" >>"${error_file}"
   if [[ -s "${error_file}" ]]; then debug "could not query ${instance}: $(<"${error_file}")"; fi
 }

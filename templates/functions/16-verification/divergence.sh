@@ -5,11 +5,11 @@ list_comparable_databases() { jq -r 'select(.replicating and .problems + .unknow
 
 # Calls compare_schemas or observe_rows for the primaries that were found last.
 ask_primaries() {
-  local ask="$1" database="$2"
+  local reader="$1" database="$2"
   local name primaries
   name=$(jq -r .spec.database_name "${SCRATCH}/sampled-${database}.json")
   primaries=$(jq -c .replicating "${SCRATCH}/row-${database}")
-  "${ask}" "${database}" "${name}" "${primaries}"
+  "${reader}" "${database}" "${name}" "${primaries}"
 }
 
 # Asks the primaries for all that judge_schemas and judge_rows need.

@@ -28,10 +28,10 @@ ask_questions() (
 ask_in_session() {
   local database="$1" database_name="$2" file="$3"
   local instance="${file##*/}" error_file="${file%.*}.error"
-  local -a statements
+  local -a session_queries
   instance="${instance%.*}"
-  mapfile -d '' statements <"${file}"
-  query_seconds=60 query_instance "${database}" "${instance}" "${database_name}" "${statements[@]}" \
+  mapfile -d '' session_queries <"${file}"
+  query_seconds=60 query_instance "${database}" "${instance}" "${database_name}" "${session_queries[@]}" \
     2>"${error_file}" </dev/null || echo "exit status $?" >>"${error_file}"
   if [[ -s "${error_file}" ]]; then debug "could not query ${instance}: $(<"${error_file}")"; fi
 }
