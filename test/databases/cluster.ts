@@ -245,7 +245,10 @@ function runEtcdctl(cluster: Cluster, command: string, key: string, input: strin
   if (/-w json --prefix (\/patroni|plan-recovery)\//u.test(command)) {
     const below = [...etcd].filter(([name]) => name.startsWith(key));
     return JSON.stringify({
-      kvs: below.map(([name, value]) => ({ key: btoa(name), value: btoa(value) })),
+      kvs: below.map(([name, value]) => ({
+        key: btoa(name),
+        value: Buffer.from(value).toString('base64'),
+      })),
     });
   }
   const describe = (name: string, value: string) => ({
