@@ -11,11 +11,12 @@ lift_promotion_holds() {
 }
 
 lift_holds() {
-  local scopes scope verdict outcome deadline
+  local scopes scope verdict outcome deadline next_report
   scopes=$(list_recorded_holds)
   if [[ -z "${scopes}" ]]; then return 0; fi
   load_key_root
   deadline=$(($(get_uptime) + DEADLINE_FRESH))
+  next_report=$(($(get_uptime) + 5))
   # In rounds, so that no node waits for the instances of another.
   while [[ -n "${scopes}" ]]; do
     for scope in ${scopes}; do
@@ -25,7 +26,12 @@ lift_holds() {
       settle_hold "${scope}" "${outcome}" "${verdict}"
       scopes=$(grep -vxF -- "${scope}" <<<"${scopes}") || true
     done
-    if [[ -n "${scopes}" ]]; then sleep 0.3; fi
+    if [[ -z "${scopes}" ]]; then break; fi
+    if ! is_before "${next_report}"; then
+      info "Waiting for the instances of ${scopes//$'\n'/, } to answer"
+      next_report=$(($(get_uptime) + 12))
+    fi
+    sleep 0.3
   done
   # A replica that is copied from a read-only primary would inherit that setting. finish_promotions tries again.
   if wait_for_openings; then readmit_instances; fi
