@@ -214,7 +214,7 @@ finish_recovery() {
   recovered host-1 'Log in to host-2' "${fenced[@]}"
   recovered host-2 'Log in to host-3'
   assert_output --partial 'had applied some last changes of other nodes'
-  refute_output --partial 'may have had commits'
+  refute_output --partial 'had commits'
   assert_equal "$(get_rows host-2 'pgdata.set-aside-*')" '0 1 2'
 }
 

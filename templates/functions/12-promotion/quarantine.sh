@@ -95,67 +95,6 @@ for good, create the empty directory. Then run bash recover.sh again"
   done
 }
 
-# Prints none if the primary has every commit of a stopped instance, replicated if it lacks only some that came from other
-# Spock nodes, or else possible.
-probe_own_commits() {
-  local instance="$1" directory="$2"
-  local wal="${directory}/pgdata/pg_wal" fields is_diverged timeline position history file checksum
-  if [[ ! -d "${directory}/pgdata" ]]; then echo none && return; fi
-  fields=$(jq -r '"\(.is_diverged) \(.timeline) \(.position) \(.history)"' <<<"${instance}")
-  read -r is_diverged timeline position history <<<"${fields}"
-  if [[ "${is_diverged}" == 'true' ]]; then echo possible && return; fi
-
-  # A promotion leaves a history file.
-  for file in "${wal}"/*.history; do
-    if [[ ! -e "${file}" ]]; then continue; fi
-    checksum=$(sha256sum <"${file}") file="${file##*/}"
-    if ((16#${file%.*} > timeline)) \
-      || { ((16#${file%.*} == timeline)) && ! is_one_of "${history}" null "${checksum%% *}"; }; then
-      echo possible && return
-    fi
-  done
-  if [[ "${position}" == 'null' ]]; then echo none; else probe_wal_tail "${instance}" "${directory}"; fi
-}
-
-# Looks for a transaction after the position at which the other instance was promoted. pg_waldump fails both at the
-# end of the WAL and if it cannot read it, so it must first find a record before that position.
-probe_wal_tail() {
-  local instance="$1" directory="$2"
-  local timeline position segment_start promoted_at status=0
-  timeline=$(jq -r .timeline <<<"${instance}")
-  position=$(jq -r .position <<<"${instance}")
-  segment_start=$(format_lsn "$(((position - 1) / 16777216 * 16777216))")
-  promoted_at=$(format_lsn "${position}")
-  if read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 --start "${segment_start}"; then
-    read_wal "${instance}" "${directory}" --timeline "${timeline}" --limit 1 --start "${promoted_at}" \
-      --rmgr Transaction || status=$?
-  fi >/dev/null 2>&1
-  if ((status == 1)); then
-    echo none
-  elif ((status == 0)) && has_only_replicated_commits "${instance}" "${directory}" "${timeline}" "${promoted_at}"; then
-    echo replicated
-  else
-    echo possible
-  fi
-}
-
-# A commit that was applied from elsewhere names its origin. In a database of one node, that cannot have been Spock.
-has_only_replicated_commits() {
-  local instance="$1" directory="$2" timeline="$3" start="$4"
-  local database records status=0
-  database=$(jq -r .database <<<"${instance}")
-  get_database "${database}" | jq -e '.spec.nodes[1]' >/dev/null || return
-  records=$(read_wal "${instance}" "${directory}" --timeline "${timeline}" --start "${start}" --rmgr Transaction \
-    2>/dev/null) || status=$?
-  ((status == 1)) && [[ -n "${records}" ]] \
-    && awk '/desc: (COMMIT|PREPARE)/ && !/; origin: node / { exit 1 }' <<<"${records}"
-}
-
-format_lsn() {
-  local position="$1"
-  printf '%X/%X\n' "$((position >> 32))" "$((position & 0xFFFFFFFF))"
-}
-
 set_aside_instance() {
   local database="$1" instance="$2" directory="$3" verdict="$4"
   local target place
@@ -164,6 +103,8 @@ set_aside_instance() {
   if [[ "${verdict}" == 'replicated' ]]; then
     # check_gaps finds out whether the primary has received them again.
     info "${instance} had applied some last changes of other nodes before its primary did: ${place}"
+  elif [[ "${verdict}" == 'own' ]]; then
+    note_missing_rows "${database}" "${instance}" "${instance} had commits that its primary lacks: ${place}"
   else
     note_missing_rows "${database}" "${instance}" "${instance} may have had commits that its primary lacks: ${place}"
   fi

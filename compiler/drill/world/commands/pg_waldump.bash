@@ -5,7 +5,7 @@
 is_mutation() { false; }
 
 respond() {
-  local pattern='--path (.*)/pg_wal --timeline ([0-9]+) (--limit 1 )?--start 0/([0-9A-F]+)' origin=''
+  local pattern='--path (.*)/pg_wal .* --start 0/([0-9A-F]+) ([0-9A-F]{8})' origin=''
   [[ "$*" =~ ${pattern} ]] || unsupported "$*"
   PGDATA="${BASH_REMATCH[1]}"
   if [[ "${COMMAND}" == docker ]]; then
@@ -14,7 +14,7 @@ respond() {
   fi
   load model/postgres
   read_pgdata
-  ((TIMELINE == BASH_REMATCH[2] && POSITION > 16#${BASH_REMATCH[4]})) || return
+  ((TIMELINE == 16#${BASH_REMATCH[3]} && POSITION > 16#${BASH_REMATCH[2]})) || return
   if is replicated-commits yes; then origin='; origin: node 9057, lsn 0/130E09F0'; fi
   echo "rmgr: Transaction desc: COMMIT 2026-11-03 02:00:00 UTC${origin}"
   [[ "$*" == *--limit* ]]

@@ -1,0 +1,53 @@
+// @module-tag slow
+// What pg_waldump finds in the WAL of an old primary, after the position at which its replica was promoted.
+
+import { truncateSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { $ } from 'zx';
+import { startHost } from '../host.ts';
+import { programs, startNodes } from './nodes.ts';
+
+const segmentBytes = 2 ** 24;
+const switchWal = 'SELECT pg_switch_wal();';
+const insert = 'INSERT INTO t VALUES (1);';
+
+async function crashPrimary(before: string, after: string) {
+  const { sql, stop, postgresDirectory } = await startNodes('n1');
+  const { call } = await startHost('systemd');
+  sql('n1', `CREATE TABLE t (id int); ${before}`, 'postgres');
+  const position = sql('n1', "SELECT pg_current_wal_lsn() - '0/0'");
+  sql('n1', after, 'postgres');
+  stop('n1', 'immediate');
+  await $({ cwd: postgresDirectory })`ln -s n1 pgdata`;
+  const instance = JSON.stringify({ id: 'old', database: 'db1', timeline: 1, position });
+  const probe = `PATH="${programs}:$PATH" probe_own_commits '${instance}' ${postgresDirectory}`;
+  return {
+    wal: join(postgresDirectory, 'n1/pg_wal'),
+    getVerdict: async () =>
+      /verdict: (\w+)/u.exec((await call('promote', `echo "verdict: $(${probe})"`)).output)?.[1],
+  };
+}
+
+test.each([
+  ['nothing', '', '', 'none'],
+  ['nothing, at the end of a segment', switchWal, '', 'none'],
+  ['a rollback', '', `BEGIN; ${insert} ROLLBACK; ${switchWal}`, 'none'],
+  ['a commit', '', insert, 'own'],
+  ['a commit that begins a segment', switchWal, insert, 'own'],
+  ['a commit in a later segment', '', switchWal + insert, 'own'],
+])('%s, among segments that are preallocated', async (_, before, after, verdict) => {
+  const { wal, getVerdict } = await crashPrimary(before, after);
+  for (let number = 16; number < 200; number++) {
+    const file = join(wal, `0000000100000000000000${number.toString(16).toUpperCase()}`);
+    writeFileSync(file, '');
+    truncateSync(file, segmentBytes);
+  }
+  expect(await getVerdict()).toBe(verdict);
+});
+
+test('WAL that is gone proves nothing', async () => {
+  const { wal, getVerdict } = await crashPrimary('', '');
+  await $({ cwd: wal })`rm 0000*`;
+  expect(await getVerdict()).toBe('unknown');
+});
