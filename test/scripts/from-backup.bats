@@ -139,3 +139,13 @@ back_up_and_lose_quorum() {
   assert_ran 'docker stack deploy'
   assert_equal "$(get_revision "$(here etcd/member/snap/db)")" 1000004322
 }
+
+@test "a backup saves etcd before it asks a database, and again only for a new baseline" {
+  local snapshot="${three}/before/snapshot-on-host-1.sh"
+  WORLD_INTACT=1 build_world "${three}"
+  applied "${snapshot}"
+  assert_output --regexp 'Saved: .*Record each database.*Saved: '
+  assert_equal "$(compgen -G "$(data_path host-1)/plan-recovery/snapshots/*.tar" | wc -l)" 1
+  applied "${snapshot}"
+  refute_output --regexp 'Saved: .*Saved: '
+}

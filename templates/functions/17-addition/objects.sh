@@ -80,5 +80,11 @@ record_baseline() {
   jq -e '.profiles != {}' <<<"${profiles}" >/dev/null || return
   gaps=$(jq_find_gaps -c <<<"${profiles}") || return
   baseline=$(jq_merge_baseline -nc <<<"${profiles} ${gaps}") || return
-  if [[ -n "${baseline}" ]]; then save_baseline "${database}" <<<"${baseline}"; fi
+  if [[ -z "${baseline}" ]]; then return 0; fi
+  save_baseline "${database}" <<<"${baseline}" || return
+  # The sequence of a column moves all the time, and is restored from the rows that have used it.
+  if jq -ne '[input.baseline, input] | del(.[][].sequences[]? | select(.table).next) | first != last' \
+    <<<"${profiles} ${baseline}" >/dev/null; then
+    : >"${SCRATCH}/changed-baseline"
+  fi
 }

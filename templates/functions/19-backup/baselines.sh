@@ -1,6 +1,6 @@
 # Records what each database node is like, so that one that is rebuilt after a loss can be made the same again.
 
-# A backup of etcd matters more than this, and goes ahead after 15 s. What is recorded later is in the next backup.
+# etcd has been saved by now, and its off-host copy goes ahead after 15 s. What is recorded later is in the next backup.
 start_recording_baselines() {
   mkdir -p -- "${SCRATCH}/databases/all"
   SCRATCH="${SCRATCH}/databases/all" record_baselines &
@@ -9,6 +9,8 @@ start_recording_baselines() {
     info 'Some databases have not answered yet. The next backup will have their records'
   fi
 }
+
+has_changed_baselines() { [[ -e "${SCRATCH}/databases/all/changed-baseline" ]]; }
 
 wait_for_baselines() { wait "${BASELINE_JOB}" || warn 'could not record every database, for the reason above'; }
 

@@ -63,7 +63,7 @@ remove_partial_backup() {
 }
 
 # Saves a verified archive that includes the given files. Sets BACKUP_FILE, and MISSING to what it should hold but
-# does not: an incomplete backup is better than none.
+# does not: an incomplete backup is better than none. A second call replaces the archive of the first.
 create_backup() {
   local trailer_check
   admit_recovery
@@ -71,6 +71,7 @@ create_backup() {
   EXIT_HOOKS+=(remove_partial_backup)
   remove_partial_backup
   require_backup_space
+  rm -rf -- "${SCRATCH:?}/contents"
   run mkdir -p -- "${STAGING_DIR}" "${SCRATCH}/contents"
   collect_configuration "${SCRATCH}/contents" "$@"
 
@@ -86,7 +87,7 @@ create_backup() {
   run rm -f -- "${STAGING_DIR}/snapshot.db"
   run sync -- "${STAGING_DIR}/archive.tar" || reject_new_backup 'it could not be flushed to disk'
 
-  BACKUP_FILE=$(get_next_archive_path)
+  if [[ -z "${BACKUP_FILE:-}" ]]; then BACKUP_FILE=$(get_next_archive_path); fi
   run mv -T -- "${STAGING_DIR}/archive.tar" "${BACKUP_FILE}"
   run sync -- "${BACKUP_FILE%/*}"
   record_backup "${SCRATCH}/contents/manifest.json"
