@@ -227,3 +227,30 @@ world_with_replica() {
     < <(for n in {1..50}; do printf '%s\n' "db${n}/n1 keeps running" "db${n}/n2 is DROPPED"; done)
   assert_output $'  db1/n1, db2/n1 and 48 more  keeps running\n  db1/n2, db2/n2 and 48 more  is DROPPED'
 }
+
+@test "the operator is told to power on a client host that is off, once quorum is back" {
+  compile_with_client
+  build_world with-client
+  lose_hosts host-4
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  assert_line --regexp 'Power these client hosts on now.*: host-4$'
+  switch_on host-4
+  recovered host-2 'Log in to host-3'
+  refute_output --partial 'Power these'
+}
+
+@test "a node that waits for an instance on a client host is promoted in the run that starts that host" {
+  compile_with_client
+  WORLD_INTACT=yes build_world with-client
+  in_world add_replica host-2 host-4
+  in_world write_to_clusters
+  in_world cause_incident
+  lose_hosts host-4
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-2 'Log in to host-3'
+  recovered host-3 'Log in to host-1'
+  assert_output --partial 'Without a primary'
+  fault 'docker service inspect control-plane_host-4' run 'switched_on host-4' 1
+  recovered host-1 'The recovery is finished'
+  assert_output --partial 'Promoting '
+}

@@ -68,10 +68,10 @@ export function listRules(incident: Incident, habits: Habits): readonly Rule[] {
   return [
     actOnVerdict(incident, habits),
     ...(habits.isImpatient === true ? [promoteEarly(incident)] : []),
+    powerClientsOn(incident),
     logIn(travel),
     typeRemedies(incident),
     visitMissingHost(({ step }) => [step]),
-    powerClientsOn(incident),
     fetchToken(copyToken),
     decideOnBalances(incident),
     acceptOption,
@@ -117,9 +117,10 @@ function powerClientsOn({ stage, cluster }: Incident): Rule {
       .filter(({ mode, machine }) => mode === 'client' && machine.power.pid === null)
       .map(({ id }) => id);
     const error = /ERROR: .*/u.exec(output)?.[0] ?? '';
-    if (!off.some((id) => error.includes(id))) return;
+    const advice = /Power these client hosts on now.*/u.exec(output)?.[0] ?? '';
+    if (!off.some((id) => (error + advice).includes(id))) return;
     await returnHosts(stage, cluster, off);
-    return [step];
+    return error === '' ? undefined : [step];
   };
 }
 

@@ -46,6 +46,7 @@ start_client_service() {
   local node_state
   node_state=$(probe_service_node "${service}")
   if [[ "${node_state}" != 'ready' ]]; then
+    info "The Swarm does not hear from ${host}. If it is off, power it on now"
     if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" 'ready.*' probe_client_node "${host}"; then
       die 75 "${host} is not a ready node of this Swarm" \
         "start it and run bash recover.sh there, then run this script again. Only if it is lost for good: bash recover.sh --replace ${host}"
