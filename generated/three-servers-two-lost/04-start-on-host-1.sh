@@ -45,6 +45,7 @@ if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with s
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
   exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
     PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_LOCK_FD="${PLAN_LOCK_FD:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
+    PLAN_HEARTBEAT_FD="${PLAN_HEARTBEAT_FD:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -221,7 +222,7 @@ publish_recovery() {
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
-# Sets: BUNDLED_TOOLS_DIR, IRREVERSIBLE, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
+# Sets: BUNDLED_TOOLS_DIR, IRREVERSIBLE, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD, PLAN_VERIFIED_TOOLS
 
 # == child-scripts.sh
 # Promotion and row repair are scripts of their own, which other scripts start as one of their steps.
@@ -345,6 +346,39 @@ write_file() {
   mv -T -- "${path}.new" "${path}"
   sync -- "${path%/*}"
 }
+
+# == heartbeat.sh
+# Says that a script is still working when it has been silent for a while, whatever it is waiting for.
+
+# The listener also serves the scripts that this one starts. It is the job of a subshell, so that no `wait` includes it.
+start_heartbeat() {
+  if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
+  # shellcheck disable=SC2312 # the script works without it
+  exec {PLAN_HEARTBEAT_FD}> >(report_silence <&0 >/dev/null 2>&1 &)
+  export PLAN_HEARTBEAT_FD
+}
+
+# Reads `output` for each line that is printed, and `question` while it is the operator's turn.
+report_silence() {
+  local event last='output' silent=0 status
+  while kill -0 "$$"; do
+    status=0
+    read -rt 15 event || status=$?
+    if ((status == 0)); then
+      last="${event}" silent=0
+    elif ((status <= 128)); then
+      break # the script has exited
+    elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
+      silent=$((silent + 15))
+      print_line "Still working (${silent} s)"
+    fi
+  done
+}
+
+notify_heartbeat() {
+  local event="$1"
+  if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
+} 2>/dev/null
 
 # == lists.sh
 
@@ -513,6 +547,7 @@ is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
 print_line() {
   local text="$1"
   printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
+  notify_heartbeat output
 } 2>/dev/null
 
 log() {
@@ -1099,8 +1134,9 @@ etcdctl_within() {
 }
 
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs.
+# This reads the text format, because jq rounds 64-bit IDs. A preflight may keep the list in a local etcd_members.
 get_members() {
+  if [[ -n "${etcd_members:-}" ]]; then echo "${etcd_members}" && return; fi
   etcdctl_timed member list \
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
@@ -1119,11 +1155,12 @@ require_only_voter() {
 # Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
 probe_etcd_health() { ask_each "$*" probe_member_health | find_unhealthy "$#"; }
 
+# Like `etcdctl endpoint health`, this checks the alarms, the leader and a read, but it needs no login.
 probe_member_health() {
   local host="$1"
-  local client_url
-  if client_url=$(get_client_url "${host}") \
-    && ETCDCTL_ENDPOINTS="${client_url}" etcdctl_within 10 endpoint health >/dev/null 2>&1; then
+  local client_url health
+  if client_url=$(get_client_url "${host}") && health=$(etcd_http_request 10 "${client_url}/health") \
+    && [[ "${health}" == *'"health":"true"'* ]]; then
     echo healthy
   else
     echo "etcd on ${host} is not healthy"
@@ -1488,12 +1525,6 @@ get_deployed_hosts() {
 }
 
 # == swarm/placement.sh
-
-# Prints the node ID in a service's constraints, or nothing.
-get_pinned_node() {
-  local service="$1"
-  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
-}
 
 # Prints the state of the node that a service runs on: ready, down or unknown.
 probe_service_node() {
@@ -2302,12 +2333,14 @@ get_address_behind_nat() {
 
 # Prints NAME NODE_ID for each service of the stack that is pinned to a node.
 get_pins() {
-  local deployed host node
+  local deployed host
+  local -a stack_services=()
   deployed=$(get_deployed_hosts "${HOSTS[@]}")
-  for host in ${deployed}; do
-    node=$(get_pinned_node "${SERVICE_OF["${host}"]}")
-    if [[ -n "${node}" ]]; then echo "${SERVICE_OF["${host}"]#"${STACK}_"} ${node}"; fi
-  done
+  if [[ -z "${deployed}" ]]; then return 0; fi
+  for host in ${deployed}; do stack_services+=("${SERVICE_OF["${host}"]}"); done
+  docker_retry service inspect "${stack_services[@]}" | jq -r --arg prefix "${STACK}_" '.[].Spec
+    | (.Name | ltrimstr($prefix)) + " "
+      + (.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id)'
 }
 
 record_pins() {
@@ -2851,6 +2884,7 @@ main() {
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
+  start_heartbeat
   announce_part
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
   require_no_busybox

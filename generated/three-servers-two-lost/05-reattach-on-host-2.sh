@@ -58,6 +58,7 @@ if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with s
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
   exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
     PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_LOCK_FD="${PLAN_LOCK_FD:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
+    PLAN_HEARTBEAT_FD="${PLAN_HEARTBEAT_FD:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -126,6 +127,7 @@ declare IRREVERSIBLE='promoting a database replica that was waiting for this hos
 # ---- main: the preflight checks, then the steps.
 
 preflight() {
+  local etcd_members
   require_this_machine
   require_commands 'etcdctl'
   require_api_certificates
@@ -141,6 +143,7 @@ preflight() {
     require_data_of_this_recovery
   else
     require_reattachable_entry
+    etcd_members=$(get_members)
     require_no_other_learner
     report_old_cluster
   fi
@@ -280,7 +283,7 @@ start_member() {
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
-# Sets: BUNDLED_TOOLS_DIR, IRREVERSIBLE, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
+# Sets: BUNDLED_TOOLS_DIR, IRREVERSIBLE, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD, PLAN_VERIFIED_TOOLS
 
 # == child-scripts.sh
 # Promotion and row repair are scripts of their own, which other scripts start as one of their steps.
@@ -424,6 +427,46 @@ rewrite_file() {
   run sync -- "${path}.old" "${path}.new"
   run mv -T -- "${path}.new" "${path}"
   run sync -f -- "${path}"
+}
+
+# == heartbeat.sh
+# Says that a script is still working when it has been silent for a while, whatever it is waiting for.
+
+# The listener also serves the scripts that this one starts. It is the job of a subshell, so that no `wait` includes it.
+start_heartbeat() {
+  if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
+  # shellcheck disable=SC2312 # the script works without it
+  exec {PLAN_HEARTBEAT_FD}> >(report_silence <&0 >/dev/null 2>&1 &)
+  export PLAN_HEARTBEAT_FD
+}
+
+# Reads `output` for each line that is printed, and `question` while it is the operator's turn.
+report_silence() {
+  local event last='output' silent=0 status
+  while kill -0 "$$"; do
+    status=0
+    read -rt 15 event || status=$?
+    if ((status == 0)); then
+      last="${event}" silent=0
+    elif ((status <= 128)); then
+      break # the script has exited
+    elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
+      silent=$((silent + 15))
+      print_line "Still working (${silent} s)"
+    fi
+  done
+}
+
+notify_heartbeat() {
+  local event="$1"
+  if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
+} 2>/dev/null
+
+# Like `read`, for a line that the operator types. It gives up after an hour.
+read_typed_line() {
+  notify_heartbeat question
+  read -rt 3600 "$@" || true
+  notify_heartbeat output
 }
 
 # == lists.sh
@@ -593,6 +636,7 @@ is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
 print_line() {
   local text="$1"
   printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
+  notify_heartbeat output
 } 2>/dev/null
 
 log() {
@@ -1215,8 +1259,9 @@ etcdctl_within() {
 }
 
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs.
+# This reads the text format, because jq rounds 64-bit IDs. A preflight may keep the list in a local etcd_members.
 get_members() {
+  if [[ -n "${etcd_members:-}" ]]; then echo "${etcd_members}" && return; fi
   etcdctl_timed member list \
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
@@ -2182,7 +2227,7 @@ require_swarm_token() {
     return
   elif [[ "${file}" == '-' ]] || [[ -z "${file}" && -t 0 ]]; then
     info "Paste the line with the Swarm's join token (${how}):"
-    read -rst 3600 SWARM_TOKEN || true
+    read_typed_line -s SWARM_TOKEN
   elif [[ -r "${file}" ]]; then
     SWARM_TOKEN=$(<"${file}")
   fi
@@ -3170,6 +3215,7 @@ main() {
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
+  start_heartbeat
   announce_part
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
   require_no_busybox

@@ -65,6 +65,7 @@ if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with s
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
   exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
     PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_LOCK_FD="${PLAN_LOCK_FD:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
+    PLAN_HEARTBEAT_FD="${PLAN_HEARTBEAT_FD:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -136,10 +137,12 @@ declare IRREVERSIBLE='finishing a pending promotion changes where its subscripti
 # ---- main: the preflight checks, then the steps.
 
 preflight() {
+  local etcd_members
   require_own_host
   require_restored_cluster
   load_host_entries
   learn_client_addresses "${HOST_ENTRIES}"
+  etcd_members=$(get_members)
   load_voters
   load_key_root
   require_valid_repair_options
@@ -256,7 +259,7 @@ report_cluster() {
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
-# Sets: BUNDLED_TOOLS_DIR, IRREVERSIBLE, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
+# Sets: BUNDLED_TOOLS_DIR, IRREVERSIBLE, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD, PLAN_VERIFIED_TOOLS
 
 # == child-scripts.sh
 # Promotion and row repair are scripts of their own, which other scripts start as one of their steps.
@@ -351,6 +354,39 @@ write_file() {
   mv -T -- "${path}.new" "${path}"
   sync -- "${path%/*}"
 }
+
+# == heartbeat.sh
+# Says that a script is still working when it has been silent for a while, whatever it is waiting for.
+
+# The listener also serves the scripts that this one starts. It is the job of a subshell, so that no `wait` includes it.
+start_heartbeat() {
+  if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
+  # shellcheck disable=SC2312 # the script works without it
+  exec {PLAN_HEARTBEAT_FD}> >(report_silence <&0 >/dev/null 2>&1 &)
+  export PLAN_HEARTBEAT_FD
+}
+
+# Reads `output` for each line that is printed, and `question` while it is the operator's turn.
+report_silence() {
+  local event last='output' silent=0 status
+  while kill -0 "$$"; do
+    status=0
+    read -rt 15 event || status=$?
+    if ((status == 0)); then
+      last="${event}" silent=0
+    elif ((status <= 128)); then
+      break # the script has exited
+    elif [[ "${last}" == 'output' ]] && kill -0 "$$"; then
+      silent=$((silent + 15))
+      print_line "Still working (${silent} s)"
+    fi
+  done
+}
+
+notify_heartbeat() {
+  local event="$1"
+  if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
+} 2>/dev/null
 
 # == lists.sh
 
@@ -526,6 +562,7 @@ is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
 print_line() {
   local text="$1"
   printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
+  notify_heartbeat output
 } 2>/dev/null
 
 log() {
@@ -696,18 +733,6 @@ is_before() {
   local now
   now=$(get_uptime)
   ((now < deadline))
-}
-
-# Returns the status of a background job that has its own time limit, and says every 12 s that it is still running.
-await_job() {
-  local pid="$1" subject="$2"
-  local elapsed=0
-  until with_timeout 12 tail --pid "${pid}" --sleep-interval 0.05 --follow /dev/null </dev/null; do
-    if ! kill -0 "${pid}" 2>/dev/null; then break; fi
-    elapsed=$((elapsed + 12))
-    info "Waiting for ${subject} (${elapsed} s)"
-  done
-  wait "${pid}"
 }
 
 # == tools.sh
@@ -1223,8 +1248,9 @@ etcdctl_within() {
 }
 
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs.
+# This reads the text format, because jq rounds 64-bit IDs. A preflight may keep the list in a local etcd_members.
 get_members() {
+  if [[ -n "${etcd_members:-}" ]]; then echo "${etcd_members}" && return; fi
   etcdctl_timed member list \
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
@@ -1234,11 +1260,12 @@ get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 # Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
 probe_etcd_health() { ask_each "$*" probe_member_health | find_unhealthy "$#"; }
 
+# Like `etcdctl endpoint health`, this checks the alarms, the leader and a read, but it needs no login.
 probe_member_health() {
   local host="$1"
-  local client_url
-  if client_url=$(get_client_url "${host}") \
-    && ETCDCTL_ENDPOINTS="${client_url}" etcdctl_within 10 endpoint health >/dev/null 2>&1; then
+  local client_url health
+  if client_url=$(get_client_url "${host}") && health=$(etcd_http_request 10 "${client_url}/health") \
+    && [[ "${health}" == *'"health":"true"'* ]]; then
     echo healthy
   else
     echo "etcd on ${host} is not healthy"
@@ -1516,14 +1543,17 @@ require_machine_id() {
   fi
 }
 
-# Prints advice on removing hosts, unless the old machine of one of them is known to be up.
+# Prints advice on removing a host, unless its old machine is known to be up.
 offer_removal() {
-  local hosts="$1" advice="$2"
-  local host
-  for host in ${hosts//,/ }; do
-    if is_machine_answering "${API_URL_OF["${host}"]:-}" && describe_ready_node "${host}" >/dev/null; then return 0; fi
-  done
-  printf '%s\n' "${advice}"
+  local host="$1" advice="$2"
+  if ! is_old_machine_up "${host}"; then printf '%s\n' "${advice}"; fi
+}
+
+# A new machine may answer at the same address, but it has no etcd yet, and is another Swarm node.
+is_old_machine_up() {
+  local host="$1"
+  is_machine_answering "${API_URL_OF["${host}"]:-}" || return
+  describe_ready_node "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3
 }
 
 # == swarm/docker.sh
@@ -1623,12 +1653,6 @@ get_deployed_hosts() {
 }
 
 # == swarm/placement.sh
-
-# Prints the node ID in a service's constraints, or nothing.
-get_pinned_node() {
-  local service="$1"
-  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
-}
 
 # Prints the state of the node that a service runs on: ready, down or unknown.
 probe_service_node() {
@@ -1992,12 +2016,14 @@ get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.
 
 # Prints NAME NODE_ID for each service of the stack that is pinned to a node.
 get_pins() {
-  local deployed host node
+  local deployed host
+  local -a stack_services=()
   deployed=$(get_deployed_hosts "${HOSTS[@]}")
-  for host in ${deployed}; do
-    node=$(get_pinned_node "${SERVICE_OF["${host}"]}")
-    if [[ -n "${node}" ]]; then echo "${SERVICE_OF["${host}"]#"${STACK}_"} ${node}"; fi
-  done
+  if [[ -z "${deployed}" ]]; then return 0; fi
+  for host in ${deployed}; do stack_services+=("${SERVICE_OF["${host}"]}"); done
+  docker_retry service inspect "${stack_services[@]}" | jq -r --arg prefix "${STACK}_" '.[].Spec
+    | (.Name | ltrimstr($prefix)) + " "
+      + (.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id)'
 }
 
 # Prints a stack file with each node.id constraint set to the current node of the service above it.
@@ -3119,11 +3145,7 @@ run_repair_script() {
 # == schemas.sh
 # A schema change can be missed like any other commit. Rows do not show that, but replication stops at the next write.
 
-# Prints the differences between the schemas of these primaries, given as {NODE: INSTANCE}, or fails.
-compare_schemas() {
-  local differences
-  differences=$(read_schema_differences "$@") || return
-  if [[ -z "${differences}" ]]; then return 0; fi
+confirm_schema_differences() {
   sleep 2 # a migration may be on its way
   read_schema_differences "$@"
 }
@@ -3151,27 +3173,13 @@ get_verdict() {
   retry_once get_record "plan-recovery/verdicts/${database}" | jq -sc 'add // {}' || die_etcd_unreadable
 }
 
-# Prints {verdict, losses, notes, nodes} for these primaries, given as {NODE: INSTANCE}, or fails. Each of the nodes has
-# its `node`, its `instance`, and the result of sql_find_irregularities.
-observe_rows() (
-  local database="$1" database_name="$2" primaries="$3"
-  local verdict losses listing nodes node instance checked age sql
-  verdict=$(get_verdict "${database}") && age=$(get_incident_age) || return
-  listing=$(jq -r 'input.checked as $checked | to_entries[] | "\(.key) \(.value) \($checked[.key] // "")"' \
-    <<<"${primaries} ${verdict}")
-  while read -r node instance checked; do
-    sql=$(sql_find_irregularities checked="${checked}" incident_age="${age}")
-    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" >"${SCRATCH}/irregularities.${instance}" &
-  done <<<"${listing}"
-  wait
-  nodes=$(while read -r node instance _; do
-    jq -ce --arg node "${node}" --arg instance "${instance}" 'values | {$node, $instance} + .' \
-      "${SCRATCH}/irregularities.${instance}" || exit
-  done <<<"${listing}") || return
+build_observation() {
+  local database="$1" verdict="$2" nodes="$3"
+  local losses
   losses=$(get_losses "${database}") || return
   jq -nc '{verdict: input, losses: input, nodes: [inputs]}' <<<"${verdict} ${losses} ${nodes}" \
     | attach_repair_notes "${database}"
-)
+}
 
 # Reads an observation, and prints it with the database's current repair notes.
 attach_repair_notes() {
@@ -3439,22 +3447,41 @@ wait_for_job_slot() {
 
 list_comparable_databases() { jq -r 'select(.replicating and .problems + .unknowns == []).id'; }
 
-# Calls compare_schemas or observe_rows for the primaries that were found last.
-ask_primaries() {
-  local reader="$1" database="$2"
-  local name primaries
-  name=$(jq -r .spec.database_name "${SCRATCH}/sampled-${database}.json")
-  primaries=$(jq -c .replicating "${SCRATCH}/row-${database}")
-  "${reader}" "${database}" "${name}" "${primaries}"
+# These come last in each primary's session, when the others' sync events have been seen to arrive.
+add_divergence_questions() {
+  local database="$1" evidence="$2"
+  local verdict age schema instance checked sql
+  verdict=$(get_verdict "${database}") && age=$(get_incident_age) || return
+  schema=$(sql_describe_schema)
+  jq -nr 'input.checked as $checked | input | to_entries[] | select(.value | .state.is_primary and .spock)
+    | "\(.key) \($checked[.value.spock.node] // "")"' <<<"${verdict} ${evidence}" | while read -r instance checked; do
+    sql=$(sql_find_irregularities checked="${checked}" incident_age="${age}")
+    add_question "${database}" "${instance}" schema "${schema}"
+    add_question "${database}" "${instance}" irregularities "${sql}"
+  done
 }
 
-# Asks the primaries for all that judge_schemas and judge_rows need.
+# Prints each primary's answer on a subject, with its `node` and `instance`. Fails if one has given none.
+list_primary_answers() {
+  local database="$1" subject="$2"
+  get_evidence "${database}" | jq -nc --arg subject "${subject}" 'input as $evidence | input.replicating | to_entries[]
+    | {node: .key, instance: .value} + ($evidence[.value][$subject] // error("no answer"))' - "${SCRATCH}/row-${database}"
+}
+
+describe_rows() {
+  local database="$1"
+  local verdict nodes
+  verdict=$(get_verdict "${database}") && nodes=$(list_primary_answers "${database}" irregularities) || return
+  build_observation "${database}" "${verdict}" "${nodes}"
+}
+
+# Prepares all that judge_schemas and judge_rows need.
 observe_divergence() (
   local rows="$1"
   local databases
   databases=$(list_comparable_databases <<<"${rows}")
   ask_databases "${databases}" schema describe_schema_differences &
-  ask_databases "${databases}" observation ask_primaries observe_rows
+  ask_databases "${databases}" observation describe_rows
   wait
 )
 
@@ -3477,10 +3504,13 @@ judge_schemas() {
 # Prints {differences, accepted, id}, or fails. The id depends on the text of the differences.
 describe_schema_differences() {
   local database="$1"
-  local differences id accepted=''
+  local differences name primaries id accepted=''
   info "Database ${database} replicates. Comparing the schemas of its nodes"
-  differences=$(ask_primaries compare_schemas "${database}") || return
+  differences=$(list_primary_answers "${database}" schema | jq_compare_schemas -sr) || return
   if [[ -n "${differences}" ]]; then
+    name=$(jq -r .spec.database_name "${SCRATCH}/sampled-${database}.json")
+    primaries=$(jq -c .replicating "${SCRATCH}/row-${database}")
+    differences=$(confirm_schema_differences "${database}" "${name}" "${primaries}") || return
     accepted=$(read_etcd get --print-value-only "plan-recovery/schemas/${database}") || return
   fi
   id=$(sha256sum <<<"${database} ${differences}")
@@ -3565,8 +3595,13 @@ ask_questions() (
   wait
   read_answers /dev/null "${directory}"/*.answers >>"${directory}/answers"
   rm -f -- "${directory}"/*.*
-  jq_merge_evidence -sc "${directory}/answers"
+  get_evidence "${database}"
 )
+
+get_evidence() {
+  local database="$1"
+  jq_merge_evidence -sc "${SCRATCH}/evidence-${database}/answers"
+}
 
 ask_in_session() {
   local database="$1" database_name="$2" file="$3"
@@ -3597,17 +3632,39 @@ list_registered_instances() {
   read_etcd get --prefix --keys-only "/patroni/${database}:" | sed -n 's|.*/members/||p'
 }
 
-# A Patroni can lose etcd when that restarts, and a new etcd leader extends every lease. So a member key proves nothing
-# until one TTL after the last restart.
+list_member_keys() { read_etcd get --prefix --keys-only /patroni/ | sed -n '\|/members/|p'; }
+
+# Prints the output of a function that relies on the member keys. It runs while stale leases expire, and again if one has.
+with_proven_leases() {
+  local remaining keys result current
+  remaining=$(get_lease_wait)
+  if ((remaining == 0)); then
+    "$@"
+    return
+  fi
+  keys=$(list_member_keys)
+  result=$("$@")
+  wait_for_stale_leases
+  current=$(list_member_keys)
+  if [[ "${current}" != "${keys}" ]]; then result=$("$@"); fi
+  if [[ -n "${result}" ]]; then echo "${result}"; fi
+}
+
 wait_for_stale_leases() {
-  local ttl age remaining margin=2
+  local remaining
+  remaining=$(get_lease_wait)
+  if ((remaining == 0)); then return 0; fi
+  info "Waiting ${remaining} s to see that every Patroni has reconnected to etcd"
+  sleep "${remaining}"
+}
+
+# A Patroni can lose etcd when that restarts, and a new etcd leader extends every lease. So a member key proves nothing
+# until one TTL after the last restart. Prints the seconds until then.
+get_lease_wait() {
+  local ttl age margin=2
   ttl=$(get_keys_below /patroni/ | jq '[to_entries[] | select(.key | endswith("/config")).value.ttl // 30] | max // 0')
-  if ((ttl == 0)); then return 0; fi
   age=$(get_seconds_since_restart)
-  for ((remaining = ttl + margin - age; remaining > 0; remaining -= 15)); do
-    info "Waiting ${remaining} s to see that every Patroni has reconnected to etcd"
-    sleep "$((remaining < 15 ? remaining : 15))"
-  done
+  echo "$((ttl > 0 && age < ttl + margin ? ttl + margin - age : 0))"
 }
 
 # Prints how long ago this recovery last started a server, or 0 if the clock has been set back since.
@@ -3635,8 +3692,9 @@ get_seconds_since_restart() {
 #   archived       whether that is in the repository
 #   has_caught_up  of a replica: whether it has the primary's commits
 #   is_contained   of a replica: whether the primary has its latest commits
+# The function `add_more` may add questions to the last round.
 collect_evidence() {
-  local database="$1" database_file="$2"
+  local database="$1" database_file="$2" add_more="$3"
   local name evidence
   name=$(jq -r .spec.database_name "${database_file}")
   mkdir -p -- "${SCRATCH}/evidence-${database}"
@@ -3646,6 +3704,7 @@ collect_evidence() {
   add_replica_questions "${database}" "${database_file}" "${evidence}"
   evidence=$(ask_questions "${database}" "${name}") || return
   add_arrival_questions "${database}" "${evidence}"
+  "${add_more}" "${database}" "${evidence}" || return
   evidence=$(ask_questions "${database}" "${name}") || return
   wait_for_archivers "${database}" "${name}" "${evidence}"
 }
@@ -3776,17 +3835,20 @@ add_records() {
     | while read -r row; do add_notes "${row}" "${voters}" "${retired}" "${remote_notes}"; done
 }
 
+assess_databases() {
+  local rows etcd_records
+  etcd_records=$(read_records)
+  rows=$(prove_databases)
+  if [[ -z "${rows}" ]]; then return 0; fi
+  rows=$(add_records "${rows}")
+  observe_divergence "${rows}"
+  judge_schemas "${rows}"
+}
+
 # Prints the rows of the final table.
 build_database_report() {
-  local rows database unknown advice etcd_records
-  wait_for_stale_leases
-  rows=$(prove_databases)
-  if [[ -n "${rows}" ]]; then
-    etcd_records=$(read_records)
-    rows=$(add_records "${rows}")
-    observe_divergence "${rows}"
-    judge_schemas "${rows}"
-  fi
+  local database unknown advice
+  with_proven_leases assess_databases
   has_marker from-backup || return 0
   unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
   for database in ${unknown}; do
@@ -3908,13 +3970,13 @@ report_remote_verifications() { :; }
 # == verification.sh
 # Verifies every database by what its instances answer. The API only says which instances there should be.
 
-# Prints the current row of a database. Fails if the API or etcd could not be read.
+# Prints the current row of a database. Fails if the API or etcd could not be read. See collect_evidence for `add_more`.
 get_database_row() {
-  local database="$1"
-  local file="${SCRATCH}/sampled-${database}.json" evidence gaps registered restart
+  local database="$1" add_more="${2:-true}"
+  local file="${SCRATCH}/sampled-${database}.json" job evidence gaps registered restart
   local stopped='' lost='' quarantined='' held='' paused='' failed_before=''
   if [[ -e "${RUN_DIR}/failed-before" ]]; then failed_before=$(<"${RUN_DIR}/failed-before"); fi
-  get_database "${database}" >"${SCRATCH}/sampled-${database}.json" || return
+  get_database "${database}" >"${file}" || return
   if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
     jq -c '{id, problems: [], excuses: ["skipped with --skip-verification"]}' "${file}"
     return
@@ -3923,7 +3985,10 @@ get_database_row() {
       unknowns: ["\($host) has no instance of it, so Postgres accepts no query from there"]}' "${file}"
     return
   fi
-  evidence=$(collect_evidence "${database}" "${file}") || return
+  list_registered_instances "${database}" >"${SCRATCH}/registered-${database}" &
+  job="$!"
+  evidence=$(collect_evidence "${database}" "${file}" "${add_more}") || return
+  wait "${job}" || return
   if jq -e 'any(.[]; .state.is_primary | not)' <<<"${evidence}" >/dev/null; then
     held=$(get_keys_below plan-recovery/holds/ | jq -r --arg id "${database}" 'keys[] | select(startswith($id))') || return
   fi
@@ -3935,7 +4000,7 @@ get_database_row() {
     quarantined=$(get_quarantined_instances | jq -r --arg id "${database}" 'select(.database == $id).id') || return
   fi
   gaps=$(get_gaps "${database}" <<<"${evidence}") || return
-  registered=$(list_registered_instances "${database}") || return
+  registered=$(<"${SCRATCH}/registered-${database}")
   restart=$(describe_restarting_instance INSTANCE)
   jq_assess_database -nc --rawfile failed <(printf '%s' "${failed_before}") \
     --arg stopped "${stopped}" --arg lost "${lost}" --arg registered "${registered}" --arg restart "${restart}" \
@@ -3959,7 +4024,7 @@ get_gaps() {
 # empty if the function has failed.
 ask_databases() (
   local ids="$1" name="$2" ask=("${@:3}")
-  local database answer job
+  local database answer
   for database in ${ids}; do
     : >"${SCRATCH}/${name}-${database}"
     wait_for_job_slot
@@ -3968,24 +4033,24 @@ ask_databases() (
       echo "${answer}" >"${SCRATCH}/${name}-${database}"
     } &
   done
-  for job in $(jobs -pr); do await_job "${job}" 'the databases to answer' || true; done
+  wait
 )
 
 sample_database() {
   local database="$1"
   info "Checking database ${database}"
-  get_database_row "${database}"
+  get_database_row "${database}" add_divergence_questions
 }
 
 # Prints the row of every database. One that is not proven is tried again until the deadline, because its instances
 # may still be starting or catching up. A caller may set only_databases.
 prove_databases() {
-  local deadline databases database row pending etcd_records
+  local deadline databases database row pending
   deadline=$(($(get_uptime) + DEADLINE_FRESH))
   poll_until "${DEADLINE_FRESH}" 'the list of databases' '.*' list_databases 2>/dev/null || die_unreadable_databases
   databases="${only_databases:-${LAST_STATE}}"
   while [[ -n "${databases}" ]]; do
-    pending='' etcd_records=$(read_records)
+    pending=''
     ask_databases "${databases}" row sample_database
     for database in ${databases}; do
       row=$(<"${SCRATCH}/row-${database}")
@@ -4003,6 +4068,7 @@ prove_databases() {
     if [[ -z "${pending}" ]]; then break; fi
     info "Waiting for the instances and subscriptions of ${pending// /, }"
     sleep 5
+    etcd_records=$(read_records) # another host may have lifted a hold meanwhile
   done | jq -sc 'sort_by(.id)[]'
 }
 
@@ -4484,6 +4550,7 @@ main() {
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery
 
+  start_heartbeat
   announce_part
   if is_dry_run; then info "${SELF##*/}: dry run"; else info "${SELF##*/}"; fi
   require_no_busybox

@@ -72,6 +72,7 @@ if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with s
   POSIXLY_CORRECT=1 # keeps a function from overriding exec
   exec /usr/bin/env -i CLEAN="$$" LC_ALL=C TMPDIR=/dev/shm SUDO_USER="${SUDO_USER:-}" \
     PLAN_GUIDED="${PLAN_GUIDED:-}" PLAN_LOCK_FD="${PLAN_LOCK_FD:-}" PLAN_VERIFIED_TOOLS="${PLAN_VERIFIED_TOOLS:-}" \
+    PLAN_HEARTBEAT_FD="${PLAN_HEARTBEAT_FD:-}" \
     DOCKER_CONFIG=/nonexistent DOCKER_HOST='unix:///var/run/docker.sock' \
     PATH='/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin' bash -p "$0" "$@"
 fi
@@ -387,8 +388,15 @@ is_api_serving() {
 #   HAS_CREDENTIALS    yes or no, for this machine
 #   LACKS_INSTANCES    no if the re-add script has nothing to do, otherwise maybe
 observe_cluster() {
+  # A dry run changes nothing, so one look at the hosts is enough.
+  if ! is_status_only || [[ -z "${REGISTERED_HOSTS:-}" ]]; then observe_hosts; fi
+  UNRESTORED='?'
+  if is_cluster_up && ((POSITION == ${#SCRIPTS[@]})); then UNRESTORED=$(list_recorded restore) || UNRESTORED='?'; fi
+}
+
+observe_hosts() {
   REGISTERED_HOSTS='' DOWN_HOSTS='' JOINED_HOSTS='' RETIRED_HOSTS=''
-  UNRESTORED='?' HAS_CREDENTIALS='no' LACKS_INSTANCES='no'
+  HAS_CREDENTIALS='no' LACKS_INSTANCES='no'
   if [[ -e "${DATA_DIR_OF["${HOST}"]}/generated.config.json" ]]; then HAS_CREDENTIALS='yes'; fi
   if is_restoring || ! HOST_ENTRIES=$(get_host_entries); then return 0; fi
   REGISTERED_HOSTS=$(list_registered_hosts)
@@ -396,7 +404,6 @@ observe_cluster() {
   learn_new_addresses "${HOST_ENTRIES}"
   JOINED_HOSTS=$(list_joined_hosts)
   if has_removed_hosts; then RETIRED_HOSTS=$(list_recorded retired) || RETIRED_HOSTS=''; fi
-  if ((POSITION == ${#SCRIPTS[@]})); then UNRESTORED=$(list_recorded restore) || UNRESTORED='?'; fi
   if may_lack_instances; then LACKS_INSTANCES='maybe'; fi
 }
 
@@ -747,9 +754,10 @@ run_row() {
     run_script "${script}" "${role}" "${flags}"
   fi
   if [[ "${script}" != "${POSTPONED}" ]]; then FINISHED+=("${script}"); fi
-  # Phase 4 and reattach have started the promote script, but not with these decisions of the operator.
   if [[ "${LAST_APPLIED}" != "${script}" ]]; then return; fi
-  if [[ "${role}" == 'start' && -n "${OPTIONS[--promote]:-}" ]] \
+  # Phase 4 and reattach have started the promote script, but not with these decisions of the operator.
+  # The client hosts may have brought back an instance that a node is waiting for.
+  if [[ "${role}" == 'clients' ]] || [[ "${role}" == 'start' && -n "${OPTIONS[--promote]:-}" ]] \
     || [[ "${role}" == 'reattach' && -n "${OPTIONS[--promote]:-}${OPTIONS[--also]:-}" ]]; then
     run_pending_promotions
   fi
@@ -993,12 +1001,29 @@ hand_over() {
     info "--also tells ${host} not to wait for ${destroyed//,/, }. It removes nothing"
     command+=" --also ${destroyed}"
   fi
+  report_absent_clients
   if [[ "${role}" == 're-add' ]]; then info 'The next script gives all replaced hosts their database instances back'; fi
   command+=$(get_moved_option "${host}")
   if [[ "${host}" != "${RECOVERY_HOST}" ]] && is_ip_address "${ADDRESSES_OF["${host}"]%% *}"; then
     info "If ${host} has a new address, add: --host ${host} --address ADDRESS"
   fi
   finish "${status}" elsewhere "Next: ${script}. Log in to ${host} (${machine}) and run: ${command}" "${script}" "${host}"
+}
+
+# A client host that returns has no script of its own, so no step would ask for it, while its databases are down.
+report_absent_clients() {
+  local host absent=''
+  for host in "${HOSTS[@]}"; do
+    if ! is_listed "${host}" "${DOWN_HOSTS}" || is_one_of "${host}" "${HOST}" "${SERVERS[@]}"; then continue; fi
+    if ! is_destroyed "${host}"; then absent+=" ${host}"; fi
+  done
+  absent=$(ask_each "${absent}" name_if_silent | sed '/^$/d')
+  if [[ -n "${absent}" ]]; then info "Power these client hosts on now, unless they are lost for good: ${absent//$'\n'/, }"; fi
+}
+
+name_if_silent() {
+  local host="$1"
+  if ! is_machine_answering "${API_URL_OF["${host}"]}"; then echo "${host}"; fi
 }
 
 # Prints the hosts that are destroyed, but still have an entry: those that return come first. The cluster does not record them,
@@ -1194,6 +1219,21 @@ has_any_file() {
   return 1
 }
 
+# == heartbeat.sh
+# Says that a script is still working when it has been silent for a while, whatever it is waiting for.
+
+notify_heartbeat() {
+  local event="$1"
+  if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
+} 2>/dev/null
+
+# Like `read`, for a line that the operator types. It gives up after an hour.
+read_typed_line() {
+  notify_heartbeat question
+  read -rt 3600 "$@" || true
+  notify_heartbeat output
+}
+
 # == lists.sh
 
 # Succeeds if the first argument equals one of the others.
@@ -1232,6 +1272,20 @@ has_same_items() {
     if ! is_listed "${item}" "${first}" || ! is_listed "${item}" "${second}"; then return 1; fi
   done
 }
+
+# Calls a function for each item of a list, all at once, and prints one line for each, in order. A call to another
+# region takes several round trips.
+ask_each() (
+  local list="$1" ask=("${@:2}")
+  local item position=0 answer
+  for item in ${list}; do
+    position=$((position + 1))
+    {
+      answer=$("${ask[@]}" "${item}") || true
+      echo "${position} ${answer}"
+    } &
+  done | sort -n | cut -d ' ' -f 2-
+)
 
 # == network.sh
 
@@ -1363,6 +1417,7 @@ list_given_options() {
 print_line() {
   local text="$1"
   printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
+  notify_heartbeat output
 } 2>/dev/null
 
 log() {
@@ -2013,14 +2068,17 @@ get_hosts_by_address() (
   wait
 )
 
-# Prints advice on removing hosts, unless the old machine of one of them is known to be up.
+# Prints advice on removing a host, unless its old machine is known to be up.
 offer_removal() {
-  local hosts="$1" advice="$2"
-  local host
-  for host in ${hosts//,/ }; do
-    if is_machine_answering "${API_URL_OF["${host}"]:-}" && describe_ready_node "${host}" >/dev/null; then return 0; fi
-  done
-  printf '%s\n' "${advice}"
+  local host="$1" advice="$2"
+  if ! is_old_machine_up "${host}"; then printf '%s\n' "${advice}"; fi
+}
+
+# A new machine may answer at the same address, but it has no etcd yet, and is another Swarm node.
+is_old_machine_up() {
+  local host="$1"
+  is_machine_answering "${API_URL_OF["${host}"]:-}" || return
+  describe_ready_node "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3
 }
 
 # == swarm/docker.sh
@@ -2180,7 +2238,7 @@ confirm_fencing() {
   for host in ${servers}; do
     machine="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
     info "Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
-    read -rt 3600 typed || true
+    read_typed_line typed
     if [[ "${typed}" != "${host}" ]]; then
       die 78 "${host} is not confirmed as fenced" "power it off or isolate it, then ${retry}"
     fi
@@ -2200,7 +2258,7 @@ read_identity() {
   local key=''
   if [[ "${identity}" == '-' && -t 0 ]]; then
     info 'Paste the age private key:'
-    while read -rst 3600 key && [[ "${key}" == '#'* ]]; do :; done # a key file begins with comments
+    while read_typed_line -s key && [[ "${key}" == '#'* ]]; do :; done # a key file begins with comments
     printf '%s' "${key}"
   elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
     cat -- "${identity}"

@@ -38,9 +38,10 @@ const wrappers =
 
 /** Commands that look like changes but are none, as `FUNCTION: COMMAND`. */
 const harmless = [
-  /^(step|poll_until|retry_once|start_job|clean_up|ask_(each|databases|primaries)): \$/u, // the function is judged where it is named
+  /^(step|poll_until|retry_once|start_job|clean_up|ask_(each|databases)|with_proven_leases|collect_evidence): \$/u, // the function is judged where it is named
   /^assess_consequences: describe_consequences$/u, // it is judged in the scripts that have one
   /^log: > \$\{LOG_FILE/u,
+  /^(start|notify)_heartbeat: > /u, // a pipe
   /^require_etcd_tools: \$\{name\} \$\{argument\}$/u, // prints the version
   /^get_tool_version: \$@$/u, // prints the version
   /^decode_backup: \$\{decoder\} -dc$/u, // a decompressor, to standard output
@@ -58,7 +59,7 @@ const harmless = [
   /^(write_archive_head|collect_stack_file): (>|truncate .*) (\$\{target\}|manifest\.sha256)$/u,
   /^call_tar: tar /u, // to standard output; its other uses go through run
   /: > \$\{(samples|response|task|error|database|profiles|request|plan|verdict|pid|client)_file\}$/u,
-  /^get_client_container: > \$\{file\}$/u,
+  /^(get_client_container|get_database_row): > \$\{file\}$/u,
   /^ask_questions: (> \S+answers|rm -f -- "\$\{directory\}"\/\*\.\*)$/u,
   /^write_certificates: > \$\{prefix\}/u,
   /^run_client: rm -f -- "\$\{certificates\}/u,

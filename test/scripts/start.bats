@@ -8,7 +8,7 @@ load case
   assert_equal "$(in_world scale_of host-1)" 1
   assert_equal "$(get_state host/host-2/cp)" off
   assert_equal "$(get_state "recovered/$(get_state current)")" "$(<"$(run_dir host-1)/id")"
-  assert_order 'endpoint health' 'mount-add .*control-plane_host-3' 'put plan-recovery '
+  assert_order '2379/health$' 'mount-add .*control-plane_host-3' 'put plan-recovery '
 }
 
 @test "phase 4 does not start the promote script if no node is held" {
@@ -28,7 +28,7 @@ start_fails() {
   world_before "${start}"
   fault 'curl *192.168.104.1:3000/v1/hosts' answer 409
   start_fails 78 'started without the restored data'
-  fault 'etcdctl *endpoint health*' fail '1 Error: unhealthy cluster'
+  fault 'curl */health' answer '{"health":"false"}'
   start_fails 75 'etcd on host-1 is not healthy'
   add_member "$(get_state current)" 2
   start_fails 78 'the voting members are host-1 host-2'

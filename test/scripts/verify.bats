@@ -138,7 +138,7 @@ load case
 @test "a server that was added under a new name does not keep the recovery open" {
   world_after "${verify}"
   add_member "$(get_state current)" 4
-  fault 'etcdctl *endpoint health*' answer healthy
+  fault 'curl */health' answer '{"health":"true"}'
   already_done "${verify}"
 }
 

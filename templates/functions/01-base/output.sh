@@ -2,6 +2,7 @@
 print_line() {
   local text="$1"
   printf '%(%T)T  %s\n' -1 "${text}" >&3 || true
+  notify_heartbeat output
 } 2>/dev/null
 
 log() {

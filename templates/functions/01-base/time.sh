@@ -73,15 +73,3 @@ is_before() {
   now=$(get_uptime)
   ((now < deadline))
 }
-
-# Returns the status of a background job that has its own time limit, and says every 12 s that it is still running.
-await_job() {
-  local pid="$1" subject="$2"
-  local elapsed=0
-  until with_timeout 12 tail --pid "${pid}" --sleep-interval 0.05 --follow /dev/null </dev/null; do
-    if ! kill -0 "${pid}" 2>/dev/null; then break; fi
-    elapsed=$((elapsed + 12))
-    info "Waiting for ${subject} (${elapsed} s)"
-  done
-  wait "${pid}"
-}

@@ -8,8 +8,9 @@ etcdctl_within() {
 }
 
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs.
+# This reads the text format, because jq rounds 64-bit IDs. A preflight may keep the list in a local etcd_members.
 get_members() {
+  if [[ -n "${etcd_members:-}" ]]; then echo "${etcd_members}" && return; fi
   etcdctl_timed member list \
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
@@ -57,11 +58,12 @@ require_only_voter() {
 # Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
 probe_etcd_health() { ask_each "$*" probe_member_health | find_unhealthy "$#"; }
 
+# Like `etcdctl endpoint health`, this checks the alarms, the leader and a read, but it needs no login.
 probe_member_health() {
   local host="$1"
-  local client_url
-  if client_url=$(get_client_url "${host}") \
-    && ETCDCTL_ENDPOINTS="${client_url}" etcdctl_within 10 endpoint health >/dev/null 2>&1; then
+  local client_url health
+  if client_url=$(get_client_url "${host}") && health=$(etcd_http_request 10 "${client_url}/health") \
+    && [[ "${health}" == *'"health":"true"'* ]]; then
     echo healthy
   else
     echo "etcd on ${host} is not healthy"

@@ -86,12 +86,15 @@ get_hosts_by_address() (
   wait
 )
 
-# Prints advice on removing hosts, unless the old machine of one of them is known to be up.
+# Prints advice on removing a host, unless its old machine is known to be up.
 offer_removal() {
-  local hosts="$1" advice="$2"
-  local host
-  for host in ${hosts//,/ }; do
-    if is_machine_answering "${API_URL_OF["${host}"]:-}" && describe_ready_node "${host}" >/dev/null; then return 0; fi
-  done
-  printf '%s\n' "${advice}"
+  local host="$1" advice="$2"
+  if ! is_old_machine_up "${host}"; then printf '%s\n' "${advice}"; fi
+}
+
+# A new machine may answer at the same address, but it has no etcd yet, and is another Swarm node.
+is_old_machine_up() {
+  local host="$1"
+  is_machine_answering "${API_URL_OF["${host}"]:-}" || return
+  describe_ready_node "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3
 }

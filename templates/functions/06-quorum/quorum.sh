@@ -170,7 +170,7 @@ confirm_fencing() {
   for host in ${servers}; do
     machine="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
     info "Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
-    read -rt 3600 typed || true
+    read_typed_line typed
     if [[ "${typed}" != "${host}" ]]; then
       die 78 "${host} is not confirmed as fenced" "power it off or isolate it, then ${retry}"
     fi

@@ -32,7 +32,7 @@ read_identity() {
   local key=''
   if [[ "${identity}" == '-' && -t 0 ]]; then
     info 'Paste the age private key:'
-    while read -rst 3600 key && [[ "${key}" == '#'* ]]; do :; done # a key file begins with comments
+    while read_typed_line -s key && [[ "${key}" == '#'* ]]; do :; done # a key file begins with comments
     printf '%s' "${key}"
   elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
     cat -- "${identity}"

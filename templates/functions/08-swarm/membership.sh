@@ -68,7 +68,7 @@ require_swarm_token() {
     return
   elif [[ "${file}" == '-' ]] || [[ -z "${file}" && -t 0 ]]; then
     info "Paste the line with the Swarm's join token (${how}):"
-    read -rst 3600 SWARM_TOKEN || true
+    read_typed_line -s SWARM_TOKEN
   elif [[ -r "${file}" ]]; then
     SWARM_TOKEN=$(<"${file}")
   fi

@@ -93,12 +93,14 @@ add_stack_version() {
 
 # Prints NAME NODE_ID for each service of the stack that is pinned to a node.
 get_pins() {
-  local deployed host node
+  local deployed host
+  local -a stack_services=()
   deployed=$(get_deployed_hosts "${HOSTS[@]}")
-  for host in ${deployed}; do
-    node=$(get_pinned_node "${SERVICE_OF["${host}"]}")
-    if [[ -n "${node}" ]]; then echo "${SERVICE_OF["${host}"]#"${STACK}_"} ${node}"; fi
-  done
+  if [[ -z "${deployed}" ]]; then return 0; fi
+  for host in ${deployed}; do stack_services+=("${SERVICE_OF["${host}"]}"); done
+  docker_retry service inspect "${stack_services[@]}" | jq -r --arg prefix "${STACK}_" '.[].Spec
+    | (.Name | ltrimstr($prefix)) + " "
+      + (.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id)'
 }
 
 record_pins() {

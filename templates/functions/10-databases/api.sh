@@ -127,9 +127,18 @@ get_database_directory() {
 
 # Sets DATABASES to all ids, HOST_ENTRIES and KEY_ROOT, and loads each database.
 load_databases() {
-  local ids database
+  load_database_list
+  load_listed_databases
+}
+
+load_database_list() {
+  local ids
   ids=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
   mapfile -t DATABASES < <(printf '%s' "${ids}")
+}
+
+load_listed_databases() {
+  local database
   load_host_entries
   load_key_root
   for database in "${DATABASES[@]}"; do load_database "${database}"; done
@@ -168,14 +177,14 @@ build_update_request() {
 # An update would wait forever for a host that is down, and would be rejected if a service has no user.
 require_valid_update() {
   local database="$1" request_file="$2" removed_hosts="$3" fix="$4"
-  local directory down offer users
+  local directory down host silent users
   directory=$(get_database_directory "${database}")
   down=$(jq_list_unhealthy_hosts -nr --arg removed "${removed_hosts}" \
     "${request_file}" "${directory}/database.json" - <<<"${HOST_ENTRIES}")
   if [[ -n "${down}" ]]; then
-    offer=$(offer_removal "${down}" ". Only if it is permanently lost, ${fix} ${down}")
+    silent=$(for host in ${down//,/ }; do offer_removal "${host}" "${host}"; done | paste -sd ,)
     die 78 "database ${database} is also on ${down}, which is not healthy, so its update would never finish" \
-      "wait for ${down} to start, or run recover.sh there${offer}"
+      "wait for ${down} to start, or run recover.sh there${silent:+. Only if it is permanently lost, ${fix} ${silent}}"
   fi
   if jq -e 'any(.spec.services[]?; .connect_as == "")' "${request_file}" >/dev/null; then
     users=$(jq -r '[.spec.database_users[]?.username] | join(" or ")' "${request_file}")
@@ -211,8 +220,9 @@ select_databases() {
   local -a selected=()
   if [[ -z "${named}" ]]; then return 0; fi
   for database in ${named//,/ }; do
-    require_known_database "${database}" --database
-    if is_one_of "${database}" "${DATABASES[@]}" && ! is_one_of "${database}" "${selected[@]}"; then
+    if ! is_one_of "${database}" "${DATABASES[@]}"; then
+      require_known_database "${database}" --database
+    elif ! is_one_of "${database}" "${selected[@]}"; then
       selected+=("${database}")
     fi
   done

@@ -38,8 +38,8 @@ call_comparison() {
   # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data, even in a dry run)
   sql=$(sql_prepare_session && sql_connect_nodes session='plan-recovery comparison' \
     settings="$(sql_configure_session)" prelude="${prelude}" request="${request}" && echo "${sql}")
-  query_instance "${COMPARISON[@]}" postgres "${sql}" >"${SCRATCH}/response" 2>"${SCRATCH}/error" </dev/null &
-  await_job "$!" "the nodes of database ${database}" || status=$?
+  query_instance "${COMPARISON[@]}" postgres "${sql}" >"${SCRATCH}/response" 2>"${SCRATCH}/error" </dev/null \
+    || status=$?
   if ((status == 0)); then
     COMPARISON=()
     tail -n 1 -- "${SCRATCH}/response" >"${response_file}"

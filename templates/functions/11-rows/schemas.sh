@@ -4,7 +4,10 @@
 compare_schemas() {
   local differences
   differences=$(read_schema_differences "$@") || return
-  if [[ -z "${differences}" ]]; then return 0; fi
+  if [[ -n "${differences}" ]]; then confirm_schema_differences "$@"; fi
+}
+
+confirm_schema_differences() {
   sleep 2 # a migration may be on its way
   read_schema_differences "$@"
 }

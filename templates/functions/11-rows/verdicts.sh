@@ -16,7 +16,7 @@ save_verdict() {
 # its `node`, its `instance`, and the result of sql_find_irregularities.
 observe_rows() (
   local database="$1" database_name="$2" primaries="$3"
-  local verdict losses listing nodes node instance checked age sql
+  local verdict listing nodes node instance checked age sql
   verdict=$(get_verdict "${database}") && age=$(get_incident_age) || return
   listing=$(jq -r 'input.checked as $checked | to_entries[] | "\(.key) \(.value) \($checked[.key] // "")"' \
     <<<"${primaries} ${verdict}")
@@ -29,10 +29,16 @@ observe_rows() (
     jq -ce --arg node "${node}" --arg instance "${instance}" 'values | {$node, $instance} + .' \
       "${SCRATCH}/irregularities.${instance}" || exit
   done <<<"${listing}") || return
+  build_observation "${database}" "${verdict}" "${nodes}"
+)
+
+build_observation() {
+  local database="$1" verdict="$2" nodes="$3"
+  local losses
   losses=$(get_losses "${database}") || return
   jq -nc '{verdict: input, losses: input, nodes: [inputs]}' <<<"${verdict} ${losses} ${nodes}" \
     | attach_repair_notes "${database}"
-)
+}
 
 # Reads an observation, and prints it with the database's current repair notes.
 attach_repair_notes() {

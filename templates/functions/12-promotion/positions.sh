@@ -43,7 +43,7 @@ advance_subscriptions() {
     job_of["${instance}"]="$!"
   done
   for instance in ${instances}; do
-    await_job "${job_of["${instance}"]}" "the subscriptions of ${instance}"
+    wait "${job_of["${instance}"]}"
     missed=$(jq -r '. // ["the other nodes"] | join(", ")' "${SCRATCH}/stale.${instance}")
     if [[ -n "${missed}" ]]; then
       info "Could not correct where ${instance} resumes replication from ${missed}. Verification looks for commits applied twice"

@@ -14,7 +14,6 @@ lift_holds() {
   local scopes scope verdict outcome deadline next_report
   scopes=$(list_recorded_holds)
   if [[ -z "${scopes}" ]]; then return 0; fi
-  load_key_root
   deadline=$(($(get_uptime) + DEADLINE_FRESH))
   next_report=$(($(get_uptime) + 5))
   # In rounds, so that no node waits for the instances of another.

@@ -90,12 +90,12 @@ open_promoted_node() {
   local database="${scope%%:*}" record primary name missing sql instances instance
   record=$(get_promotion "${scope}")
   if jq -e '.is_promoted' <<<"${record}" >/dev/null; then return 0; fi
+  name=$(get_database "${database}" | jq -r .spec.database_name) || die_unreadable "${database}"
   if ! poll_until "${DEADLINE_FRESH}" "the promotion of ${scope}" 'primary .*' probe_primary "${scope}"; then
     warn "${scope} has no primary yet. Check its Patroni log, then run bash recover.sh again"
     return 0
   fi
   primary="${LAST_STATE#primary }"
-  name=$(get_database "${database}" | jq -r .spec.database_name) || die_unreadable "${database}"
   missing=$(jq -c '.peers | map_values(select(.has_slot | not)) | keys' <<<"${record}")
   sql=$(sql_create_parked_slots peers="${missing}")
   # Rarely: the replica has no copy of a slot yet

@@ -31,7 +31,8 @@ resume_subscribers() {
 
 # Prints the nodes that have been given a primary, and have peers left to check.
 list_promotions() {
-  local scopes holds
+  local scopes holds etcd_records
+  etcd_records=$(read_records)
   scopes=$(get_keys_below plan-recovery/promotions/ | jq -r 'keys[]')
   if [[ -z "${scopes}" ]]; then return 0; fi
   holds=$(list_recorded_holds)

@@ -3,22 +3,41 @@
 
 list_comparable_databases() { jq -r 'select(.replicating and .problems + .unknowns == []).id'; }
 
-# Calls compare_schemas or observe_rows for the primaries that were found last.
-ask_primaries() {
-  local reader="$1" database="$2"
-  local name primaries
-  name=$(jq -r .spec.database_name "${SCRATCH}/sampled-${database}.json")
-  primaries=$(jq -c .replicating "${SCRATCH}/row-${database}")
-  "${reader}" "${database}" "${name}" "${primaries}"
+# These come last in each primary's session, when the others' sync events have been seen to arrive.
+add_divergence_questions() {
+  local database="$1" evidence="$2"
+  local verdict age schema instance checked sql
+  verdict=$(get_verdict "${database}") && age=$(get_incident_age) || return
+  schema=$(sql_describe_schema)
+  jq -nr 'input.checked as $checked | input | to_entries[] | select(.value | .state.is_primary and .spock)
+    | "\(.key) \($checked[.value.spock.node] // "")"' <<<"${verdict} ${evidence}" | while read -r instance checked; do
+    sql=$(sql_find_irregularities checked="${checked}" incident_age="${age}")
+    add_question "${database}" "${instance}" schema "${schema}"
+    add_question "${database}" "${instance}" irregularities "${sql}"
+  done
 }
 
-# Asks the primaries for all that judge_schemas and judge_rows need.
+# Prints each primary's answer on a subject, with its `node` and `instance`. Fails if one has given none.
+list_primary_answers() {
+  local database="$1" subject="$2"
+  get_evidence "${database}" | jq -nc --arg subject "${subject}" 'input as $evidence | input.replicating | to_entries[]
+    | {node: .key, instance: .value} + ($evidence[.value][$subject] // error("no answer"))' - "${SCRATCH}/row-${database}"
+}
+
+describe_rows() {
+  local database="$1"
+  local verdict nodes
+  verdict=$(get_verdict "${database}") && nodes=$(list_primary_answers "${database}" irregularities) || return
+  build_observation "${database}" "${verdict}" "${nodes}"
+}
+
+# Prepares all that judge_schemas and judge_rows need.
 observe_divergence() (
   local rows="$1"
   local databases
   databases=$(list_comparable_databases <<<"${rows}")
   ask_databases "${databases}" schema describe_schema_differences &
-  ask_databases "${databases}" observation ask_primaries observe_rows
+  ask_databases "${databases}" observation describe_rows
   wait
 )
 
@@ -41,10 +60,13 @@ judge_schemas() {
 # Prints {differences, accepted, id}, or fails. The id depends on the text of the differences.
 describe_schema_differences() {
   local database="$1"
-  local differences id accepted=''
+  local differences name primaries id accepted=''
   info "Database ${database} replicates. Comparing the schemas of its nodes"
-  differences=$(ask_primaries compare_schemas "${database}") || return
+  differences=$(list_primary_answers "${database}" schema | jq_compare_schemas -sr) || return
   if [[ -n "${differences}" ]]; then
+    name=$(jq -r .spec.database_name "${SCRATCH}/sampled-${database}.json")
+    primaries=$(jq -c .replicating "${SCRATCH}/row-${database}")
+    differences=$(confirm_schema_differences "${database}" "${name}" "${primaries}") || return
     accepted=$(read_etcd get --print-value-only "plan-recovery/schemas/${database}") || return
   fi
   id=$(sha256sum <<<"${database} ${differences}")

@@ -22,8 +22,13 @@ ask_questions() (
   wait
   read_answers /dev/null "${directory}"/*.answers >>"${directory}/answers"
   rm -f -- "${directory}"/*.*
-  jq_merge_evidence -sc "${directory}/answers"
+  get_evidence "${database}"
 )
+
+get_evidence() {
+  local database="$1"
+  jq_merge_evidence -sc "${SCRATCH}/evidence-${database}/answers"
+}
 
 ask_in_session() {
   local database="$1" database_name="$2" file="$3"

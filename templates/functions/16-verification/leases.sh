@@ -7,17 +7,39 @@ list_registered_instances() {
   read_etcd get --prefix --keys-only "/patroni/${database}:" | sed -n 's|.*/members/||p'
 }
 
-# A Patroni can lose etcd when that restarts, and a new etcd leader extends every lease. So a member key proves nothing
-# until one TTL after the last restart.
+list_member_keys() { read_etcd get --prefix --keys-only /patroni/ | sed -n '\|/members/|p'; }
+
+# Prints the output of a function that relies on the member keys. It runs while stale leases expire, and again if one has.
+with_proven_leases() {
+  local remaining keys result current
+  remaining=$(get_lease_wait)
+  if ((remaining == 0)); then
+    "$@"
+    return
+  fi
+  keys=$(list_member_keys)
+  result=$("$@")
+  wait_for_stale_leases
+  current=$(list_member_keys)
+  if [[ "${current}" != "${keys}" ]]; then result=$("$@"); fi
+  if [[ -n "${result}" ]]; then echo "${result}"; fi
+}
+
 wait_for_stale_leases() {
-  local ttl age remaining margin=2
+  local remaining
+  remaining=$(get_lease_wait)
+  if ((remaining == 0)); then return 0; fi
+  info "Waiting ${remaining} s to see that every Patroni has reconnected to etcd"
+  sleep "${remaining}"
+}
+
+# A Patroni can lose etcd when that restarts, and a new etcd leader extends every lease. So a member key proves nothing
+# until one TTL after the last restart. Prints the seconds until then.
+get_lease_wait() {
+  local ttl age margin=2
   ttl=$(get_keys_below /patroni/ | jq '[to_entries[] | select(.key | endswith("/config")).value.ttl // 30] | max // 0')
-  if ((ttl == 0)); then return 0; fi
   age=$(get_seconds_since_restart)
-  for ((remaining = ttl + margin - age; remaining > 0; remaining -= 15)); do
-    info "Waiting ${remaining} s to see that every Patroni has reconnected to etcd"
-    sleep "$((remaining < 15 ? remaining : 15))"
-  done
+  echo "$((ttl > 0 && age < ttl + margin ? ttl + margin - age : 0))"
 }
 
 # Prints how long ago this recovery last started a server, or 0 if the clock has been set back since.

@@ -10,8 +10,9 @@
 #   archived       whether that is in the repository
 #   has_caught_up  of a replica: whether it has the primary's commits
 #   is_contained   of a replica: whether the primary has its latest commits
+# The function `add_more` may add questions to the last round.
 collect_evidence() {
-  local database="$1" database_file="$2"
+  local database="$1" database_file="$2" add_more="$3"
   local name evidence
   name=$(jq -r .spec.database_name "${database_file}")
   mkdir -p -- "${SCRATCH}/evidence-${database}"
@@ -21,6 +22,7 @@ collect_evidence() {
   add_replica_questions "${database}" "${database_file}" "${evidence}"
   evidence=$(ask_questions "${database}" "${name}") || return
   add_arrival_questions "${database}" "${evidence}"
+  "${add_more}" "${database}" "${evidence}" || return
   evidence=$(ask_questions "${database}" "${name}") || return
   wait_for_archivers "${database}" "${name}" "${evidence}"
 }

@@ -37,17 +37,20 @@ add_records() {
     | while read -r row; do add_notes "${row}" "${voters}" "${retired}" "${remote_notes}"; done
 }
 
+assess_databases() {
+  local rows etcd_records
+  etcd_records=$(read_records)
+  rows=$(prove_databases)
+  if [[ -z "${rows}" ]]; then return 0; fi
+  rows=$(add_records "${rows}")
+  observe_divergence "${rows}"
+  judge_schemas "${rows}"
+}
+
 # Prints the rows of the final table.
 build_database_report() {
-  local rows database unknown advice etcd_records
-  wait_for_stale_leases
-  rows=$(prove_databases)
-  if [[ -n "${rows}" ]]; then
-    etcd_records=$(read_records)
-    rows=$(add_records "${rows}")
-    observe_divergence "${rows}"
-    judge_schemas "${rows}"
-  fi
+  local database unknown advice
+  with_proven_leases assess_databases
   has_marker from-backup || return 0
   unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
   for database in ${unknown}; do

@@ -1,12 +1,12 @@
 # Verifies every database by what its instances answer. The API only says which instances there should be.
 
-# Prints the current row of a database. Fails if the API or etcd could not be read.
+# Prints the current row of a database. Fails if the API or etcd could not be read. See collect_evidence for `add_more`.
 get_database_row() {
-  local database="$1"
-  local file="${SCRATCH}/sampled-${database}.json" evidence gaps registered restart
+  local database="$1" add_more="${2:-true}"
+  local file="${SCRATCH}/sampled-${database}.json" job evidence gaps registered restart
   local stopped='' lost='' quarantined='' held='' paused='' failed_before=''
   if [[ -e "${RUN_DIR}/failed-before" ]]; then failed_before=$(<"${RUN_DIR}/failed-before"); fi
-  get_database "${database}" >"${SCRATCH}/sampled-${database}.json" || return
+  get_database "${database}" >"${file}" || return
   if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
     jq -c '{id, problems: [], excuses: ["skipped with --skip-verification"]}' "${file}"
     return
@@ -15,7 +15,10 @@ get_database_row() {
       unknowns: ["\($host) has no instance of it, so Postgres accepts no query from there"]}' "${file}"
     return
   fi
-  evidence=$(collect_evidence "${database}" "${file}") || return
+  list_registered_instances "${database}" >"${SCRATCH}/registered-${database}" &
+  job="$!"
+  evidence=$(collect_evidence "${database}" "${file}" "${add_more}") || return
+  wait "${job}" || return
   if jq -e 'any(.[]; .state.is_primary | not)' <<<"${evidence}" >/dev/null; then
     held=$(get_keys_below plan-recovery/holds/ | jq -r --arg id "${database}" 'keys[] | select(startswith($id))') || return
   fi
@@ -27,7 +30,7 @@ get_database_row() {
     quarantined=$(get_quarantined_instances | jq -r --arg id "${database}" 'select(.database == $id).id') || return
   fi
   gaps=$(get_gaps "${database}" <<<"${evidence}") || return
-  registered=$(list_registered_instances "${database}") || return
+  registered=$(<"${SCRATCH}/registered-${database}")
   restart=$(describe_restarting_instance INSTANCE)
   jq_assess_database -nc --rawfile failed <(printf '%s' "${failed_before}") \
     --arg stopped "${stopped}" --arg lost "${lost}" --arg registered "${registered}" --arg restart "${restart}" \
@@ -51,7 +54,7 @@ get_gaps() {
 # empty if the function has failed.
 ask_databases() (
   local ids="$1" name="$2" ask=("${@:3}")
-  local database answer job
+  local database answer
   for database in ${ids}; do
     : >"${SCRATCH}/${name}-${database}"
     wait_for_job_slot
@@ -60,24 +63,24 @@ ask_databases() (
       echo "${answer}" >"${SCRATCH}/${name}-${database}"
     } &
   done
-  for job in $(jobs -pr); do await_job "${job}" 'the databases to answer' || true; done
+  wait
 )
 
 sample_database() {
   local database="$1"
   info "Checking database ${database}"
-  get_database_row "${database}"
+  get_database_row "${database}" add_divergence_questions
 }
 
 # Prints the row of every database. One that is not proven is tried again until the deadline, because its instances
 # may still be starting or catching up. A caller may set only_databases.
 prove_databases() {
-  local deadline databases database row pending etcd_records
+  local deadline databases database row pending
   deadline=$(($(get_uptime) + DEADLINE_FRESH))
   poll_until "${DEADLINE_FRESH}" 'the list of databases' '.*' list_databases 2>/dev/null || die_unreadable_databases
   databases="${only_databases:-${LAST_STATE}}"
   while [[ -n "${databases}" ]]; do
-    pending='' etcd_records=$(read_records)
+    pending=''
     ask_databases "${databases}" row sample_database
     for database in ${databases}; do
       row=$(<"${SCRATCH}/row-${database}")
@@ -95,6 +98,7 @@ prove_databases() {
     if [[ -z "${pending}" ]]; then break; fi
     info "Waiting for the instances and subscriptions of ${pending// /, }"
     sleep 5
+    etcd_records=$(read_records) # another host may have lifted a hold meanwhile
   done | jq -sc 'sort_by(.id)[]'
 }
 

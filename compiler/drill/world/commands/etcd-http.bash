@@ -26,6 +26,7 @@ serve_etcd() {
 reply_health() {
   local reason=''
   if is "host/${AT}/cp" noquorum; then reason='RAFT NO LEADER'; fi
+  if ! is alarms '' && [[ "${URL}" != *exclude=* ]]; then reason='ALARM NOSPACE'; fi
   take reason "host/${AT}/health" "${reason}"
   if [[ -z "${reason}" ]]; then reply 200 '{"health":"true","reason":""}'; fi
   reply 503 "{\"health\":\"false\",\"reason\":\"${reason}\"}"
