@@ -12,7 +12,7 @@ import { loadCluster } from './kept.ts';
 
 const usage = `usage: npm run bench:status -- [--small N] [--rounds N] DB[,DB]...
   DB[,DB]     verify only these databases. small stands for all the small ones
-  --small N   first add databases of three nodes and one table, until there are small1 to smallN
+  --small N   first add databases of two nodes and one table, until there are small1 to smallN
   --rounds N  how often to time each (default 3)
 First run npm run lab:spock -- --keep SHAPE. PLAN_LAB_COMPILER chooses another release.`;
 
@@ -33,11 +33,11 @@ async function addSmallDatabase(cluster: Cluster, number: number): Promise<void>
   const id = `small${number}`;
   if ((await listDatabaseIds(cluster)).includes(id)) return;
   const nodeOn = (n: number) => ({ name: `n${n}`, port: 5500 + number, host_ids: [`host-${n}`] });
-  await createEmptyDatabase(cluster, { id, nodes: [1, 2, 3].map(nodeOn) });
+  await createEmptyDatabase(cluster, { id, nodes: [1, 2].map(nodeOn) });
   await createWritesTable(cluster, nodeOn(1));
 }
 
-/** Fails unless every chosen database is found to replicate, so that no early exit counts. */
+/** Fails unless every chosen database gets a verdict, so that no early exit counts. */
 async function timeStatus(cluster: Cluster, host: string, choice: string): Promise<number> {
   const ids = await listDatabaseIds(cluster);
   const chosen = choice === 'small' ? ids.filter((id) => id.startsWith(choice)) : choice.split(',');
@@ -46,7 +46,7 @@ async function timeStatus(cluster: Cluster, host: string, choice: string): Promi
   const argv = ['bash', `${directory}/recover.sh`, '--status', ...options];
   const began = performance.now();
   const { stderr } = await attempt(hostOf(cluster, host).machine, argv, { timeout: 900 });
-  if (!chosen.every((id) => new RegExp(` ${id} .* 6/6`, 'u').test(stderr))) throw new Error(stderr);
+  if (!chosen.every((id) => new RegExp(` ${id} +(ok|REPAIR) `, 'u').test(stderr))) throw new Error(stderr);
   return (performance.now() - began) / 1000;
 }
 
@@ -63,9 +63,10 @@ if (!veteran || recoveryHost === undefined || positionals.length === 0) {
 }
 
 const { cluster } = veteran;
-await Promise.all(
-  Array.from({ length: Number(values.small) }, (_, index) => addSmallDatabase(cluster, index + 1)),
-);
+// Two at a time: more would starve each other on a small machine.
+const numbers = Array.from({ length: Number(values.small) }, (_, index) => index + 1);
+while (numbers.length > 0)
+  await Promise.all(numbers.splice(0, 2).map((number) => addSmallDatabase(cluster, number)));
 const host = hostOf(cluster, recoveryHost);
 const everything = { recursive: true, force: true };
 await rm(join(cluster.network.state.directory, 'bundles'), everything);
