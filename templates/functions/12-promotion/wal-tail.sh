@@ -15,6 +15,7 @@ probe_own_commits() {
     checksum=$(sha256sum <"${file}") file="${file##*/}"
     if ((16#${file%.*} > timeline)) \
       || { ((16#${file%.*} == timeline)) && ! is_one_of "${history}" null "${checksum%% *}"; }; then
+      debug "${wal}/${file} shows a promotion that the new primary, on timeline ${timeline}, had not followed"
       echo unknown && return
     fi
   done

@@ -1,7 +1,7 @@
 // @module-tag slow
 // What pg_waldump finds in the WAL of an old primary, after the position at which its replica was promoted.
 
-import { truncateSync, writeFileSync } from 'node:fs';
+import { readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { $ } from 'zx';
@@ -50,4 +50,19 @@ test('WAL that is gone proves nothing', async () => {
   const { wal, getVerdict } = await crashPrimary('', '');
   await $({ cwd: wal })`rm 0000*`;
   expect(await getVerdict()).toBe('unknown');
+});
+
+test('a replica that has just followed a switchover reports the new timeline', async () => {
+  const { sql, run, connectTo, start, stop, waitUntil, postgresDirectory } = await startNodes('n1');
+  run('pg_basebackup', ['--no-sync', '-c', 'fast', '-R', '-D', 'n1b', '-d', connectTo('n1')]);
+  stop('n1');
+  writeFileSync(join(postgresDirectory, 'n1/standby.signal'), '');
+  start('n1');
+  sql('n1', 'SELECT pg_promote()');
+  start('n1b');
+  const end = sql('n1', 'SELECT pg_current_xact_id() \\gset\nSELECT pg_current_wal_insert_lsn()');
+  await waitUntil('n1b', `SELECT pg_last_wal_replay_lsn() >= '${end}'`, 't');
+  stop('n1', 'immediate');
+  const query = readFileSync('templates/functions/10-databases/instance-state.sql', 'utf8');
+  expect(JSON.parse(sql('n1b', query))).toMatchObject({ timeline: 2, history: expect.any(String) });
 });
