@@ -32,8 +32,10 @@
 #       etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted  @stage_restored_data:6
 #       {chown,chmod,chcon} ... $RUN_DIR/half  (gives the restored data its owner and permissions)  @set_owner:6
 #   revive_swarm:  [if the Swarm has no leader]
+#       ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker's outgoing gossip during the revival)  [if the Swarm has other nodes that may have survived]  @mute_gossip:5
 #       ss --kill --tcp state established ...  (connections to the Swarm's manager port)  @close_manager_connections:8
-#     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @revive_swarm:17
+#     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @revive_swarm:19
+#       ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]  @unmute_gossip:3
 #   abandon_swarm:  [rarely, if this host has moved]
 #     ! docker swarm leave --force  (stops all of that Swarm's containers here)  @leave_swarm:2
 #   create_swarm:  [rarely, if this machine has no Swarm or no stack]
@@ -2973,9 +2975,34 @@ require_version_of_backup() {
 # Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
 # etcd's data, but does not undo these changes to the Swarm.
 #
-# Sets: STACK_SOURCE, SWARM_ACTION, SWARM_SETTINGS
+# Sets: EXIT_HOOKS, STACK_SOURCE, SWARM_ACTION, SWARM_SETTINGS
 # State in $RUN_DIR: deploying, swarm-settings
 # State in plan-recovery/, on disk or in etcd: new-swarm, snapshots, stack.yaml
+
+# == gossip.sh
+# Keeps a revival from cutting this host's databases off from the surviving ones for up to 90 s.
+#
+# A revival restarts Docker's network agent, which tells the other nodes that it is leaving. They look for a node that
+# has left once a minute, but for one that has only gone silent every second. So that farewell is dropped.
+
+# This only saves time, and needs Linux 4.17. The rule does not outlast a reboot.
+mute_gossip() {
+  EXIT_HOOKS+=(unmute_gossip)
+  if is_gossip_muted; then return 0; fi
+  # Change: ip rule add pref 1 ipproto udp sport 7946 blackhole (drops Docker's outgoing gossip during the revival)
+  run ip rule add pref 1 ipproto udp sport 7946 blackhole || true
+}
+
+unmute_gossip() {
+  if ! is_gossip_muted; then return 0; fi
+  # Change: ip rule del pref 1 ipproto udp sport 7946 blackhole
+  run ip rule del pref 1 ipproto udp sport 7946 blackhole
+}
+
+is_gossip_muted() {
+  local rules
+  rules=$(ip rule list pref 1 2>/dev/null) && [[ "${rules}" == *'sport 7946 blackhole'* ]]
+}
 
 # == revival.sh
 
@@ -3130,6 +3157,8 @@ revive_swarm() {
     get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # Raft keeps the others
   )
   mapfile -t settings <<<"${listing}"
+  # When: the Swarm has other nodes that may have survived
+  if ((${#CLIENTS[@]} > 0 || ${#SERVERS[@]} > 3)); then mute_gossip; fi
   close_manager_connections "${docker_root}"
   # A revival that timed out may still take effect, and a second one would restart the containers again.
   # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
@@ -3139,6 +3168,8 @@ revive_swarm() {
   fi
   wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
   load_docker_info
+  # When: the Swarm has other nodes that may have survived
+  unmute_gossip
   # The leader may be another operator's recovery host, whose Control Plane this script would stop next.
   if [[ "${is_revived}" == 'no' ]]; then require_no_foreign_mark; fi
 }

@@ -23,12 +23,16 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   revive_again:  [rarely, if the Swarm has lost its leader again]
+#       ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker's outgoing gossip during the revival)  [if the Swarm has other nodes that may have survived]  @mute_gossip:5
 #       ss --kill --tcp state established ...  (connections to the Swarm's manager port)  @close_manager_connections:8
-#     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @revive_swarm:17
+#     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @revive_swarm:19
+#       ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]  @unmute_gossip:3
 #   start_restored_service:
 #       docker service update --replicas 1 ... control-plane_host-1  @start_service:2
 #   gate_returning_servers:
 #       docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)  @gate_returning_servers:7
+#   verify_overlay_networking:
+#       ip rule del pref 1 ipproto udp sport 7946 blackhole  [rarely, if a script was killed during a revival]  @unmute_gossip:3
 #   publish_recovery:
 #       etcdctl put plan-recovery/from-backup $RECOVERY_ID  [rarely, if a backup is restored]  @publish_recovery:5
 #       etcdctl put plan-recovery $RECOVERY_ID  (our own key, in the Control Plane's etcd)  @publish_recovery:8
@@ -78,6 +82,7 @@ readonly DEADLINE_FRESH='90'
 readonly -a API_TLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
+readonly -a CLIENTS=()
 readonly -a SERVER_ADDRESSES=('192.168.104.1' '192.168.104.2' '192.168.104.3')
 declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
 declare -A API_URL_OF=(
@@ -150,7 +155,7 @@ apply() {
     step '4.4 Gate the other servers until their own scripts have set their old data aside' \
       gate_returning_servers 'host-2' 'host-3'
   fi
-  step "4.4 Verify that Docker's overlay networking is up" require_overlay_networking
+  step "4.4 Verify that Docker's overlay networking is up" verify_overlay_networking
   step "4.4 Announce recovery ${RUN_DIR##*/} to the other hosts" publish_recovery
   if [[ -e plan-recovery/new-swarm ]]; then
     # Rarely: phase 1 has created a new Swarm
@@ -180,6 +185,12 @@ revive_again() {
   container=$(get_containers)
   revive_swarm
   wait_for "${DEADLINE_SWARM}" "Docker to stop the old container of ${SERVICE}" gone probe_container "${container}"
+}
+
+verify_overlay_networking() {
+  # Rarely: a script was killed during a revival
+  unmute_gossip
+  require_overlay_networking
 }
 
 probe_container() {
@@ -2110,9 +2121,34 @@ is_responding() {
 # Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
 # etcd's data, but does not undo these changes to the Swarm.
 #
-# Sets: SWARM_SETTINGS
+# Sets: EXIT_HOOKS, SWARM_SETTINGS
 # State in $RUN_DIR: pins
 # State in plan-recovery/, on disk or in etcd: new-swarm, snapshots
+
+# == gossip.sh
+# Keeps a revival from cutting this host's databases off from the surviving ones for up to 90 s.
+#
+# A revival restarts Docker's network agent, which tells the other nodes that it is leaving. They look for a node that
+# has left once a minute, but for one that has only gone silent every second. So that farewell is dropped.
+
+# This only saves time, and needs Linux 4.17. The rule does not outlast a reboot.
+mute_gossip() {
+  EXIT_HOOKS+=(unmute_gossip)
+  if is_gossip_muted; then return 0; fi
+  # Change: ip rule add pref 1 ipproto udp sport 7946 blackhole (drops Docker's outgoing gossip during the revival)
+  run ip rule add pref 1 ipproto udp sport 7946 blackhole || true
+}
+
+unmute_gossip() {
+  if ! is_gossip_muted; then return 0; fi
+  # Change: ip rule del pref 1 ipproto udp sport 7946 blackhole
+  run ip rule del pref 1 ipproto udp sport 7946 blackhole
+}
+
+is_gossip_muted() {
+  local rules
+  rules=$(ip rule list pref 1 2>/dev/null) && [[ "${rules}" == *'sport 7946 blackhole'* ]]
+}
 
 # == revival.sh
 
@@ -2215,6 +2251,8 @@ revive_swarm() {
     get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # Raft keeps the others
   )
   mapfile -t settings <<<"${listing}"
+  # When: the Swarm has other nodes that may have survived
+  if ((${#CLIENTS[@]} > 0 || ${#SERVERS[@]} > 3)); then mute_gossip; fi
   close_manager_connections "${docker_root}"
   # A revival that timed out may still take effect, and a second one would restart the containers again.
   # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
@@ -2224,6 +2262,8 @@ revive_swarm() {
   fi
   wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
   load_docker_info
+  # When: the Swarm has other nodes that may have survived
+  unmute_gossip
   # The leader may be another operator's recovery host, whose Control Plane this script would stop next.
   if [[ "${is_revived}" == 'no' ]]; then require_no_foreign_mark; fi
 }

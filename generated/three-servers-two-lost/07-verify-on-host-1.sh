@@ -2820,11 +2820,19 @@ sql_instance_state() {
       commits AS (
         SELECT * FROM xids, extract(epoch FROM pg_xact_commit_timestamp(id::xid)) AS time WHERE time IS NOT NULL),
       latest AS (
-        (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20))
+        (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20)),
+      place AS (
+        SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0' AS lsn),
+      -- The control file keeps the old timeline for minutes after a switchover. The name of the last segment has the new one.
+      segment AS (
+        SELECT max(('x' || left(name, 8))::bit(32)::int) AS segment_timeline
+        FROM place, CAST(lsn - 1 AS bigint) AS byte, pg_control_init(), pg_ls_dir('pg_wal') AS name
+        WHERE name ~* ('^[0-9A-F]{8}' || lpad(to_hex(byte >> 32), 8, '0')
+          || lpad(to_hex(byte % 4294967296 / bytes_per_wal_segment), 8, '0') || '$'))
     SELECT jsonb_build_object(
       'is_primary', NOT pg_is_in_recovery(),
       'timeline', timeline,
-      'position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0',
+      'position', lsn,
       'history', encode(sha256(pg_read_binary_file(
         format('pg_wal/%s.history', lpad(upper(to_hex(timeline)), 8, '0')), 0, 1000000, true)), 'hex'),
       'is_replaying', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
@@ -2840,7 +2848,8 @@ sql_instance_state() {
             < coalesce(substring(names, '(\d+) *\(')::int, 1)),
       'has_spock', to_regclass('spock.subscription') IS NOT NULL,
       'is_archiving', current_setting('archive_command') LIKE '%archive-push%')
-    FROM pg_control_checkpoint(), pg_control_recovery(), greatest(timeline_id, min_recovery_end_timeline) AS timeline
+    FROM place, segment, pg_control_checkpoint(), pg_control_recovery(),
+      greatest(timeline_id, min_recovery_end_timeline, segment_timeline) AS timeline
 SQL
 }
 

@@ -20,7 +20,7 @@ const readOnlyUses = [
   /^etcdutl snapshot status\b/u,
   /^systemctl (show|cat|is-\w+)\b/u,
   /^ss --no-header --listening /u,
-  /^ip -o (route get|address$)/u,
+  /^ip (-o route get|-o address$|rule list )/u,
   /^(curl|(api|http|etcd_http)_request) ((?!.* (-X|--request|--data\S*|-d|-T) )|.* -X GET )/u,
   /^(sed|find)(?!.* (-i|-delete|-exec (?!sha256sum))\b)/u,
   /^bash -c <\/dev\/tcp\//u,

@@ -52,9 +52,9 @@ test.each([
     const { cluster, call, read } = await startHost(orchestrator);
     storeCertificates(cluster);
     cluster.etcd.set('/patroni/db1:n1/config', '{"ttl": 300}');
-    cluster.onRequest = () => {
-      if (read('clock') !== '0') cluster.disconnected = ['db1-n1-689qacsi'];
-    };
+    Object.defineProperty(cluster, 'disconnected', {
+      get: () => (read('clock') === '0' ? [] : ['db1-n1-689qacsi']),
+    });
     expectExit(
       await call('verify', 'verify_databases'),
       75,

@@ -254,3 +254,21 @@ world_with_replica() {
   recovered host-1 'The recovery is finished'
   assert_output --partial 'Promoting '
 }
+
+@test "gossip is muted only during a revival, even if the script is killed" {
+  compile_with_client
+  build_world with-client
+  applied with-client/01-prepare-on-host-1.sh "${fenced[@]}"
+  assert_order 'ip rule add' 'swarm init' 'ip rule del' 'service scale'
+  set_state host/host-1/ip-rule 'ipproto udp sport 7946 blackhole'
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  assert [ ! -e "${WORLD}/state/host/host-1/ip-rule" ]
+}
+
+@test "a revival goes ahead on a kernel that cannot mute gossip" {
+  compile_with_client
+  build_world with-client
+  fault 'ip rule add *' fail '2 Error: argument "ipproto" is wrong'
+  applied with-client/01-prepare-on-host-1.sh "${fenced[@]}"
+  assert_not_ran 'ip rule del'
+}

@@ -47,7 +47,7 @@ export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[
       name: 'quorum',
       title: partTitles.quorum,
       etcd: "Replaces its data with a snapshot, and keeps the old data. Resets the members. Holds Patroni's leader keys, suspends the logins of lost instances, and adds its own keys.",
-      hosts: `Kills and restarts the Control Plane, and edits configuration files.${onSwarm(" May revive or rebuild the Swarm, restarting the host's containers. Runs short-lived containers.")}`,
+      hosts: `Kills and restarts the Control Plane, and edits configuration files.${onSwarm(" May revive or rebuild the Swarm, restarting the host's containers and briefly muting its gossip. Runs short-lived containers.")}`,
       data: 'Changes no row. Databases may be down or read-only meanwhile.',
       irreversible: `${onSwarm('Reviving, creating or leaving a Swarm, and removing its old nodes. ')}Once etcd has started, a rollback loses its writes.`,
     },

@@ -188,6 +188,8 @@ revive_swarm() {
     get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # Raft keeps the others
   )
   mapfile -t settings <<<"${listing}"
+  # When: the Swarm has other nodes that may have survived
+  if ((${#CLIENTS[@]} > 0 || ${#SERVERS[@]} > 3)); then mute_gossip; fi
   close_manager_connections "${docker_root}"
   # A revival that timed out may still take effect, and a second one would restart the containers again.
   # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
@@ -197,6 +199,8 @@ revive_swarm() {
   fi
   wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
   load_docker_info
+  # When: the Swarm has other nodes that may have survived
+  unmute_gossip
   # The leader may be another operator's recovery host, whose Control Plane this script would stop next.
   if [[ "${is_revived}" == 'no' ]]; then require_no_foreign_mark; fi
 }

@@ -46,7 +46,8 @@ async function timeStatus(cluster: Cluster, host: string, choice: string): Promi
   const argv = ['bash', `${directory}/recover.sh`, '--status', ...options];
   const began = performance.now();
   const { stderr } = await attempt(hostOf(cluster, host).machine, argv, { timeout: 900 });
-  if (!chosen.every((id) => new RegExp(` ${id} +(ok|REPAIR) `, 'u').test(stderr))) throw new Error(stderr);
+  if (!chosen.every((id) => new RegExp(` ${id} +(ok|REPAIR) `, 'u').test(stderr)))
+    throw new Error(stderr);
   return (performance.now() - began) / 1000;
 }
 

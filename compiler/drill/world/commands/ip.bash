@@ -1,7 +1,7 @@
 # shellcheck shell=bash
-# ip: the machine's addresses. A public address is translated on the way, so the machine does not have it.
+# ip: the machine's addresses, and one routing rule. A public address is translated on the way, so the machine does not have it.
 
-is_mutation() { false; }
+is_mutation() { [[ "$1" == rule && "$2" != list ]]; }
 
 respond() {
   local address family
@@ -26,6 +26,9 @@ respond() {
         printf '%s dev eth0 src %s uid 0 \\    cache \n' "$4" "${own[-1]}"
       fi
       ;;
+    'rule add '*) put "host/${WORLD_HOST}/ip-rule" "${*:5}" ;;
+    'rule del '*) rm -- "${STATE_DIR}/host/${WORLD_HOST}/ip-rule" ;;
+    'rule list pref 1') if ! is "host/${WORLD_HOST}/ip-rule" ''; then cat -- "${STATE_DIR}/host/${WORLD_HOST}/ip-rule"; fi ;;
     *) unsupported "$*" ;;
   esac
 }
