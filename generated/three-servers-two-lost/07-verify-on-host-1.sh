@@ -1549,7 +1549,7 @@ offer_removal() {
   if ! is_old_machine_up "${host}"; then printf '%s\n' "${advice}"; fi
 }
 
-# A new machine may answer at the same address, but it has no etcd yet, and is another Swarm node.
+# A new machine may answer at the same address, but it has no etcd yet, and is another node to the orchestrator.
 is_old_machine_up() {
   local host="$1"
   is_machine_answering "${API_URL_OF["${host}"]:-}" || return
