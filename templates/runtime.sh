@@ -75,6 +75,7 @@ clean_up() {
   for pid in $(jobs -p); do kill "${pid}"; done
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
   for hook in $(compgen -G "${SCRATCH}/exit-hook.*"); do "${hook##*.}"; done # see add_exit_hook
+  stop_heartbeat
   log "exit status ${status}"
   rm -rf -- "${SCRATCH:?}"
   exit "${status}"

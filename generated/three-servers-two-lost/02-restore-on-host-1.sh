@@ -132,7 +132,7 @@ swap_data() {
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
-# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD, PLAN_VERIFIED_TOOLS
+# Sets: BUNDLED_TOOLS_DIR, HEARTBEAT_PID, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD, PLAN_VERIFIED_TOOLS
 
 # == consequences.sh
 # On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
@@ -214,12 +214,21 @@ write_file() {
 # == heartbeat.sh
 # Says that a script is still working when it has been silent for a while, whatever it is waiting for.
 
-# The listener also serves the scripts that this one starts. It is the job of a subshell, so that no `wait` includes it.
+# The listener also serves the scripts that this one starts. It is disowned, so that no `wait` includes it.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
-  # shellcheck disable=SC2312 # the script works without it
-  exec {PLAN_HEARTBEAT_FD}> >(report_silence <&0 >/dev/null 2>&1 &)
+  mkfifo -- "${SCRATCH}/heartbeat"
+  report_silence <"${SCRATCH}/heartbeat" >/dev/null 2>&1 &
+  HEARTBEAT_PID="$!"
+  disown "${HEARTBEAT_PID}"
+  exec {PLAN_HEARTBEAT_FD}>"${SCRATCH}/heartbeat"
   export PLAN_HEARTBEAT_FD
+}
+
+stop_heartbeat() {
+  if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
+  kill -KILL "${HEARTBEAT_PID}"
+  timeout 3 tail --pid "${HEARTBEAT_PID}" --sleep-interval 0.01 --follow /dev/null
 }
 
 # Reads `output` for each line that is printed, and `question` while it is the operator's turn.
@@ -1737,6 +1746,7 @@ clean_up() {
   for pid in $(jobs -p); do kill "${pid}"; done
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
   for hook in $(compgen -G "${SCRATCH}/exit-hook.*"); do "${hook##*.}"; done # see add_exit_hook
+  stop_heartbeat
   log "exit status ${status}"
   rm -rf -- "${SCRATCH:?}"
   exit "${status}"

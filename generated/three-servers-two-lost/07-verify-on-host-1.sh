@@ -259,7 +259,8 @@ report_cluster() {
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
-# Sets: BUNDLED_TOOLS_DIR, IRREVERSIBLE, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD, PLAN_VERIFIED_TOOLS
+# Sets: BUNDLED_TOOLS_DIR, HEARTBEAT_PID, IRREVERSIBLE, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD,
+#   PLAN_VERIFIED_TOOLS
 
 # == child-scripts.sh
 # Promotion and row repair are scripts of their own, which other scripts start as one of their steps.
@@ -358,12 +359,21 @@ write_file() {
 # == heartbeat.sh
 # Says that a script is still working when it has been silent for a while, whatever it is waiting for.
 
-# The listener also serves the scripts that this one starts. It is the job of a subshell, so that no `wait` includes it.
+# The listener also serves the scripts that this one starts. It is disowned, so that no `wait` includes it.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
-  # shellcheck disable=SC2312 # the script works without it
-  exec {PLAN_HEARTBEAT_FD}> >(report_silence <&0 >/dev/null 2>&1 &)
+  mkfifo -- "${SCRATCH}/heartbeat"
+  report_silence <"${SCRATCH}/heartbeat" >/dev/null 2>&1 &
+  HEARTBEAT_PID="$!"
+  disown "${HEARTBEAT_PID}"
+  exec {PLAN_HEARTBEAT_FD}>"${SCRATCH}/heartbeat"
   export PLAN_HEARTBEAT_FD
+}
+
+stop_heartbeat() {
+  if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
+  kill -KILL "${HEARTBEAT_PID}"
+  timeout 3 tail --pid "${HEARTBEAT_PID}" --sleep-interval 0.01 --follow /dev/null
 }
 
 # Reads `output` for each line that is printed, and `question` while it is the operator's turn.
@@ -2823,7 +2833,7 @@ sql_instance_state() {
         (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20)),
       place AS (
         SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0' AS lsn),
-      -- The control file keeps the old timeline for minutes after a switchover. The name of the last segment has the new one.
+      -- The control file keeps the old timeline for minutes after a switchover. The last segment has the new one.
       segment AS (
         SELECT max(('x' || left(name, 8))::bit(32)::int) AS segment_timeline
         FROM place, CAST(lsn - 1 AS bigint) AS byte, pg_control_init(), pg_ls_dir('pg_wal') AS name
@@ -3465,8 +3475,8 @@ add_divergence_questions() {
   jq -nr 'input.checked as $checked | input | to_entries[] | select(.value | .state.is_primary and .spock)
     | "\(.key) \($checked[.value.spock.node] // "")"' <<<"${verdict} ${evidence}" | while read -r instance checked; do
     sql=$(sql_find_irregularities checked="${checked}" incident_age="${age}")
-    add_question "${database}" "${instance}" schema "${schema}"
     add_question "${database}" "${instance}" irregularities "${sql}"
+    add_question "${database}" "${instance}" schema "${schema}"
   done
 }
 
@@ -3846,9 +3856,9 @@ add_records() {
 
 assess_databases() {
   local rows etcd_records
-  etcd_records=$(read_records)
   rows=$(prove_databases)
   if [[ -z "${rows}" ]]; then return 0; fi
+  etcd_records=$(read_records)
   rows=$(add_records "${rows}")
   observe_divergence "${rows}"
   judge_schemas "${rows}"
@@ -4054,12 +4064,12 @@ sample_database() {
 # Prints the row of every database. One that is not proven is tried again until the deadline, because its instances
 # may still be starting or catching up. A caller may set only_databases.
 prove_databases() {
-  local deadline databases database row pending
+  local deadline databases database row pending etcd_records
   deadline=$(($(get_uptime) + DEADLINE_FRESH))
   poll_until "${DEADLINE_FRESH}" 'the list of databases' '.*' list_databases 2>/dev/null || die_unreadable_databases
   databases="${only_databases:-${LAST_STATE}}"
   while [[ -n "${databases}" ]]; do
-    pending=''
+    pending='' etcd_records=$(read_records)
     ask_databases "${databases}" row sample_database
     for database in ${databases}; do
       row=$(<"${SCRATCH}/row-${database}")
@@ -4077,7 +4087,6 @@ prove_databases() {
     if [[ -z "${pending}" ]]; then break; fi
     info "Waiting for the instances and subscriptions of ${pending// /, }"
     sleep 5
-    etcd_records=$(read_records) # another host may have lifted a hold meanwhile
   done | jq -sc 'sort_by(.id)[]'
 }
 
@@ -4499,6 +4508,7 @@ clean_up() {
   for pid in $(jobs -p); do kill "${pid}"; done
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
   for hook in $(compgen -G "${SCRATCH}/exit-hook.*"); do "${hook##*.}"; done # see add_exit_hook
+  stop_heartbeat
   log "exit status ${status}"
   rm -rf -- "${SCRATCH:?}"
   exit "${status}"

@@ -41,7 +41,7 @@ const harmless = [
   /^(step|poll_until|retry_once|start_job|clean_up|ask_(each|databases)|with_proven_leases|collect_evidence): \$/u, // the function is judged where it is named
   /^assess_consequences: describe_consequences$/u, // it is judged in the scripts that have one
   /^log: > \$\{LOG_FILE/u,
-  /^(start|notify)_heartbeat: > /u, // a pipe
+  /^(start|notify)_heartbeat: (>|mkfifo|disown) /u, // a pipe
   /^require_etcd_tools: \$\{name\} \$\{argument\}$/u, // prints the version
   /^get_tool_version: \$@$/u, // prints the version
   /^decode_backup: \$\{decoder\} -dc$/u, // a decompressor, to standard output

@@ -102,7 +102,7 @@ export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[
       name: 'rollback',
       title: partTitles.rollback,
       etcd: 'Puts the original data back, and keeps the restored data.',
-      hosts: 'Kills the Control Plane, puts its configuration back, and leaves it stopped.',
+      hosts: `Kills the Control Plane, puts its configuration back, and leaves it stopped.${onSwarm(" May unmute Docker's gossip.")}`,
       data: 'Changes no row. Stops any Postgres that could be promoted wrongly.',
       irreversible: 'The cluster loses what was written to etcd since the restore.',
     },

@@ -1,11 +1,20 @@
 # Says that a script is still working when it has been silent for a while, whatever it is waiting for.
 
-# The listener also serves the scripts that this one starts. It is the job of a subshell, so that no `wait` includes it.
+# The listener also serves the scripts that this one starts. It is disowned, so that no `wait` includes it.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
-  # shellcheck disable=SC2312 # the script works without it
-  exec {PLAN_HEARTBEAT_FD}> >(report_silence <&0 >/dev/null 2>&1 &)
+  mkfifo -- "${SCRATCH}/heartbeat"
+  report_silence <"${SCRATCH}/heartbeat" >/dev/null 2>&1 &
+  HEARTBEAT_PID="$!"
+  disown "${HEARTBEAT_PID}"
+  exec {PLAN_HEARTBEAT_FD}>"${SCRATCH}/heartbeat"
   export PLAN_HEARTBEAT_FD
+}
+
+stop_heartbeat() {
+  if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
+  kill -KILL "${HEARTBEAT_PID}"
+  timeout 3 tail --pid "${HEARTBEAT_PID}" --sleep-interval 0.01 --follow /dev/null
 }
 
 # Reads `output` for each line that is printed, and `question` while it is the operator's turn.

@@ -18,7 +18,7 @@ WITH xids AS (
     (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20)),
   place AS (
     SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0' AS lsn),
-  -- The control file keeps the old timeline for minutes after a switchover. The name of the last segment has the new one.
+  -- The control file keeps the old timeline for minutes after a switchover. The last segment has the new one.
   segment AS (
     SELECT max(('x' || left(name, 8))::bit(32)::int) AS segment_timeline
     FROM place, CAST(lsn - 1 AS bigint) AS byte, pg_control_init(), pg_ls_dir('pg_wal') AS name

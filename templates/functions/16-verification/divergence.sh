@@ -12,8 +12,8 @@ add_divergence_questions() {
   jq -nr 'input.checked as $checked | input | to_entries[] | select(.value | .state.is_primary and .spock)
     | "\(.key) \($checked[.value.spock.node] // "")"' <<<"${verdict} ${evidence}" | while read -r instance checked; do
     sql=$(sql_find_irregularities checked="${checked}" incident_age="${age}")
-    add_question "${database}" "${instance}" schema "${schema}"
     add_question "${database}" "${instance}" irregularities "${sql}"
+    add_question "${database}" "${instance}" schema "${schema}"
   done
 }
 

@@ -39,9 +39,9 @@ add_records() {
 
 assess_databases() {
   local rows etcd_records
-  etcd_records=$(read_records)
   rows=$(prove_databases)
   if [[ -z "${rows}" ]]; then return 0; fi
+  etcd_records=$(read_records)
   rows=$(add_records "${rows}")
   observe_divergence "${rows}"
   judge_schemas "${rows}"

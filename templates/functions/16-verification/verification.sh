@@ -75,12 +75,12 @@ sample_database() {
 # Prints the row of every database. One that is not proven is tried again until the deadline, because its instances
 # may still be starting or catching up. A caller may set only_databases.
 prove_databases() {
-  local deadline databases database row pending
+  local deadline databases database row pending etcd_records
   deadline=$(($(get_uptime) + DEADLINE_FRESH))
   poll_until "${DEADLINE_FRESH}" 'the list of databases' '.*' list_databases 2>/dev/null || die_unreadable_databases
   databases="${only_databases:-${LAST_STATE}}"
   while [[ -n "${databases}" ]]; do
-    pending=''
+    pending='' etcd_records=$(read_records)
     ask_databases "${databases}" row sample_database
     for database in ${databases}; do
       row=$(<"${SCRATCH}/row-${database}")
@@ -98,7 +98,6 @@ prove_databases() {
     if [[ -z "${pending}" ]]; then break; fi
     info "Waiting for the instances and subscriptions of ${pending// /, }"
     sleep 5
-    etcd_records=$(read_records) # another host may have lifted a hold meanwhile
   done | jq -sc 'sort_by(.id)[]'
 }
 

@@ -34,6 +34,7 @@ const rules: readonly Rule[] = [
     'hosts',
     /Swarm/u,
   ],
+  [/^ip rule /u, 'hosts', /gossip/u],
   [/^(docker|systemctl) kill /u, 'hosts', /Kills/u],
   [/^docker service rm /u, 'data', /Deletes a database/u],
   [/^DELETE \S+\/databases\//u, 'data', /Deletes a database/u],
