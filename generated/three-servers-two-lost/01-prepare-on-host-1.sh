@@ -32,7 +32,7 @@
 #       etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted  @stage_restored_data:6
 #       {chown,chmod,chcon} ... $RUN_DIR/half  (gives the restored data its owner and permissions)  @set_owner:6
 #   revive_swarm:  [if the Swarm has no leader]
-#       ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker's outgoing gossip during the revival)  [if the Swarm has other nodes that may have survived]  @mute_gossip:5
+#       ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker's outgoing gossip during the revival)  [if the Swarm has other nodes that may have survived]  @mute_gossip:6
 #       ss --kill --tcp state established ...  (connections to the Swarm's manager port)  @close_manager_connections:8
 #     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @revive_swarm:19
 #       ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]  @unmute_gossip:3
@@ -2985,7 +2985,7 @@ require_version_of_backup() {
 # Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
 # etcd's data, but does not undo these changes to the Swarm.
 #
-# Sets: EXIT_HOOKS, STACK_SOURCE, SWARM_ACTION, SWARM_SETTINGS
+# Sets: EXIT_HOOKS, HAS_MUTED_GOSSIP, STACK_SOURCE, SWARM_ACTION, SWARM_SETTINGS
 # State in $RUN_DIR: deploying, swarm-settings
 # State in plan-recovery/, on disk or in etcd: new-swarm, snapshots, stack.yaml
 
@@ -2995,23 +2995,34 @@ require_version_of_backup() {
 # A revival restarts Docker's network agent, which tells the other nodes that it is leaving. They look for a node that
 # has left once a minute, but for one that has only gone silent every second. So that farewell is dropped.
 
-# This only saves time, and needs Linux 4.17. The rule does not outlast a reboot.
+# This only saves time. The rule does not outlast a reboot.
 mute_gossip() {
+  if ! has_port_rules; then return 0; fi
   EXIT_HOOKS+=(unmute_gossip)
   if is_gossip_muted; then return 0; fi
   # Change: ip rule add pref 1 ipproto udp sport 7946 blackhole (drops Docker's outgoing gossip during the revival)
-  run ip rule add pref 1 ipproto udp sport 7946 blackhole || true
+  if run ip rule add pref 1 ipproto udp sport 7946 blackhole; then HAS_MUTED_GOSSIP='yes'; fi
+}
+
+# Before 4.17, Linux ignores the protocol and port of a rule, and would drop every packet.
+has_port_rules() {
+  local release
+  release=$(uname -r) && [[ "${release}" =~ ^([0-9]+)\.([0-9]+) ]] || return
+  ((BASH_REMATCH[1] > 4 || (BASH_REMATCH[1] == 4 && BASH_REMATCH[2] >= 17)))
 }
 
 unmute_gossip() {
   if ! is_gossip_muted; then return 0; fi
   # Change: ip rule del pref 1 ipproto udp sport 7946 blackhole
   run ip rule del pref 1 ipproto udp sport 7946 blackhole
+  HAS_MUTED_GOSSIP='no'
 }
 
+# The list shows a rule that a killed script has left.
 is_gossip_muted() {
   local rules
-  rules=$(ip rule list pref 1 2>/dev/null) && [[ "${rules}" == *'sport 7946 blackhole'* ]]
+  if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
+  rules=$(ip rule list pref 1 2>/dev/null) && [[ "${rules}" == *7946*blackhole* ]]
 }
 
 # == revival.sh

@@ -23,7 +23,7 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   revive_again:  [rarely, if the Swarm has lost its leader again]
-#       ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker's outgoing gossip during the revival)  [if the Swarm has other nodes that may have survived]  @mute_gossip:5
+#       ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker's outgoing gossip during the revival)  [if the Swarm has other nodes that may have survived]  @mute_gossip:6
 #       ss --kill --tcp state established ...  (connections to the Swarm's manager port)  @close_manager_connections:8
 #     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @revive_swarm:19
 #       ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]  @unmute_gossip:3
@@ -2131,7 +2131,7 @@ is_responding() {
 # Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
 # etcd's data, but does not undo these changes to the Swarm.
 #
-# Sets: EXIT_HOOKS, SWARM_SETTINGS
+# Sets: EXIT_HOOKS, HAS_MUTED_GOSSIP, SWARM_SETTINGS
 # State in $RUN_DIR: pins
 # State in plan-recovery/, on disk or in etcd: new-swarm, snapshots
 
@@ -2141,23 +2141,34 @@ is_responding() {
 # A revival restarts Docker's network agent, which tells the other nodes that it is leaving. They look for a node that
 # has left once a minute, but for one that has only gone silent every second. So that farewell is dropped.
 
-# This only saves time, and needs Linux 4.17. The rule does not outlast a reboot.
+# This only saves time. The rule does not outlast a reboot.
 mute_gossip() {
+  if ! has_port_rules; then return 0; fi
   EXIT_HOOKS+=(unmute_gossip)
   if is_gossip_muted; then return 0; fi
   # Change: ip rule add pref 1 ipproto udp sport 7946 blackhole (drops Docker's outgoing gossip during the revival)
-  run ip rule add pref 1 ipproto udp sport 7946 blackhole || true
+  if run ip rule add pref 1 ipproto udp sport 7946 blackhole; then HAS_MUTED_GOSSIP='yes'; fi
+}
+
+# Before 4.17, Linux ignores the protocol and port of a rule, and would drop every packet.
+has_port_rules() {
+  local release
+  release=$(uname -r) && [[ "${release}" =~ ^([0-9]+)\.([0-9]+) ]] || return
+  ((BASH_REMATCH[1] > 4 || (BASH_REMATCH[1] == 4 && BASH_REMATCH[2] >= 17)))
 }
 
 unmute_gossip() {
   if ! is_gossip_muted; then return 0; fi
   # Change: ip rule del pref 1 ipproto udp sport 7946 blackhole
   run ip rule del pref 1 ipproto udp sport 7946 blackhole
+  HAS_MUTED_GOSSIP='no'
 }
 
+# The list shows a rule that a killed script has left.
 is_gossip_muted() {
   local rules
-  rules=$(ip rule list pref 1 2>/dev/null) && [[ "${rules}" == *'sport 7946 blackhole'* ]]
+  if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
+  rules=$(ip rule list pref 1 2>/dev/null) && [[ "${rules}" == *7946*blackhole* ]]
 }
 
 # == revival.sh

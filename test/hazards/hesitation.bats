@@ -12,7 +12,7 @@ list_placed_hosts() {
 }
 
 compile_with_client() {
-  compile_variant with-client "${three}" '.hosts += [{id: "host-4", addresses: ["192.168.104.4"], mode: "client", state: "alive"}]'
+  compile_variant "${1:-with-client}" "${three}" '.hosts += [{id: "host-4", addresses: ["192.168.104.4"], mode: "client", state: "alive"}]'
 }
 
 # world_with_replica BUNDLE PRIMARY_HOST REPLICA_HOST
@@ -271,4 +271,28 @@ world_with_replica() {
   fault 'ip rule add *' fail '2 Error: argument "ipproto" is wrong'
   applied with-client/01-prepare-on-host-1.sh "${fenced[@]}"
   assert_not_ran 'ip rule del'
+}
+
+@test "gossip is unmuted even if the rules cannot be listed" {
+  compile_with_client
+  build_world with-client
+  fault 'ip rule list *' fail '1 Dump terminated'
+  applied with-client/01-prepare-on-host-1.sh "${fenced[@]}"
+  assert_order 'ip rule add' 'swarm init' 'ip rule del'
+}
+
+@test "a kernel that would drop every packet gets no rule" {
+  local script='old-kernel/01-prepare-on-host-1.sh'
+  compile_with_client old-kernel
+  build_world old-kernel
+  sed -i 's/uname -r/echo 4.14.355-275.amzn2.x86_64/' "${GENERATED}/${script}"
+  applied "${script}" "${fenced[@]}"
+  assert_not_ran 'ip rule add'
+}
+
+@test "a rollback unmutes the gossip after a killed revival" {
+  world_before "${restore}"
+  set_state host/host-1/ip-rule 'ipproto udp sport 7946 blackhole'
+  applied "${undo}"
+  assert [ ! -e "${WORLD}/state/host/host-1/ip-rule" ]
 }

@@ -186,3 +186,11 @@ load case
   refused 78 'host-2 has not rejoined' "${verify}"
   refute_output --partial 'recover.sh --replace'
 }
+
+@test "a server whose etcd is running is not offered for removal, whatever the Swarm says" {
+  world_after "${start}"
+  set_control_plane host-2 stuck
+  set_state node/nd1xhost2/status down
+  refused 78 'host-2 has not rejoined' "${verify}"
+  refute_output --partial 'recover.sh --replace'
+}

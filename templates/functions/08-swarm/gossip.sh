@@ -3,21 +3,32 @@
 # A revival restarts Docker's network agent, which tells the other nodes that it is leaving. They look for a node that
 # has left once a minute, but for one that has only gone silent every second. So that farewell is dropped.
 
-# This only saves time, and needs Linux 4.17. The rule does not outlast a reboot.
+# This only saves time. The rule does not outlast a reboot.
 mute_gossip() {
+  if ! has_port_rules; then return 0; fi
   EXIT_HOOKS+=(unmute_gossip)
   if is_gossip_muted; then return 0; fi
   # Change: ip rule add pref 1 ipproto udp sport 7946 blackhole (drops Docker's outgoing gossip during the revival)
-  run ip rule add pref 1 ipproto udp sport 7946 blackhole || true
+  if run ip rule add pref 1 ipproto udp sport 7946 blackhole; then HAS_MUTED_GOSSIP='yes'; fi
+}
+
+# Before 4.17, Linux ignores the protocol and port of a rule, and would drop every packet.
+has_port_rules() {
+  local release
+  release=$(uname -r) && [[ "${release}" =~ ^([0-9]+)\.([0-9]+) ]] || return
+  ((BASH_REMATCH[1] > 4 || (BASH_REMATCH[1] == 4 && BASH_REMATCH[2] >= 17)))
 }
 
 unmute_gossip() {
   if ! is_gossip_muted; then return 0; fi
   # Change: ip rule del pref 1 ipproto udp sport 7946 blackhole
   run ip rule del pref 1 ipproto udp sport 7946 blackhole
+  HAS_MUTED_GOSSIP='no'
 }
 
+# The list shows a rule that a killed script has left.
 is_gossip_muted() {
   local rules
-  rules=$(ip rule list pref 1 2>/dev/null) && [[ "${rules}" == *'sport 7946 blackhole'* ]]
+  if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
+  rules=$(ip rule list pref 1 2>/dev/null) && [[ "${rules}" == *7946*blackhole* ]]
 }

@@ -27,7 +27,7 @@ probe_own_commits() {
 # read, or else it takes their size from any one, and fails if that is only preallocated.
 probe_wal_tail() {
   local instance="$1" directory="$2"
-  local timeline position start earlier before first last records status=0
+  local wal="${directory}/pgdata/pg_wal" timeline position start earlier before first last records stop='' status=0
   local -a segments
   timeline=$(jq -r .timeline <<<"${instance}")
   position=$(jq -r .position <<<"${instance}")
@@ -35,7 +35,7 @@ probe_wal_tail() {
   earlier=$(format_lsn "$(((position - 1) / 16777216 * 16777216))")
   before=$(format_segment_name "${timeline}" "$((position - 1))")
   first=$(format_segment_name "${timeline}" "${position}")
-  segments=("${directory}/pgdata/pg_wal/${first:0:8}"????????????????)
+  segments=("${wal}/${first:0:8}"????????????????)
   last="${segments[-1]##*/}"
   if ! records=$(read_wal "${instance}" "${directory}" --limit 1 --start "${earlier}" "${before}" "${last}" 2>&1); then
     debug "could not read the WAL in ${directory}: ${records}"
@@ -43,8 +43,43 @@ probe_wal_tail() {
     return
   fi
   records=$(read_wal "${instance}" "${directory}" --rmgr Transaction --start "${start}" "${first}" "${last}" \
-    2>/dev/null) || status=$?
-  if ((status > 1)); then echo unknown; else classify_commits "${instance}" "${records}"; fi
+    2>"${SCRATCH}/wal-error") || status=$?
+  if [[ "${first}" != "${before}" ]] && { [[ "${last}" == "${before}" ]] || is_preallocated "${wal}/${first}"; }; then
+    stop="${position}" # the next segment was never begun
+  elif ((status == 0)); then
+    stop=$((16#${last:8:8} << 32 | 16#${last:16} << 24 | 0xFFFFFF))
+  elif ((status == 1)); then
+    stop=$(get_stop_position "${SCRATCH}/wal-error")
+  fi
+  if is_end_of_wal "${directory}" "${stop}"; then
+    classify_commits "${instance}" "${records}"
+  else
+    debug "could not read the WAL in ${directory} to its end: $(<"${SCRATCH}/wal-error")"
+    echo unknown
+  fi
+}
+
+is_preallocated() {
+  local segment="$1"
+  cmp -s -n 8192 -- "${segment}" /dev/zero
+}
+
+# Prints the first WAL position in pg_waldump's last message. An error about a file, or from another program, has none.
+get_stop_position() {
+  local error_file="$1"
+  local message
+  message=$(sed '/^$/d' -- "${error_file}" | tail -n 1)
+  if [[ "${message}" =~ \ ([0-9A-F]{1,8})/([0-9A-F]{1,8}) ]]; then
+    echo "$((16#${BASH_REMATCH[1]} << 32 | 16#${BASH_REMATCH[2]}))"
+  fi
+}
+
+# For Postgres, the WAL ends at the first invalid record after the latest checkpoint. An earlier one is damage.
+is_end_of_wal() {
+  local directory="$1" stop="$2"
+  local checkpoint checkpoint_offset=32
+  checkpoint=$(od -An -td8 -N8 -j "${checkpoint_offset}" -- "${directory}/pgdata/global/pg_control" 2>/dev/null) \
+    && [[ -n "${stop}" && -n "${checkpoint}" ]] && ((stop >= checkpoint))
 }
 
 # A commit that was applied from elsewhere names its origin. In a database of one node, that cannot have been Spock.

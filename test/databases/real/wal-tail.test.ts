@@ -1,7 +1,7 @@
 // @module-tag slow
 // What pg_waldump finds in the WAL of an old primary, after the position at which its replica was promoted.
 
-import { readFileSync, truncateSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { $ } from 'zx';
@@ -11,6 +11,10 @@ import { programs, startNodes } from './nodes.ts';
 const segmentBytes = 2 ** 24;
 const switchWal = 'SELECT pg_switch_wal();';
 const insert = 'INSERT INTO t VALUES (1);';
+const rollback = `BEGIN; ${insert} ROLLBACK; ${switchWal}`;
+
+const nameSegment = (number: number): string =>
+  `00000001${number.toString(16).toUpperCase().padStart(16, '0')}`;
 
 async function crashPrimary(before: string, after: string) {
   const { sql, stop, postgresDirectory } = await startNodes('n1');
@@ -23,6 +27,7 @@ async function crashPrimary(before: string, after: string) {
   const instance = JSON.stringify({ id: 'old', database: 'db1', timeline: 1, position });
   const probe = `PATH="${programs}:$PATH" probe_own_commits '${instance}' ${postgresDirectory}`;
   return {
+    position: Number(position),
     wal: join(postgresDirectory, 'n1/pg_wal'),
     getVerdict: async () =>
       /verdict: (\w+)/u.exec((await call('promote', `echo "verdict: $(${probe})"`)).output)?.[1],
@@ -32,15 +37,16 @@ async function crashPrimary(before: string, after: string) {
 test.each([
   ['nothing', '', '', 'none'],
   ['nothing, at the end of a segment', switchWal, '', 'none'],
-  ['a rollback', '', `BEGIN; ${insert} ROLLBACK; ${switchWal}`, 'none'],
+  ['a rollback', '', rollback, 'none'],
   ['a commit', '', insert, 'own'],
   ['a commit that begins a segment', switchWal, insert, 'own'],
   ['a commit in a later segment', '', switchWal + insert, 'own'],
-])('%s, among segments that are preallocated', async (_, before, after, verdict) => {
+])('%s, with and without preallocated segments', async (_, before, after, verdict) => {
   const { wal, getVerdict } = await crashPrimary(before, after);
-  for (let number = 16; number < 200; number++) {
-    const file = join(wal, `0000000100000000000000${number.toString(16).toUpperCase()}`);
-    writeFileSync(file, '');
+  expect(await getVerdict()).toBe(verdict);
+  for (let number = 1; number < 200; number++) {
+    const file = join(wal, nameSegment(number));
+    writeFileSync(file, '', { flag: 'a' });
     truncateSync(file, segmentBytes);
   }
   expect(await getVerdict()).toBe(verdict);
@@ -49,6 +55,20 @@ test.each([
 test('WAL that is gone proves nothing', async () => {
   const { wal, getVerdict } = await crashPrimary('', '');
   await $({ cwd: wal })`rm 0000*`;
+  expect(await getVerdict()).toBe('unknown');
+});
+
+test('a missing segment is not the end of the WAL', async () => {
+  const { wal, position, getVerdict } = await crashPrimary('', rollback + rollback + insert);
+  rmSync(join(wal, nameSegment(Math.floor(position / segmentBytes) + 1)));
+  expect(await getVerdict()).toBe('unknown');
+});
+
+test('a damaged record before the latest checkpoint is not the end of the WAL', async () => {
+  const { wal, position, getVerdict } = await crashPrimary('', `${insert} CHECKPOINT;`);
+  const file = join(wal, nameSegment(Math.floor(position / segmentBytes)));
+  const offset = position % segmentBytes;
+  writeFileSync(file, readFileSync(file).fill(0, offset, offset + 32));
   expect(await getVerdict()).toBe('unknown');
 });
 

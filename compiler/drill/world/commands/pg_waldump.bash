@@ -14,7 +14,9 @@ respond() {
   fi
   load model/postgres
   read_pgdata
-  ((TIMELINE == 16#${BASH_REMATCH[3]} && POSITION > 16#${BASH_REMATCH[2]})) || return
+  ((TIMELINE == 16#${BASH_REMATCH[3]})) || return
+  if [[ "$*" != *--limit* ]]; then printf 'pg_waldump: error: error in WAL record at 0/%X\n' "${POSITION}" >&2; fi
+  ((POSITION > 16#${BASH_REMATCH[2]})) || return
   if is replicated-commits yes; then origin='; origin: node 9057, lsn 0/130E09F0'; fi
   echo "rmgr: Transaction desc: COMMIT 2026-11-03 02:00:00 UTC${origin}"
   [[ "$*" == *--limit* ]]

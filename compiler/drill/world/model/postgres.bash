@@ -87,7 +87,8 @@ copy_node() {
 create_pgdata() {
   local instance="$1"
   find_instance "${instance}"
-  mkdir -p "${PGDATA}/pg_wal"
+  mkdir -p "${PGDATA}"/{global,pg_wal}
+  printf '\0%.0s' {1..40} >"${PGDATA}/global/pg_control" # the latest checkpoint is at position 0
   printf '17\n' >"${PGDATA}/PG_VERSION"
   printf '0\n' >"${PGDATA}/commits"
 }

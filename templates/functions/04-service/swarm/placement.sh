@@ -43,13 +43,14 @@ pin_service() {
 start_client_service() {
   local host="$1"
   local service="${SERVICE_OF["${host}"]}"
-  local node_state
+  local node_state offer
   node_state=$(probe_service_node "${service}")
   if [[ "${node_state}" != 'ready' ]]; then
-    info "The Swarm does not hear from ${host}. If it is off, power it on now"
+    if ! is_machine_answering "${API_URL_OF["${host}"]}"; then info "${host} does not answer. If it is off, power it on now"; fi
     if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" 'ready.*' probe_client_node "${host}"; then
+      offer=$(offer_removal "${host}" ". Only if it is lost for good: bash recover.sh --replace ${host}")
       die 75 "${host} is not a ready node of this Swarm" \
-        "start it and run bash recover.sh there, then run this script again. Only if it is lost for good: bash recover.sh --replace ${host}"
+        "start it and run bash recover.sh there, then run this script again${offer}"
     fi
     # Rarely: the client host is a new Swarm node
     if [[ "${LAST_STATE}" != 'ready' ]]; then pin_service "${service}" "${LAST_STATE##* }"; fi
