@@ -342,6 +342,7 @@ ask_about_silence() {
 # ---- observe: these functions read this host and the cluster, and change nothing.
 
 # Sets FINISHED_PHASES to the roles that need no dry run, because the cluster that they restored is serving.
+# Sets STATUS_RECORDS to our keys in etcd, if this run changes none.
 # Sets --quorum-intact if a host is being replaced in a cluster that needs no phases 1 to 4.
 # Sets NEEDS_REVIVAL if the Swarm has lost its leader since phase 4.
 observe_this_host() {
@@ -358,6 +359,8 @@ observe_this_host() {
     FINISHED_PHASES='prepare restore rewrite'
     if needs_revival; then NEEDS_REVIVAL='yes'; fi
     if [[ "${NEEDS_REVIVAL}" == 'no' ]] && has_finished_start; then FINISHED_PHASES+=' start'; fi
+    if has_any_file "${RUN_DIR}"/*-start-clients-on-*.done; then FINISHED_PHASES+=' clients'; fi
+    if is_status_only; then STATUS_RECORDS=$(read_recovery_keys plan-recovery/) || STATUS_RECORDS=''; fi
   fi
 }
 
@@ -434,17 +437,25 @@ has_removed_hosts() {
   return 1
 }
 
-# Reads the restored etcd. A host that has not joined cannot.
+# Reads the restored etcd, unless --status has done so already. A host that has not joined cannot.
 read_recovery_keys() {
-  local folder="$1" option="$2"
+  local prefix="$1"
+  if [[ -n "${STATUS_RECORDS}" ]]; then echo "${STATUS_RECORDS}" && return; fi
   load_credentials "${DATA_DIR_OF["${HOST}"]}" \
-    && ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" etcdctl_within 10 get --prefix "${option}" "plan-recovery/${folder}/"
+    && ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" etcdctl_within 10 get -w json --prefix "${prefix}"
 } 2>/dev/null
+
+# Prints the records in a folder as a JSON object, or fails.
+get_recovery_records() {
+  local prefix="plan-recovery/$1/"
+  local etcd_records
+  etcd_records=$(read_recovery_keys "${prefix}") && get_keys_below "${prefix}"
+}
 
 # Prints the hosts that are `retired`, the databases that are waiting for a `restore`, or the nodes with `holds`.
 list_recorded() {
   local folder="$1"
-  read_recovery_keys "${folder}" --keys-only | sed -n 's|.*/||p'
+  get_recovery_records "${folder}" | jq -r 'keys[]'
 }
 
 # Fails if the records of the removals show that the re-add script has nothing to do. They do not show the instances
@@ -456,12 +467,12 @@ may_lack_instances() {
     return
   fi
   if [[ -n "${OPTIONS['--writes-paused']:-}${OPTIONS[--database]:-}${OPTIONS[--rebuild]:-}" ]] \
-    || ! records=$(read_recovery_keys removed --print-value-only) \
+    || ! records=$(get_recovery_records removed) \
     || compgen -G "${DATA_DIR_OF["${HOST}"]}/plan-recovery/${PLAN}-*/from-backup" >/dev/null; then
     return 0
   fi
   if has_moves; then return 0; fi
-  jq -se --arg registered "${REGISTERED_HOSTS}" --arg servers "${SERVERS[*]}" '
+  jq -e --arg registered "${REGISTERED_HOSTS}" --arg servers "${SERVERS[*]}" '
     def has_registered: any(.[]; IN($registered / "\n" | .[]));
     any(.[]; .deleted or .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | has_registered)
       or (.voters and ($servers / " " - .voters | has_registered)))' <<<"${records}" >/dev/null
@@ -469,20 +480,22 @@ may_lack_instances() {
 
 # Succeeds if a whole node is waiting to be copied to a host that is back.
 has_nodes_to_add() {
-  read_recovery_keys removed --print-value-only | jq -se --arg registered "${REGISTERED_HOSTS}" '
+  get_recovery_records removed | jq -e --arg registered "${REGISTERED_HOSTS}" '
     any(.[].hosts; keys as $removed
       | any(.[].nodes[]?.host_ids; . - $removed == [] and any(IN($registered / "\n" | .[]))))' >/dev/null
 }
 
 # Fails unless this host is part of a running cluster. It changes the working directory, so call it in a subshell.
 get_promotion_work() {
-  local has_leader etcd_records
+  local etcd_records="${STATUS_RECORDS}" has_leader
   cd -- "${DATA_DIR_OF["${HOST}"]}" && load_credentials . || return
-  # Without quorum the API does not fail but hangs, while the databases are read-only.
-  has_leader=$(probe_leader "${RECOVERY_ETCD}")
-  [[ "${has_leader}" != 'no' ]] && HOST_ENTRIES=$(get_host_entries) || return
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
-  has_joined "${HOST}" "${API_URL_OF["${HOST}"]}" && etcd_records=$(read_records) || return
+  if [[ -z "${etcd_records}" ]]; then
+    # Without quorum the API does not fail but hangs, while the databases are read-only.
+    has_leader=$(probe_leader "${RECOVERY_ETCD}")
+    [[ "${has_leader}" != 'no' ]] && HOST_ENTRIES=$(get_host_entries) || return
+    has_joined "${HOST}" "${API_URL_OF["${HOST}"]}" && etcd_records=$(read_records) || return
+  fi
   list_promotion_work && list_clearing_work
 }
 
@@ -1122,8 +1135,8 @@ describe_unverified_databases() {
 
 # Prints what the repair script has left of its last plan for each database.
 get_repair_plans() {
-  read_recovery_keys verdicts --print-value-only \
-    | jq -sc 'map(select(.findings != []) | {(.database): {changes, questions, findings}}) | add // {}'
+  get_recovery_records verdicts \
+    | jq -c 'map(select(.findings != []) | {(.database): {changes, questions, findings}}) | add // {}'
 }
 
 # A script's own advice is often to run it again.
@@ -2673,6 +2686,7 @@ FINISHED=()
 ACHIEVEMENTS=() # in words, for the summary
 LEFT=() # what keeps the cluster from being as redundant as before
 POSTPONED=''
+STATUS_RECORDS=''
 LAST_APPLIED=''
 SUMMARY_START=0 # how many lines the summary had when the latest script started
 ABSENT_VOTERS='' # the servers that only need to be started
