@@ -378,9 +378,18 @@ may_have_kept_quorum() {
 
 is_api_serving() {
   local state
+  if has_no_leader; then return 1; fi
   state=$(probe_api "${RECOVERY_API}" 2)
   [[ "${state}" == 'serving' ]]
 }
+
+# Without quorum the API does not fail but hangs, while the databases are read-only. etcd answers at once.
+has_no_leader() (
+  local has_leader
+  load_credentials "${DATA_DIR_OF["${HOST}"]}" || return
+  has_leader=$(probe_leader "${RECOVERY_ETCD}")
+  [[ "${has_leader}" == 'no' ]]
+)
 
 # Sets all that `decide` knows about the cluster:
 #   REGISTERED_HOSTS   the hosts that have an entry; empty if the cluster does not answer
@@ -487,13 +496,12 @@ has_nodes_to_add() {
 
 # Fails unless this host is part of a running cluster. It changes the working directory, so call it in a subshell.
 get_promotion_work() {
-  local etcd_records="${STATUS_RECORDS}" has_leader
+  local etcd_records="${STATUS_RECORDS}"
   cd -- "${DATA_DIR_OF["${HOST}"]}" && load_credentials . || return
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
   if [[ -z "${etcd_records}" ]]; then
-    # Without quorum the API does not fail but hangs, while the databases are read-only.
-    has_leader=$(probe_leader "${RECOVERY_ETCD}")
-    [[ "${has_leader}" != 'no' ]] && HOST_ENTRIES=$(get_host_entries) || return
+    if has_no_leader; then return 1; fi
+    HOST_ENTRIES=$(get_host_entries) || return
     has_joined "${HOST}" "${API_URL_OF["${HOST}"]}" && etcd_records=$(read_records) || return
   fi
   list_promotion_work && list_clearing_work

@@ -1,14 +1,12 @@
 // The `npm run bench:status` command: times `recover.sh --status` on a cluster that the Spock lab has recovered and kept.
 
-import { rm } from 'node:fs/promises';
-import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { type Cluster, hostOf, mustAnswer, stackFile } from '../cluster.ts';
-import { attempt, rootOf } from '../machines.ts';
-import { carry, compileHealthyBundle } from '../operator.ts';
+import { type Cluster, hostOf, mustAnswer } from '../cluster.ts';
+import { attempt } from '../machines.ts';
 import { resumeState } from '../state.ts';
 import { createEmptyDatabase, createWritesTable } from './databases.ts';
 import { loadCluster } from './kept.ts';
+import { deliverBundle } from './recovery.ts';
 
 const usage = `usage: npm run bench:status -- [--small N] [--rounds N] DB[,DB]...
   DB[,DB]     verify only these databases. small stands for all the small ones
@@ -68,11 +66,7 @@ const { cluster } = veteran;
 const numbers = Array.from({ length: Number(values.small) }, (_, index) => index + 1);
 while (numbers.length > 0)
   await Promise.all(numbers.splice(0, 2).map((number) => addSmallDatabase(cluster, number)));
-const host = hostOf(cluster, recoveryHost);
-const everything = { recursive: true, force: true };
-await rm(join(cluster.network.state.directory, 'bundles'), everything);
-await rm(join(rootOf(host.machine), directory), everything);
-await carry(await compileHealthyBundle(cluster, { stackFile }), host, directory);
+await deliverBundle(cluster, directory);
 for (const choice of positionals) {
   const times = [];
   for (let round = 0; round < Number(values.rounds); round++)

@@ -82,7 +82,7 @@ export async function playRecovery(
   }
   const { hasPgbench, hasDrift } = draw;
   for (const each of hasPgbench ? databases : []) await initializePgbench(cluster, each);
-  const bundle = await deliverBundle(cluster);
+  const bundle = await deliverBundle(cluster, directory);
   const load = draw.isIdle || shape === undefined ? null : ordinaryLoad;
   const site = { stage, cluster, bundle, databases, load, hasPgbench, directory };
   const incident = await startIncident(site, 'transcript');
@@ -130,13 +130,13 @@ async function updateStackFiles(cluster: Cluster): Promise<void> {
   for (const { machine } of cluster.hosts) await writeFile(join(rootOf(machine), stackFile), text);
 }
 
-async function deliverBundle(cluster: Cluster): Promise<Bundle> {
+export async function deliverBundle(cluster: Cluster, destination: string): Promise<Bundle> {
   const everything = { recursive: true, force: true };
   await rm(join(cluster.network.state.directory, 'bundles'), everything);
   const bundle = await compileHealthyBundle(cluster, { stackFile });
   for (const host of cluster.hosts) {
-    await rm(join(rootOf(host.machine), directory), everything);
-    await carry(bundle, host, directory);
+    await rm(join(rootOf(host.machine), destination), everything);
+    await carry(bundle, host, destination);
   }
   return bundle;
 }
