@@ -449,6 +449,20 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
+# Calls a function for each item of a list, all at once, and prints one line for each, in order. A call to another
+# region takes several round trips.
+ask_each() (
+  local list="$1" ask=("${@:2}")
+  local item position=0 answer
+  for item in ${list}; do
+    position=$((position + 1))
+    {
+      answer=$("${ask[@]}" "${item}") || true
+      echo "${position} ${answer}"
+    } &
+  done | sort -n | cut -d ' ' -f 2-
+)
+
 # == network.sh
 
 # Prints the IP addresses of a host name or address.
@@ -498,6 +512,13 @@ try_connection() {
 
 # Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
 is_listening() { try_connection "$@" 2>/dev/null; }
+
+# A machine that is off neither accepts a connection nor refuses it. bash has no exit status for a refusal.
+is_machine_answering() {
+  local endpoint="$1"
+  local error
+  error=$(try_connection "${endpoint}" 1.3 2>&1) || [[ "${error}" == *'Connection refused'* ]]
+}
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
 get_listening() (
@@ -1499,6 +1520,17 @@ require_machine_id() {
 
 record_machine_id() {
   if [[ -n "${MACHINE_ID}" ]]; then run write_file plan-recovery/machine-id </etc/machine-id; fi
+}
+
+# Prints those of the hosts that neither accept a connection nor refuse it.
+list_silent_machines() {
+  local hosts="$1"
+  ask_each "${hosts}" name_if_silent | sed '/^$/d'
+}
+
+name_if_silent() {
+  local host="$1"
+  if ! is_machine_answering "${API_URL_OF["${host}"]}"; then echo "${host}"; fi
 }
 
 # == swarm/docker.sh
@@ -4338,11 +4370,12 @@ get_keys_below() {
 # Takes the host whose instances restart, if any.
 forecast_nodes() {
   local restarted="$1"
-  local state silent forecast lines
+  local state silent off forecast lines
   state=$(read_state_to_restore 2>/dev/null 3>&2) || state='{}'
   announce_age "${state}"
   silent=$(list_hosts_without_instances)
-  forecast=$(jq_forecast_nodes -c --arg silent "${silent}" --arg servers "${SERVERS[*]}" \
+  off=$(list_silent_machines "${CLIENTS[*]}")
+  forecast=$(jq_forecast_nodes -c --arg silent "${silent}" --arg off "${off}" --arg servers "${SERVERS[*]}" \
     --arg restarted "${restarted}" --arg destroyed "${DESTROYED_HOSTS},${OPTIONS[--also]:-}" \
     --arg current "${IS_DATA_CURRENT}" <<<"${state}")
   lines=$(jq -r '.lines[]' <<<"${forecast}")
@@ -4409,6 +4442,7 @@ list_hosts_without_instances() {
 # Reads the instances and Patroni's keys, if they could be read, and foresees what hold_promotions and
 # jq_find_missing_instances decide. Prints `lines` of SUBJECT OUTCOME, whether phase 4 `promotes` a replica, and whether
 # it `trusts_leaders`, which a failover that this host has missed would make wrong.
+# $silent lists the hosts without a Control Plane, and $off the client hosts among them whose machine does not answer.
 jq_forecast_nodes() {
   jq '
     def names: unique | join(", ");
@@ -4426,7 +4460,7 @@ jq_forecast_nodes() {
       elif length == 1 then keep($up[0])
       elif $current == "yes" and IN($primary; $up[]) then keep($primary)
       elif $awaited == [] then promote("")
-      elif $current == "yes" and $leader != "plan-recovery-hold" and ($awaited - $servers / " " - [$primary]) == [] then
+      elif $current == "yes" and $leader != "plan-recovery-hold" and ($awaited - $servers / " " - $off / "\n") == [] then
         promote(" if that replica has caught up")
       # Without quorum, a client host'\''s Control Plane may have exited while its Postgres runs on.
       elif $awaited - $servers / " " == $awaited then

@@ -76,6 +76,7 @@ readonly DEADLINE_FRESH='90'
 readonly DEADLINE_TRANSFER='3600'
 readonly -a API_TLS=()
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
+readonly -a CLIENTS=()
 declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
 declare -A API_URL_OF=(
   ['host-1']='http://192.168.104.1:3000'
@@ -349,6 +350,20 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
+# Calls a function for each item of a list, all at once, and prints one line for each, in order. A call to another
+# region takes several round trips.
+ask_each() (
+  local list="$1" ask=("${@:2}")
+  local item position=0 answer
+  for item in ${list}; do
+    position=$((position + 1))
+    {
+      answer=$("${ask[@]}" "${item}") || true
+      echo "${position} ${answer}"
+    } &
+  done | sort -n | cut -d ' ' -f 2-
+)
+
 # == network.sh
 
 # Prints the IP addresses of a host name or address.
@@ -398,6 +413,13 @@ try_connection() {
 
 # Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
 is_listening() { try_connection "$@" 2>/dev/null; }
+
+# A machine that is off neither accepts a connection nor refuses it. bash has no exit status for a refusal.
+is_machine_answering() {
+  local endpoint="$1"
+  local error
+  error=$(try_connection "${endpoint}" 1.3 2>&1) || [[ "${error}" == *'Connection refused'* ]]
+}
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
 get_listening() (
@@ -1325,6 +1347,17 @@ require_machine_id() {
   fi
 }
 
+# Prints those of the hosts that neither accept a connection nor refuse it.
+list_silent_machines() {
+  local hosts="$1"
+  ask_each "${hosts}" name_if_silent | sed '/^$/d'
+}
+
+name_if_silent() {
+  local host="$1"
+  if ! is_machine_answering "${API_URL_OF["${host}"]}"; then echo "${host}"; fi
+}
+
 # == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
@@ -2011,18 +2044,18 @@ jq_list_replicated_nodes() {
 # serves reads, and none is promoted or rewound. The key has no lease, so a hold outlasts reboots.
 
 # Decides for each node with replicas whether the restored leader key can be trusted. It can only if this host's etcd
-# was running up to the loss, and the primary is not on a lost server.
+# was running up to the loss, and so was the host of the primary.
 hold_promotions() {
   local nodes node leader_host lost_hosts=''
   nodes=$(get_replicated_nodes)
   if [[ -z "${nodes}" ]]; then return 0; fi
   if ! has_marker nodes; then record_restored_leaders <<<"${nodes}"; fi
-  if is_restored_data_current; then lost_hosts=$(get_fenced_servers); fi
+  if is_restored_data_current; then lost_hosts=$(list_lost_hosts | paste -sd ','); fi
   while read -r node; do
     leader_host=$(jq -r '.leader as $leader | .instances[] | select(.id == $leader).host' <<<"${node}")
     if ! is_restored_data_current; then
       hold_node "${node}" ''
-    elif [[ -n "${leader_host}" ]] && ! is_listed "${leader_host}" "${lost_hosts}"; then
+    elif has_kept_running "${leader_host}" "${lost_hosts}"; then
       quarantine_lost_replicas "${node}" "${lost_hosts}"
     elif ! is_held "${node}"; then
       hold_node "${node}" "${lost_hosts}"
@@ -2032,11 +2065,21 @@ hold_promotions() {
 
 is_restored_data_current() { [[ "${PREFLIGHT[current]:-}" == 'yes' ]] && ! is_from_backup; }
 
-get_fenced_servers() {
+# A client host that answers without its Control Plane may have rebooted, or be a new machine.
+has_kept_running() {
+  local host="$1" lost_hosts="$2"
+  if [[ -z "${host}" ]] || is_listed "${host}" "${lost_hosts}"; then return 1; fi
+  ! is_one_of "${host}" "${CLIENTS[@]}" || is_listening "${API_URL_OF["${host}"]}" 1.3
+}
+
+# Prints the fenced servers and the silent client hosts. Those need no fence, because a primary with replicas steps down
+# when it loses etcd.
+list_lost_hosts() {
   local host
   for host in "${OTHER_SERVERS[@]}"; do
     if ! is_listed "${host}" "${PREFLIGHT[survivors]}"; then echo "${host}"; fi
-  done | paste -sd ','
+  done
+  list_silent_machines "${CLIENTS[*]}"
 }
 
 # For a rollback, which needs to know where the primaries were. A backup does not tell.

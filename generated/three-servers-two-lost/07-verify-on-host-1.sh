@@ -1273,12 +1273,13 @@ probe_etcd_health() { ask_each "$*" probe_member_health | find_unhealthy "$#"; }
 # Like `etcdctl endpoint health`, this checks the alarms, the leader and a read, but it needs no login.
 probe_member_health() {
   local host="$1"
-  local client_url health
+  local client_url health='' reason
   if client_url=$(get_client_url "${host}") && health=$(etcd_http_request 10 "${client_url}/health") \
     && [[ "${health}" == *'"health":"true"'* ]]; then
     echo healthy
   else
-    echo "etcd on ${host} is not healthy"
+    reason=$(jq -r '.reason // empty' <<<"${health}" 2>/dev/null) || reason=''
+    echo "etcd on ${host} is not healthy${reason:+: ${reason}}"
   fi
 }
 
@@ -1473,7 +1474,8 @@ load_voters() {
 # Requires that every voting member is healthy.
 require_healthy_voters() {
   if ! poll_until "${DEADLINE_API}" 'every voting member' healthy probe_etcd_health "${VOTERS[@]}"; then
-    die 75 "${LAST_STATE}" 'start that host or its Control Plane, then run this script again. If you cannot, see one-server-down.md'
+    die 75 "${LAST_STATE}" \
+      'if that host is down, start it, or see one-server-down.md. If it is up, run triage.sh there. Then run this script again'
   fi
 }
 
@@ -1558,11 +1560,15 @@ offer_removal() {
   if ! is_old_machine_up "${host}"; then printf '%s\n' "${advice}"; fi
 }
 
-# A new machine may answer at the same address, but it has no etcd yet, and is another node to the orchestrator.
+# A new machine may answer at the same address, but it has no etcd or credentials yet, and is another node to the orchestrator.
 is_old_machine_up() {
   local host="$1"
-  is_machine_answering "${API_URL_OF["${host}"]:-}" || return
-  describe_ready_node "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3
+  local api_url="${API_URL_OF["${host}"]:-}" state
+  is_machine_answering "${api_url}" || return
+  if describe_ready_node "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then return 0; fi
+  is_listening "${api_url}" 1.3 || return
+  state=$(probe_api "${api_url}" 2)
+  [[ "${state}" != 'uninitialized' ]]
 }
 
 # == swarm/docker.sh
@@ -2852,7 +2858,8 @@ sql_instance_state() {
       'is_read_only', EXISTS (SELECT FROM pg_file_settings
         WHERE (name, setting) = ('default_transaction_read_only', 'on') AND sourcefile LIKE '%/postgresql.auto.conf'),
       'awaited_standbys', (SELECT names FROM current_setting('synchronous_standby_names') AS names, pg_settings
-        WHERE names <> '' AND name = 'synchronous_commit' AND reset_val NOT IN ('off', 'local') AND NOT pg_is_in_recovery()
+        WHERE names <> '' AND name = 'synchronous_commit' AND NOT pg_is_in_recovery()
+          AND (reset_val NOT IN ('off', 'local') OR EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep'))
           AND (SELECT count(*) FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum'))
             < coalesce(substring(names, '(\d+) *\(')::int, 1)),
       'has_spock', to_regclass('spock.subscription') IS NOT NULL,
@@ -4218,6 +4225,8 @@ jq_assess_database() {
           and IN($subscription.slot; $provider.spock.idle_slots[]?) then
           problem("\($subject) is waiting on a connection that \($from) has lost: run bash recover.sh, which ends it")
           + {is_final: true, stalled: "\(.id) \($subscription.slot)"}
+        elif .received[$from].lsn < $provider.first_sync_event and $provider.state.awaited_standbys then
+          problem("\($subject) is behind while \($from) has no synchronous standby")
         elif .received[$from].lsn < $provider.first_sync_event then
           problem("\($subject) is down or behind: a test message has not arrived. Check the Postgres log of \($to)")
         else {kind: "proven"} end;

@@ -394,7 +394,8 @@ has_no_leader() (
 # Sets all that `decide` knows about the cluster:
 #   REGISTERED_HOSTS   the hosts that have an entry; empty if the cluster does not answer
 #   DOWN_HOSTS         those of them that the cluster does not hear from
-#   JOINED_HOSTS       the other servers that were to join, and have
+#   JOINED_HOSTS       the other servers that were to join or reattach, and have
+#   WAITING_CLIENTS    the client hosts with a quarantined instance
 #   RETIRED_HOSTS      the hosts that no machine will replace
 #   UNRESTORED         the databases that are waiting for a restore; `?` if that could not be read
 #   HAS_CREDENTIALS    yes or no, for this machine
@@ -407,7 +408,7 @@ observe_cluster() {
 }
 
 observe_hosts() {
-  REGISTERED_HOSTS='' DOWN_HOSTS='' JOINED_HOSTS='' RETIRED_HOSTS=''
+  REGISTERED_HOSTS='' DOWN_HOSTS='' JOINED_HOSTS='' RETIRED_HOSTS='' WAITING_CLIENTS=''
   HAS_CREDENTIALS='no' LACKS_INSTANCES='no'
   if [[ -e "${DATA_DIR_OF["${HOST}"]}/generated.config.json" ]]; then HAS_CREDENTIALS='yes'; fi
   if is_restoring || ! HOST_ENTRIES=$(get_host_entries); then return 0; fi
@@ -415,6 +416,7 @@ observe_hosts() {
   DOWN_HOSTS=$(list_down_hosts)
   learn_new_addresses "${HOST_ENTRIES}"
   JOINED_HOSTS=$(list_joined_hosts)
+  if ((${#HOSTS[@]} > ${#SERVERS[@]})); then WAITING_CLIENTS=$(list_waiting_clients) || WAITING_CLIENTS=''; fi
   if has_removed_hosts; then RETIRED_HOSTS=$(list_recorded retired) || RETIRED_HOSTS=''; fi
   if may_lack_instances; then LACKS_INSTANCES='maybe'; fi
 }
@@ -432,10 +434,18 @@ list_joined_hosts() {
   local row role subject when
   for row in "${SCRIPTS[@]:POSITION}"; do
     read -r _ role _ subject when _ <<<"${row}"
+    if [[ "${role}" == 'reattach' && "${HOST}" != "${RECOVERY_HOST}" ]]; then role='join'; fi
     if [[ "${role}" != 'join' || "${subject}" == "${HOST}" ]]; then continue; fi
     if [[ "${when}" != 'always' ]] && ! is_listed "${subject}" "${OPTIONS[--join]:-}"; then continue; fi
     if has_joined "${subject}" "${API_URL_OF["${subject}"]}"; then echo "${subject}"; fi
   done
+}
+
+list_waiting_clients() {
+  local etcd_records
+  etcd_records=$(read_recovery_keys plan-recovery/quarantine/) && load_credentials "${DATA_DIR_OF["${HOST}"]}" || return
+  ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" get_quarantined_instances 2>/dev/null 3>&2 \
+    | jq -rs --arg servers "${SERVERS[*]}" 'map(.host) - $servers / " " | .[]'
 }
 
 has_removed_hosts() {
@@ -528,10 +538,12 @@ readonly TRANSITIONS='
   removal    is_ready_to_reattach       hand-over
   quorum     needs_quorum               run prepare restore rewrite start
   return     is_returning               run reattach client-restart
+  return     is_earlier_server_down     hand-over
   removal    is_given_up                run remove
   join       is_joining                 run join
   clients    is_client_pending          run client-swarm client-clear client-join clients
   clients    is_next_client_awaited     hand-over
+  clients    is_client_waiting          hand-over
   databases  needs_instances            run re-add
   verify     true                       run verify
   end        is_cluster_unreadable      inconclusive
@@ -618,7 +630,22 @@ needs_quorum() {
 is_returning() {
   local host="$1" when="$2"
   if is_destroyed "${host}" || is_removed "${host}" || is_replaced_here "${host}"; then return 1; fi
+  if is_listed "${host}" "${JOINED_HOSTS}"; then return 1; fi
   [[ "${host}" == "${HOST}" || "${when}" == 'always' ]]
+}
+
+# Servers may return in any order.
+is_earlier_server_down() {
+  local row role host when
+  if [[ "${LAST_APPLIED}" != *reattach-on-* || -n "${ELSEWHERE}" ]]; then return 1; fi
+  for row in "${SCRIPTS[@]:0:POSITION-1}"; do
+    read -r _ role host _ when _ <<<"${row}"
+    if [[ "${role}" == 'reattach' ]] && is_listed "${host}" "${DOWN_HOSTS}" && is_returning "${host}" "${when}"; then
+      ROW="${row}"
+      return 0
+    fi
+  done
+  return 1
 }
 
 is_given_up() {
@@ -650,6 +677,21 @@ is_next_client_awaited() {
   [[ -n "${OPTIONS[--join]:-}" && -n "${LAST_APPLIED}" && -z "${ELSEWHERE}" ]] && is_replacement_awaited || return
   read -r _ role _ <<<"${ROW}"
   [[ "${role}" == 'client-clear' ]]
+}
+
+# Only its own host can check the WAL of a quarantined instance. One that has to stay out must not hold up verification,
+# so a server hands over only after a change, and a client host only once its own instances have rejoined.
+is_client_waiting() {
+  local host
+  if [[ -z "${WAITING_CLIENTS}" ]] || is_listed "${HOST}" "${WAITING_CLIENTS}" || is_other_host_pending; then return 1; fi
+  if [[ -z "${LAST_APPLIED}" ]] && is_one_of "${HOST}" "${SERVERS[@]}"; then return 1; fi
+  for host in ${WAITING_CLIENTS}; do
+    if is_one_of "${host}" "${HOSTS[@]}" && is_registered "${host}" && ! is_listed "${host}" "${DOWN_HOSTS}"; then
+      ROW="if-needed/promote-on-${host}.sh promote ${host} ${host}"
+      return 0
+    fi
+  done
+  return 1
 }
 
 needs_instances() { [[ "${LACKS_INSTANCES}" != 'no' ]]; }
@@ -997,6 +1039,8 @@ hand_over() {
     info "${DATA_DIR_OF["${HOST}"]} holds no credentials. If its disk is only unmounted, mount it and run recover.sh again."
     info "If this is a new machine, remove the old ${HOST} as follows. That prints the command to run here."
     destroyed+="${destroyed:+,}${HOST}"
+  elif [[ "${role}" == 'promote' ]]; then
+    info "A database instance on ${host} stays stopped until its data has been checked there"
   elif [[ "${role}" == 'client-join' ]]; then
     command+=" --join ${subject}"
   elif is_one_of "${role}" join client-clear && is_removed "${host}"; then
@@ -1038,13 +1082,8 @@ report_absent_clients() {
     if ! is_listed "${host}" "${DOWN_HOSTS}" || is_one_of "${host}" "${HOST}" "${SERVERS[@]}"; then continue; fi
     if ! is_destroyed "${host}"; then absent+=" ${host}"; fi
   done
-  absent=$(ask_each "${absent}" name_if_silent | sed '/^$/d')
+  absent=$(list_silent_machines "${absent}")
   if [[ -n "${absent}" ]]; then info "Power these client hosts on now, unless they are lost for good: ${absent//$'\n'/, }"; fi
-}
-
-name_if_silent() {
-  local host="$1"
-  if ! is_machine_answering "${API_URL_OF["${host}"]}"; then echo "${host}"; fi
 }
 
 # Prints the hosts that are destroyed, but still have an entry: those that return come first. The cluster does not record them,
@@ -2095,11 +2134,26 @@ offer_removal() {
   if ! is_old_machine_up "${host}"; then printf '%s\n' "${advice}"; fi
 }
 
-# A new machine may answer at the same address, but it has no etcd yet, and is another node to the orchestrator.
+# A new machine may answer at the same address, but it has no etcd or credentials yet, and is another node to the orchestrator.
 is_old_machine_up() {
   local host="$1"
-  is_machine_answering "${API_URL_OF["${host}"]:-}" || return
-  describe_ready_node "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3
+  local api_url="${API_URL_OF["${host}"]:-}" state
+  is_machine_answering "${api_url}" || return
+  if describe_ready_node "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then return 0; fi
+  is_listening "${api_url}" 1.3 || return
+  state=$(probe_api "${api_url}" 2)
+  [[ "${state}" != 'uninitialized' ]]
+}
+
+# Prints those of the hosts that neither accept a connection nor refuse it.
+list_silent_machines() {
+  local hosts="$1"
+  ask_each "${hosts}" name_if_silent | sed '/^$/d'
+}
+
+name_if_silent() {
+  local host="$1"
+  if ! is_machine_answering "${API_URL_OF["${host}"]}"; then echo "${host}"; fi
 }
 
 # == swarm/docker.sh

@@ -54,9 +54,12 @@ test.each([
   expect((await assess(config, standby)).outcome).toBe(outcome);
 });
 
+const describeOn = (host: string): string[] =>
+  `-r --arg host ${host} --arg recovery_host ${host} --arg replaceable host-a`.split(' ');
+
 test('a paused node names its remedy', async () => {
   const verdict = await assess({ pause: true });
-  const options = ['-r', '--arg', 'host', 'host-b', '--arg', 'recovery_host', 'host-b'];
+  const options = describeOn('host-b');
   expect(await jq('12-promotion/describe-hold', options, verdict).text()).toContain(
     'patronictl resume',
   );
@@ -64,14 +67,14 @@ test('a paused node names its remedy', async () => {
 
 test('the advice names every instance that is away', async () => {
   const verdict = await assess({}, 'b', 'host-b');
-  const options = ['-r', '--arg', 'host', 'host-d', '--arg', 'recovery_host', 'host-d'];
+  const options = describeOn('host-d');
   const advice = await jq('12-promotion/describe-hold', options, verdict).text();
   expect(advice).toContain('until a on host-a, c on host-c are back, because they may');
 });
 
 test('the advice never sends the operator to a destroyed host', async () => {
   const verdict = await assess({}, 'b', 'host-b,host-c');
-  const options = ['-r', '--arg', 'host', 'host-d', '--arg', 'recovery_host', 'host-d'];
+  const options = describeOn('host-d');
   const advice = await jq('12-promotion/describe-hold', options, verdict).text();
   expect(advice).toContain('until a on host-a is back');
   expect(advice).not.toMatch(/host-b|host-c|--promote/u);

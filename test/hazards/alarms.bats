@@ -17,3 +17,10 @@ load ../scripts/case
   recovered host-1 'Log in to host-2' "${fenced[@]}"
   assert_output --partial 'WARNING: disarming a CORRUPT alarm'
 }
+
+@test "an alarm that is raised after phase 4 is named" {
+  world_before "${verify}"
+  set_state alarms 'memberID:1 alarm:NOSPACE'
+  refused 75 'is not healthy: ALARM NOSPACE' "${verify}"
+  assert_fix 'run triage.sh there'
+}

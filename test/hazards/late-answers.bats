@@ -37,3 +37,14 @@ assert_sent() {
   assert_sent 1 '^docker swarm leave'
   assert_sent 1 '^docker service update .*--constraint-add'
 }
+
+@test "a backup whose second save fails still copies the first" {
+  compile_variant off-host "${three}" '.before = {rsync: "vault:/backups/"}'
+  WORLD_INTACT=1 build_world off-host
+  # shellcheck disable=SC2016 # expanded when the fault strikes
+  fault 'etcdctl *put plan-recovery/baselines*' run \
+    'printf "%s\n" "etcdctl *snapshot save*" fail "1 context deadline exceeded" 0 >"${WORLD}/faults/9-9"'
+  applied off-host/before/snapshot-on-host-1.sh
+  assert_line --partial 'as it was first saved'
+  assert_ran rsync
+}

@@ -28,7 +28,7 @@ check_rows() {
 print_decision() {
   local last="$2" observations="$3" script
   PATH='/nonexistent' HOST="$1" REGISTERED_HOSTS="${HOSTS[*]}" JOINED_HOSTS='' RETIRED_HOSTS='' UNRESTORED=''
-  HAS_CREDENTIALS='yes' LACKS_INSTANCES='no' FINISHED_PHASES='' DOWN_HOSTS='' NEEDS_REVIVAL='no'
+  HAS_CREDENTIALS='yes' LACKS_INSTANCES='no' FINISHED_PHASES='' DOWN_HOSTS='' NEEDS_REVIVAL='no' WAITING_CLIENTS=''
   if [[ -n "${last}" ]]; then
     until [[ "${SCRIPTS[POSITION]%% *}" == *"${last}"* ]]; do POSITION=$((POSITION + 1)); done
     POSITION=$((POSITION + 1))
@@ -119,5 +119,24 @@ eu-1 | start-clients | ${joined} LAST_APPLIED=x                           | hand
 eu-1 | start-clients | ${joined} LAST_APPLIED=x RETIRED_HOSTS=eu-worker-2 | run re-add-eu-1-on-eu-1
 eu-1 | start-clients | ${joined},eu-worker-2 LAST_APPLIED=x               | run re-add-eu-1-on-eu-1
 eu-1 | start-clients | ${joined}                                          | run re-add-eu-1-on-eu-1
+ROWS
+}
+
+# bats test_tags=quick
+@test "servers return in any order" {
+  assert_decisions three-servers-two-lost <<'ROWS'
+host-3 | 06 | LAST_APPLIED=06-reattach-on-host-3.sh DOWN_HOSTS=host-2                        | hand-over 05-reattach-on-host-2
+host-3 | 06 | LAST_APPLIED=06-reattach-on-host-3.sh DOWN_HOSTS=host-2 OPTIONS[--also]=host-2 | hand-over 01-remove-host-2-on-host-1
+host-2 | 05 | LAST_APPLIED=05-reattach-on-host-2.sh JOINED_HOSTS=host-3                      | hand-over 07-verify-on-host-1
+ROWS
+}
+
+# bats test_tags=quick
+@test "a client host with a quarantined instance is visited once" {
+  assert_decisions guide-rejoin <<'ROWS'
+host-1 | start-clients | WAITING_CLIENTS=host-4 LAST_APPLIED=x                   | hand-over promote-on-host-4
+host-1 | start-clients | WAITING_CLIENTS=host-4 LAST_APPLIED=x DOWN_HOSTS=host-4 | run 10-verify-on-host-1
+host-1 | start-clients | WAITING_CLIENTS=host-4                                  | run 10-verify-on-host-1
+host-4 | enter-swarm   | WAITING_CLIENTS=host-4                                  | hand-over 09-start-clients-on-host-1
 ROWS
 }

@@ -194,7 +194,7 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     },
   ],
   [
-    /Fix: wait for (\S+) to start, or run recover\.sh there.*add --also/u,
+    /Fix: wait for (\S+) to start, or run recover\.sh there.*add --(?:also|replace)/u,
     (situation, list) => {
       const hosts = list.split(',');
       const intact = hosts.filter((host) => !hasLostDisk(situation, host));

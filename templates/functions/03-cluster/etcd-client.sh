@@ -61,12 +61,13 @@ probe_etcd_health() { ask_each "$*" probe_member_health | find_unhealthy "$#"; }
 # Like `etcdctl endpoint health`, this checks the alarms, the leader and a read, but it needs no login.
 probe_member_health() {
   local host="$1"
-  local client_url health
+  local client_url health='' reason
   if client_url=$(get_client_url "${host}") && health=$(etcd_http_request 10 "${client_url}/health") \
     && [[ "${health}" == *'"health":"true"'* ]]; then
     echo healthy
   else
-    echo "etcd on ${host} is not healthy"
+    reason=$(jq -r '.reason // empty' <<<"${health}" 2>/dev/null) || reason=''
+    echo "etcd on ${host} is not healthy${reason:+: ${reason}}"
   fi
 }
 

@@ -92,9 +92,24 @@ offer_removal() {
   if ! is_old_machine_up "${host}"; then printf '%s\n' "${advice}"; fi
 }
 
-# A new machine may answer at the same address, but it has no etcd yet, and is another node to the orchestrator.
+# A new machine may answer at the same address, but it has no etcd or credentials yet, and is another node to the orchestrator.
 is_old_machine_up() {
   local host="$1"
-  is_machine_answering "${API_URL_OF["${host}"]:-}" || return
-  describe_ready_node "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3
+  local api_url="${API_URL_OF["${host}"]:-}" state
+  is_machine_answering "${api_url}" || return
+  if describe_ready_node "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then return 0; fi
+  is_listening "${api_url}" 1.3 || return
+  state=$(probe_api "${api_url}" 2)
+  [[ "${state}" != 'uninitialized' ]]
+}
+
+# Prints those of the hosts that neither accept a connection nor refuse it.
+list_silent_machines() {
+  local hosts="$1"
+  ask_each "${hosts}" name_if_silent | sed '/^$/d'
+}
+
+name_if_silent() {
+  local host="$1"
+  if ! is_machine_answering "${API_URL_OF["${host}"]}"; then echo "${host}"; fi
 }

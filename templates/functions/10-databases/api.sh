@@ -183,6 +183,7 @@ require_valid_update() {
     "${request_file}" "${directory}/database.json" - <<<"${HOST_ENTRIES}")
   if [[ -n "${down}" ]]; then
     silent=$(for host in ${down//,/ }; do offer_removal "${host}" "${host}"; done | paste -sd ,)
+    if is_guided; then fix="${fix/--also/--replace}"; fi # with --also, recover.sh would still wait for the host
     die 78 "database ${database} is also on ${down}, which is not healthy, so its update would never finish" \
       "wait for ${down} to start, or run recover.sh there${silent:+. Only if it is permanently lost, ${fix} ${silent}}"
   fi

@@ -38,7 +38,8 @@ SELECT jsonb_build_object(
   'is_read_only', EXISTS (SELECT FROM pg_file_settings
     WHERE (name, setting) = ('default_transaction_read_only', 'on') AND sourcefile LIKE '%/postgresql.auto.conf'),
   'awaited_standbys', (SELECT names FROM current_setting('synchronous_standby_names') AS names, pg_settings
-    WHERE names <> '' AND name = 'synchronous_commit' AND reset_val NOT IN ('off', 'local') AND NOT pg_is_in_recovery()
+    WHERE names <> '' AND name = 'synchronous_commit' AND NOT pg_is_in_recovery()
+      AND (reset_val NOT IN ('off', 'local') OR EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep'))
       AND (SELECT count(*) FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum'))
         < coalesce(substring(names, '(\d+) *\(')::int, 1)),
   'has_spock', to_regclass('spock.subscription') IS NOT NULL,

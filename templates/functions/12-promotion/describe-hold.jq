@@ -1,4 +1,5 @@
 # Reads the verdict on a held node, and prints what happens to it and why, or how to go on.
+# $replaceable lists the hosts that are not known to be up.
 def names: map("\(.id) on \(.host)") | join(", ");
 def hosts: map(.host) | unique | join(",");
 def describe: "\(.id) on \(.host): timeline \(.state.timeline), last commit "
@@ -21,6 +22,9 @@ elif .outcome == "lost" then
 elif .outcome == "paused" then
   "WARNING: \(.scope) stays read-only, because its Patroni is paused, and so promotes nothing",
   "  Run patronictl resume for \(.scope) on one of its instances, then run bash recover.sh again"
+elif .outcome == "elsewhere" then
+  "WARNING: \(.scope) stays read-only, because \($host) has no instance of \(.database), and so cannot query it",
+  "  To promote it, run bash recover.sh on \(.missing[0].host) now"
 elif .outcome == "starting" then
   (.missing[] as $silent
     | "WARNING: \(.scope) stays read-only, because \([$silent] | names) has not answered. Check its Patroni log"),
@@ -37,7 +41,7 @@ else
     "WARNING: \(.scope) stays read-only until \(.missing | names) is back, because it may have newer commits",
     "  Start it, and run bash recover.sh on its host"
   end,
-  (.missing | map(select(.host != $recovery_host)) | select(. != [])
+  (.missing | map(select(.host | . != $recovery_host and IN($replaceable / "\n" | .[]))) | select(. != [])
     | "  If its disk is lost for good, run on \($recovery_host): bash recover.sh --replace \(hosts)"),
   (select(.missing != .returning or .answered != [])
     | "  To promote without it: bash recover.sh --promote \(.database)", "  \(.missing | describe_loss)")

@@ -1,6 +1,7 @@
 # Reads the instances and Patroni's keys, if they could be read, and foresees what hold_promotions and
 # jq_find_missing_instances decide. Prints `lines` of SUBJECT OUTCOME, whether phase 4 `promotes` a replica, and whether
 # it `trusts_leaders`, which a failover that this host has missed would make wrong.
+# $silent lists the hosts without a Control Plane, and $off the client hosts among them whose machine does not answer.
 def names: unique | join(", ");
 
 def forecast($leader):
@@ -16,7 +17,7 @@ def forecast($leader):
   elif length == 1 then keep($up[0])
   elif $current == "yes" and IN($primary; $up[]) then keep($primary)
   elif $awaited == [] then promote("")
-  elif $current == "yes" and $leader != "plan-recovery-hold" and ($awaited - $servers / " " - [$primary]) == [] then
+  elif $current == "yes" and $leader != "plan-recovery-hold" and ($awaited - $servers / " " - $off / "\n") == [] then
     promote(" if that replica has caught up")
   # Without quorum, a client host's Control Plane may have exited while its Postgres runs on.
   elif $awaited - $servers / " " == $awaited then

@@ -3,11 +3,12 @@
 # Takes the host whose instances restart, if any.
 forecast_nodes() {
   local restarted="$1"
-  local state silent forecast lines
+  local state silent off forecast lines
   state=$(read_state_to_restore 2>/dev/null 3>&2) || state='{}'
   announce_age "${state}"
   silent=$(list_hosts_without_instances)
-  forecast=$(jq_forecast_nodes -c --arg silent "${silent}" --arg servers "${SERVERS[*]}" \
+  off=$(list_silent_machines "${CLIENTS[*]}")
+  forecast=$(jq_forecast_nodes -c --arg silent "${silent}" --arg off "${off}" --arg servers "${SERVERS[*]}" \
     --arg restarted "${restarted}" --arg destroyed "${DESTROYED_HOSTS},${OPTIONS[--also]:-}" \
     --arg current "${IS_DATA_CURRENT}" <<<"${state}")
   lines=$(jq -r '.lines[]' <<<"${forecast}")

@@ -4,18 +4,18 @@
 # serves reads, and none is promoted or rewound. The key has no lease, so a hold outlasts reboots.
 
 # Decides for each node with replicas whether the restored leader key can be trusted. It can only if this host's etcd
-# was running up to the loss, and the primary is not on a lost server.
+# was running up to the loss, and so was the host of the primary.
 hold_promotions() {
   local nodes node leader_host lost_hosts=''
   nodes=$(get_replicated_nodes)
   if [[ -z "${nodes}" ]]; then return 0; fi
   if ! has_marker nodes; then record_restored_leaders <<<"${nodes}"; fi
-  if is_restored_data_current; then lost_hosts=$(get_fenced_servers); fi
+  if is_restored_data_current; then lost_hosts=$(list_lost_hosts | paste -sd ','); fi
   while read -r node; do
     leader_host=$(jq -r '.leader as $leader | .instances[] | select(.id == $leader).host' <<<"${node}")
     if ! is_restored_data_current; then
       hold_node "${node}" ''
-    elif [[ -n "${leader_host}" ]] && ! is_listed "${leader_host}" "${lost_hosts}"; then
+    elif has_kept_running "${leader_host}" "${lost_hosts}"; then
       quarantine_lost_replicas "${node}" "${lost_hosts}"
     elif ! is_held "${node}"; then
       hold_node "${node}" "${lost_hosts}"
@@ -25,11 +25,21 @@ hold_promotions() {
 
 is_restored_data_current() { [[ "${PREFLIGHT[current]:-}" == 'yes' ]] && ! is_from_backup; }
 
-get_fenced_servers() {
+# A client host that answers without its Control Plane may have rebooted, or be a new machine.
+has_kept_running() {
+  local host="$1" lost_hosts="$2"
+  if [[ -z "${host}" ]] || is_listed "${host}" "${lost_hosts}"; then return 1; fi
+  ! is_one_of "${host}" "${CLIENTS[@]}" || is_listening "${API_URL_OF["${host}"]}" 1.3
+}
+
+# Prints the fenced servers and the silent client hosts. Those need no fence, because a primary with replicas steps down
+# when it loses etcd.
+list_lost_hosts() {
   local host
   for host in "${OTHER_SERVERS[@]}"; do
     if ! is_listed "${host}" "${PREFLIGHT[survivors]}"; then echo "${host}"; fi
-  done | paste -sd ','
+  done
+  list_silent_machines "${CLIENTS[*]}"
 }
 
 # For a rollback, which needs to know where the primaries were. A backup does not tell.

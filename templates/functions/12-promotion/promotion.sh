@@ -48,19 +48,32 @@ list_promotion_work() {
 #   lost         the disks of all its instances are lost for good
 #   paused       its Patroni is in maintenance mode
 #   starting     the instances in `missing` should answer soon
+#   elsewhere    they are running, but accept no query from this host
 #   absent       those in `missing` are not running
 #   diverged     no instance has the commits of all the others; `outdated` lists those that `winner` lacks
 #   promote      `winner` can be promoted. `outdated` is empty, unless the operator has named the winner
 assess_hold() {
   local scope="$1"
-  local node verdict
+  local node verdict outcome
   node=$(get_held_node "${scope}" | jq -c 'select(.instances != [])')
   if [[ -z "${node}" ]]; then
     echo '{"outcome":"lifted"}'
     return
   fi
   verdict=$(survey_instances "${node}" | find_missing_instances "${node}")
-  if jq -e .outcome <<<"${verdict}" >/dev/null; then echo "${verdict}"; else choose_winner "${verdict}"; fi
+  outcome=$(jq -r .outcome <<<"${verdict}")
+  if [[ "${outcome}" == 'null' ]]; then
+    choose_winner "${verdict}"
+  elif [[ "${outcome}" == 'starting' ]] && is_out_of_reach "${scope%%:*}"; then
+    jq -c '.outcome = "elsewhere"' <<<"${verdict}"
+  else
+    echo "${verdict}"
+  fi
+}
+
+is_out_of_reach() {
+  local database="$1"
+  get_database "${database}" >"${SCRATCH}/held.json" 2>/dev/null && ! can_query_database "${SCRATCH}/held.json"
 }
 
 # Prints each instance of a node with its state, which is null unless it has answered and has applied all its WAL.
@@ -165,8 +178,11 @@ bash recover.sh again or, to promote it regardless, bash recover.sh --promote ${
 # Says what happens to a held node and why, or how to go on.
 report_hold() {
   local verdict="$1"
-  local lines line
+  local absent host replaceable lines line
   if is_interviewing; then announce_verdict "${verdict}"; fi
-  lines=$(jq_describe_hold -r --arg host "${HOST}" --arg recovery_host "${RECOVERY_HOST}" <<<"${verdict}")
+  absent=$(jq -r 'select(.outcome == "absent").missing[].host' <<<"${verdict}")
+  replaceable=$(for host in ${absent}; do offer_removal "${host}" "${host}" & done)
+  lines=$(jq_describe_hold -r --arg host "${HOST}" --arg recovery_host "${RECOVERY_HOST}" \
+    --arg replaceable "${replaceable}" <<<"${verdict}")
   while IFS= read -r line; do info "${line}"; done <<<"${lines}"
 }

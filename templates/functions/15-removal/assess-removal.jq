@@ -16,6 +16,9 @@ input as {$id, $spec, $instances} | input as $plan
       else "keeps running on \(.kept | names)" end),
     ($spec.services[]? | (.host_ids - (.host_ids - $plan.hosts) | select(. != [])) as $lost
       | "\($id) loses service \(.service_id) on \($lost | names)"),
+    ($spec.services[]? | select(.host_ids - $plan.hosts != []
+        and (.database_connection.target_nodes // [] | . != [] and . - $plan.dropped == []))
+      | "\($id) lets service \(.service_id) use ANY node, because all of its target_nodes are dropped"),
     ($plan.actions[] | select($plan.survivors[1]).action
       | if . == "repair" then "\($id) first gets its rows repaired, if a surviving node has missed commits"
         elif . == "accept" then "\($id) keeps any differences between its surviving nodes" else empty end)]}

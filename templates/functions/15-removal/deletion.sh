@@ -27,7 +27,10 @@ require_consent_to_delete() {
   local database unconfirmed='' restorable='' lost='' choices=''
   for database in "${databases[@]}"; do
     if is_being_deleted "${database}"; then continue; fi
-    if has_backup_repository "${database}"; then
+    if has_backup_repository "${database}" && has_locale "${database}" && ! is_deletion_confirmed "${database}"; then
+      warn "database ${database} has a locale, so you will have to restore it yourself. Deleting it keeps its backups"
+      lost+="${lost:+,}${database}"
+    elif has_backup_repository "${database}"; then
       restorable+="${restorable:+,}${database}"
       if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
         require_restorable_spec "${database}"
@@ -47,13 +50,18 @@ require_consent_to_delete() {
     "bring one of those hosts back, or mount the missing disk, if you can. Otherwise add${choices}"
 }
 
+has_locale() {
+  local database="$1"
+  local directory
+  directory=$(get_database_directory "${database}")
+  jq -e .spec.locale "${directory}/request.json" >/dev/null
+}
+
 # Control Plane 1.0, which has introduced the field, rejects a restore with a locale. Leaving it out could give the nodes
 # that are copied afterwards another collation than the restored one.
 require_restorable_spec() {
   local database="$1"
-  local directory
-  directory=$(get_database_directory "${database}")
-  if jq -e .spec.locale "${directory}/request.json" >/dev/null; then
+  if has_locale "${database}"; then
     die 78 "database ${database} has a locale, which the Control Plane does not accept in a restore" \
       "name it with --delete-database instead, which keeps its backups and saves its spec. Then create it yourself, with a restore_config for every node and no locale"
   fi

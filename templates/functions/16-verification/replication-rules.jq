@@ -29,6 +29,8 @@ def judge_subscription($provider; $had_failed):
       and IN($subscription.slot; $provider.spock.idle_slots[]?) then
       problem("\($subject) is waiting on a connection that \($from) has lost: run bash recover.sh, which ends it")
       + {is_final: true, stalled: "\(.id) \($subscription.slot)"}
+    elif .received[$from].lsn < $provider.first_sync_event and $provider.state.awaited_standbys then
+      problem("\($subject) is behind while \($from) has no synchronous standby")
     elif .received[$from].lsn < $provider.first_sync_event then
       problem("\($subject) is down or behind: a test message has not arrived. Check the Postgres log of \($to)")
     else {kind: "proven"} end;

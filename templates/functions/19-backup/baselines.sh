@@ -12,6 +12,20 @@ start_recording_baselines() {
 
 has_changed_baselines() { [[ -e "${SCRATCH}/databases/all/changed-baseline" ]]; }
 
+# The first archive is good, so it is kept and copied if this fails. A job, unlike a condition, stops at its first error.
+repeat_backup() {
+  {
+    create_backup "$@"
+    echo "${MISSING}" >"${SCRATCH}/missing"
+  } &
+  if wait "$!"; then
+    MISSING=$(<"${SCRATCH}/missing")
+  else
+    remove_partial_backup
+    warn "keeping ${BACKUP_FILE} as it was first saved. The next backup will have the records"
+  fi
+}
+
 wait_for_baselines() { wait "${BASELINE_JOB}" || warn 'could not record every database, for the reason above'; }
 
 # With too many databases for its time limit, each backup takes others.

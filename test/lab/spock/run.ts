@@ -26,7 +26,7 @@ const usage = `usage: npm run lab:spock -- [OPTION...] [SHAPE[:idle][:no-backup]
   SHAPE       return, destroyed, lagging, young, site, second, diverged, migrated, interrupted, cancelled, crashed, large,
               reconsidered or together. finish continues a kept cluster's last recovery
   --regions   build three regions with a server and a client each, for the shapes return, destroyed, together,
-              regions-return and regions-destroyed
+              client-returns, regions-return and regions-destroyed
   --all       the first six shapes, under load and idle
   --random N  then N incidents drawn at random
   --seed S    decides the draws, and the survivors that are not named (default 1)

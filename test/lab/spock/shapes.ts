@@ -74,6 +74,7 @@ export const shapes: Readonly<Record<ShapeName, Shape>> = {
   reconsidered: { strike: giveUpTooEarly },
   large: { strike: destroyWithLargeTable },
   together: { strike: returnTogether },
+  'client-returns': { strike: cutPowerOfServersAndClient },
   'regions-return': { strike: cutPowerOfRegions },
   'regions-destroyed': { strike: destroyRegions },
 };
@@ -92,7 +93,12 @@ export const variations = [
   'large',
 ] as const;
 
-export const regionalShapes = ['together', 'regions-return', 'regions-destroyed'] as const;
+export const regionalShapes = [
+  'together',
+  'client-returns',
+  'regions-return',
+  'regions-destroyed',
+] as const;
 
 export type ShapeName = (typeof basicShapes | typeof variations | typeof regionalShapes)[number];
 
@@ -128,6 +134,15 @@ async function cutPowerOfRegions({ stage, cluster }: Incident, survivor: string)
   await lose(stage, cluster, listDistantHosts(cluster));
   await sleep(secondsToLogIn * 1000);
   return { options: `--fenced ${othersOf(cluster, survivor).join()}`, destroyed: [] };
+}
+
+/** The client has a primary whose replica survives. */
+async function cutPowerOfServersAndClient(incident: Incident, survivor: string): Promise<Loss> {
+  const [loss] = await Promise.all([
+    cutPower(incident, survivor),
+    lose(incident.stage, incident.cluster, [survivingRegion[1]]),
+  ]);
+  return loss;
 }
 
 async function destroyRegions(incident: Incident, survivor: string): Promise<Loss> {

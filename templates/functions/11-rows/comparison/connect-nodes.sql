@@ -33,6 +33,14 @@ END $$;
 CREATE FUNCTION pg_temp.perform(connection text, call text) RETURNS void LANGUAGE sql AS $$
   SELECT FROM pg_temp.query(connection, format('SELECT count(*) FROM %s', call)) AS (count bigint) $$;
 
+-- Spock holds a node's changes back until its synchronous standby has them.
+CREATE FUNCTION pg_temp.describe_missing_standbys() RETURNS text LANGUAGE sql AS $$
+  SELECT string_agg(format('. Commits on %s wait for a synchronous standby (%s): see no-primary.md', node, names), '')
+  FROM nodes, pg_temp.query(node, $sql$
+    SELECT names FROM current_setting('synchronous_standby_names') AS names
+    WHERE names <> '' AND (SELECT count(*) FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum'))
+      < coalesce(substring(names, '(\d+) *\(')::int, 1) $sql$) AS (names text) $$;
+
 -- Returns once every node has applied all that the others have committed so far.
 CREATE FUNCTION pg_temp.catch_up() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE events jsonb; behind text; is_final boolean;
@@ -51,7 +59,9 @@ BEGIN
       AS (origin text, provider text, name text, is_enabled boolean, lsn pg_lsn)
     WHERE lsn < (events->>origin)::pg_lsn ORDER BY is_enabled;
     EXIT WHEN behind IS NULL;
-    IF is_final OR clock_timestamp() > deadline THEN RAISE connection_exception USING MESSAGE = behind; END IF;
+    IF is_final OR clock_timestamp() > deadline THEN
+      RAISE connection_exception USING MESSAGE = concat(behind, pg_temp.describe_missing_standbys());
+    END IF;
     PERFORM pg_sleep(0.02);
   END LOOP;
 END $$;

@@ -1,0 +1,19 @@
+// What the prompt says about a removal. The jq program runs as it is.
+
+import { expect, test } from 'vitest';
+import { $ } from 'zx';
+
+test.each([
+  [['n2'], true],
+  [['n2', 'n1'], false],
+  [[], false],
+])('dropping n2 from the target nodes %j frees the service: %s', async (targets, isFreed) => {
+  const nodes = [1, 2].map((n) => ({ name: `n${n}`, host_ids: [`host-${n}`] }));
+  const connection = { target_nodes: targets };
+  const services = [{ service_id: 'api', host_ids: ['host-1'], database_connection: connection }];
+  const request = { spec: { nodes: nodes.slice(0, 1) } };
+  const plan = { request, hosts: ['host-2'], dropped: ['n2'], actions: [] };
+  const input = JSON.stringify({ id: 'db1', spec: { nodes, services } }) + JSON.stringify(plan);
+  const text = await $({ input })`jq -nf templates/functions/15-removal/assess-removal.jq`.text();
+  expect(text.includes('lets service api use ANY node')).toBe(isFreed);
+});
