@@ -829,6 +829,10 @@ run_row() {
 # Runs the promote script if a node is held, or if an instance on this host is waiting to rejoin or has been dropped.
 run_pending_promotions() {
   local work
+  # No other script may need it on a client host, so none would report that.
+  if ! is_one_of "${HOST}" "${SERVERS[@]}" && ! type -P 'etcdctl' >/dev/null; then
+    warn 'could not tell whether a database instance here is waiting to rejoin. Install etcdctl 3.6, and run recover.sh again'
+  fi
   work=$(get_promotion_work 2>/dev/null 3>&2) || return 0
   if [[ -z "${work}${OPTIONS[--promote]:-}" ]]; then return; fi
   run_script "if-needed/promote-on-${HOST}.sh" promote '--promote --also'

@@ -64,6 +64,9 @@ lose_regions() {
   recovered host-1 'Log in to host-2' "${fenced[@]}"
   refute_line --partial 'Holding '
   assert_ran 'revoke-role instance-app-n1-host5'
+  uninstall etcdctl
+  recover host-5 --yes
+  assert_line --partial 'Install etcdctl 3.6'
 }
 
 @test "a hold does not suggest replacing a host that is up" {
