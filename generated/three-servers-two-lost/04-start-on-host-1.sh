@@ -1411,13 +1411,13 @@ require_machine_id() {
 # == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect.
+# unless the command has taken effect. A caller may raise retry_seconds.
 # Docker's exit status does not tell a permanent error from a temporary one; only its message does.
 docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}"
+  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${retry_seconds:-${DEADLINE_SWARM}}"
   local output error deadline now spec_before LAST_STATE reported=''
   spec_before=$(get_spec_before_update "$@")
-  deadline=$(($(get_uptime) + DEADLINE_SWARM))
+  deadline=$(($(get_uptime) + limit))
   until output=$(docker_once "$@" 2>"${error_file}"); do
     error=$(tail -n 1 -- "${error_file}")
     now=$(get_uptime)
@@ -1426,7 +1426,7 @@ docker_retry() {
         'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
     fi
     if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to ${DEADLINE_SWARM} s: ${error:-no answer}"
+      info "Retrying docker ${*:1:2} for up to ${limit} s: ${error:-no answer}"
     fi
     reported='yes'
     sleep 3

@@ -14,7 +14,8 @@ setup_file() {
   "${TEST_HOME}/tools/tsx" "${TEST_HOME}/scripts/with-tools.ts" "${GENERATED}/${three}" "${tools}" \
     "${BATS_FILE_TMPDIR}/bundles/${three}"
   # The tools here are for amd64, whatever this computer is.
-  printf '#!/bin/sh\necho x86_64\n' >"${WORLD_SUITE}/bin/uname"
+  # shellcheck disable=SC2016 # for the stand-in's shell
+  printf '#!/bin/sh\nif [ "$1" = -r ]; then echo 6.1.0; else echo x86_64; fi\n' >"${WORLD_SUITE}/bin/uname"
   chmod 755 "${WORLD_SUITE}/bin/uname"
 }
 

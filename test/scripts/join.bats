@@ -79,3 +79,12 @@ load case
   check_room_for_instances'
   assert_output --partial 'the databases of host-2 need 1907348633 MB'
 }
+
+@test "a new manager waits longer than usual for the Swarm to accept a change" {
+  world_after "${start}"
+  recovered host-1 'Log in to host-2' --replace host-2,host-3
+  replace_machine host-2
+  fault 'docker service update *--constraint-add*' fail '1 rpc error: code = DeadlineExceeded' 50
+  recovered host-2 'Log in to host-3' --swarm-token-file /root/manager-token
+  assert_line --partial 'Retrying docker service update for up to 600 s'
+}

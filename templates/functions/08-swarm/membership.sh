@@ -197,7 +197,8 @@ pin_service_here() {
   wait_to_become_manager
   load_docker_info
   node=$(get_docker_info .Swarm.NodeID)
-  pin_service "${SERVICE}" "${node}"
+  # The Swarm can accept no change for minutes after a second manager has joined from another region.
+  retry_seconds="${DEADLINE_JOIN}" pin_service "${SERVICE}" "${node}"
 }
 
 # Old managers may have elected a leader of their own. In their Swarm, the recovery host is down.
