@@ -461,7 +461,10 @@ export const recoveryObject = strict({
     api: deadline('the Control Plane API', 180),
     fresh: deadline('an up-to-date host or instance status', 90),
     task: deadline('a Control Plane task', 600),
-    join: deadline('a new member to become a voter', 600),
+    join: deadline(
+      'a new member to become a voter, or a new Swarm manager to accept a change',
+      600,
+    ),
   })
     .prefault({})
     .meta({
