@@ -433,21 +433,26 @@ rewrite_file() {
 # == heartbeat.sh
 # Says that a script is still working when it has been silent for a while, whatever it is waiting for.
 
-# The listener also serves the scripts that this one starts. It is disowned, so that no `wait` includes it.
+# The listener also serves the scripts that this one starts. It must not be a child, even a disowned one:
+# bash can miss the end of a job, and then waits for as long as it has any child.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
-  report_silence <"${SCRATCH}/heartbeat" >/dev/null 2>&1 &
-  HEARTBEAT_PID="$!"
-  disown "${HEARTBEAT_PID}"
+  (
+    report_silence <"${SCRATCH}/heartbeat" >/dev/null 2>&1 &
+    echo "$!" >"${SCRATCH}/heartbeat.pid"
+  )
+  HEARTBEAT_PID=$(<"${SCRATCH}/heartbeat.pid")
   exec {PLAN_HEARTBEAT_FD}>"${SCRATCH}/heartbeat"
   export PLAN_HEARTBEAT_FD
 }
 
+# init may take seconds to reap it, but a process that has exited has no working directory.
 stop_heartbeat() {
+  local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
   kill -KILL "${HEARTBEAT_PID}"
-  timeout 3 tail --pid "${HEARTBEAT_PID}" --sleep-interval 0.01 --follow /dev/null
+  while [[ -e "/proc/${HEARTBEAT_PID}/cwd" ]] && ((SECONDS < deadline)); do :; done
 }
 
 # Reads `output` for each line that is printed, and `question` while it is the operator's turn.
