@@ -130,22 +130,22 @@ function digestEarlierCounterparts(
 ): ReadonlyMap<string, string> {
   const digests = [...getInventoryDigests(bundle), ...inventory];
   const normalize = (text: string) => removeChangeLines(maskDigests(getOwnCode(text), digests));
-  const files = [...comparisons].flatMap(([path, { text, counterpart, names }]) => {
+  const files = [...comparisons].flatMap(([path, comparison]) => {
     const old = readExecutable(bundle, path);
     // A file that names a stand-in itself could pass for its own counterpart.
     if (!old || old.includes('stand-in-')) return [];
     return {
       path,
-      names,
+      comparison,
       old: normalize(old),
-      edits: listEdits(normalize(text), normalize(counterpart)),
+      edits: listEdits(normalize(comparison.text), normalize(comparison.counterpart)),
     };
   });
   const tables = new Map(files.flatMap(({ edits }) => edits.filter(isTableEdit)));
   return new Map(
-    files.map(({ path, old, edits, names }) => [
+    files.map(({ path, old, edits, comparison }) => [
       path,
-      sha256(reconstructCounterpart(old, [...edits, ...tables], names)),
+      sha256(reconstructCounterpart(old, [...edits, ...tables], comparison)),
     ]),
   );
 }

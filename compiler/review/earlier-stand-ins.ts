@@ -27,22 +27,30 @@ export function listEdits(text: string, counterpart: string): readonly Edit[] {
 /** The lists and tables of hosts are the same in every script, and an old script may have had other ones. */
 export const isTableEdit = ([before]: Edit): boolean => /^(?: {2}\['|readonly -a )/u.test(before);
 
-/** In recover.sh. Hosts that share a stand-in share its rows. */
+/** In recover.sh. Hosts that share a stand-in share its rows, and stand-ins sort by their own names. */
 const scriptRow = /^ {2}'\S+\.sh /u;
+const scriptTable = /(?:^ {2}'\S+\.sh .*\n)+/mu;
+
+/** The path, role, host and subject of each row. Its options differ between releases. */
+const listRowHeads = (code: string): readonly string[] =>
+  code.match(/^ {2}'\S+\.sh \S+ \S+ \S+ /gmu) ?? [];
 
 export function reconstructCounterpart(
   old: string,
   edits: readonly Edit[],
-  names: Comparison['names'],
+  { text, counterpart, names }: Comparison,
 ): string {
   const edited = edits
     .filter(([before]) => !scriptRow.test(before))
-    .reduce((text, [before, after]) => text.replaceAll(`\n${before}`, () => `\n${after}`), old);
+    .reduce((code, [before, after]) => code.replaceAll(`\n${before}`, () => `\n${after}`), old);
   const rename = (word: string) =>
     names.get(word) ?? word.replace(/[\w-]+/gu, (part) => names.get(part) ?? part);
-  return edited
-    .replace(/[\w./:-]*\w/gu, rename)
-    .split('\n')
-    .filter((line, index, lines) => !scriptRow.test(line) || lines.indexOf(line) === index)
-    .join('\n');
+  const renamed = edited.replace(/[\w./:-]*\w/gu, rename);
+  // The rows are the order of execution, so sorting them must not hide that someone has changed it.
+  if (listRowHeads(old).join() !== listRowHeads(text).join()) return renamed;
+  const order = listRowHeads(counterpart);
+  const getPlace = (row: string) => order.findIndex((head) => row.startsWith(head));
+  return renamed.replace(scriptTable, (table) =>
+    [...new Set(table.match(/.*\n/gu))].sort((a, b) => getPlace(a) - getPlace(b)).join(''),
+  );
 }
