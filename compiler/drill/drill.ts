@@ -7,6 +7,7 @@ import { type DrillBundle, loadBundle } from './bundle.ts';
 import { playDrill } from './play.ts';
 import { openSandbox } from './sandbox.ts';
 import { runShells } from './shell.ts';
+import { findShellError } from './shell-errors.ts';
 import {
   chooseIncident,
   describeIncident,
@@ -16,6 +17,7 @@ import {
   stageDrill,
 } from './stage.ts';
 import { formatVerdict, hasPassed, judgeDrill, type Verdict } from './verdict.ts';
+import { readWorld } from './world.ts';
 
 export interface DrillOptions {
   readonly situation: Situation;
@@ -74,6 +76,8 @@ async function conductDrill(
       `You are in the bundle. To read its runbook: more ${getPlanFolder(bundle.plan)}RUNBOOK.md\n`,
     );
     runShells(incident, getBundleDirectory(bundle.plan), print);
+    const error = findShellError(readWorld('screen'));
+    if (error !== undefined) obstacles.push(`a script has a bug: ${error}`);
   }
   const verdict = judgeDrill(incident);
   return { ...verdict, unfinished: [...obstacles, ...verdict.unfinished] };

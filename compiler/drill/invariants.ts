@@ -1,6 +1,7 @@
 // What must hold in every recovery, whatever goes wrong.
 
 import type { Incident } from './incident.ts';
+import { findShellError } from './shell-errors.ts';
 import { drainLines, listWorld, type Result, readHost, readLines, readWorld } from './world.ts';
 
 /** A broken invariant, as opposed to an error of the simulation. */
@@ -24,9 +25,8 @@ export function checkSecrets({ output, calls }: Result): void {
   if (leak !== undefined) throw new Finding(`a secret is visible: ${leak}`);
 }
 
-/** Inside a condition, bash reports such an error and carries on. */
-export function checkShellErrors({ output }: Result): void {
-  const [error] = /^\S.*\.sh: line \d+: (?!.*Killed).*|^jq: error.*/mu.exec(output) ?? [];
+export function checkShellErrors(output: string): void {
+  const error = findShellError(output) ?? /^jq: error.*/mu.exec(output)?.[0];
   if (error !== undefined) throw new Finding(`a script has a bug: ${error}`);
 }
 

@@ -2,6 +2,7 @@
 
 import type { DrillBundle } from './bundle.ts';
 import type { Incident } from './incident.ts';
+import { checkShellErrors } from './invariants.ts';
 import { listRules, type Notes } from './operator/advice.ts';
 import { createAnswers, findAnswer } from './operator/answers.ts';
 import {
@@ -32,6 +33,7 @@ export async function playDrill(
     const line = `env --chdir=${getBundleDirectory(plan)} ${command}`;
     const result = await runOnTerminal(host, line, (screen) => findAnswer(answers, screen)?.());
     print(result.output);
+    checkShellErrors(result.output);
     return result;
   }
 
@@ -49,7 +51,9 @@ export async function playDrill(
     return detour.length > 0 ? detour : undefined;
   };
 
-  await type(incident.firstHost, 'bash triage.sh');
+  const { output } = await type(incident.firstHost, 'bash triage.sh');
+  const [unknown] = /^UNKNOWN .*/mu.exec(output) ?? [];
+  if (unknown !== undefined) throw new Error(`triage.sh is inconclusive: ${unknown}`);
   const rules = [settleHolds, ...listRules(notes)];
   await operate(
     { run, rules, maxCommands: 5 + 4 * incident.hosts.length },

@@ -71,7 +71,7 @@ export function runShells(
 function runShell(host: string, directory: string): readonly string[] {
   const { TERM: terminal = 'dumb' } = process.env;
   const shell =
-    '/drill/bin/script --quiet --command "exec bash --rcfile $WORLD_HOME/bashrc.bash" /dev/null';
+    '/drill/bin/script --quiet --command "exec bash --rcfile $WORLD_HOME/bashrc.bash" --append "$WORLD/screen"';
   const code = `${beginCommand}; exec "$WORLD_HOME/enter" SHELL=/bin/bash TERM="$2" DRILL_DIRECTORY="$3" ${shell}`;
   spawnSync(...buildCommand(code, host, terminal, directory), { stdio: 'inherit' });
   return drainLines('request').flatMap((line) => line.split(/[ ,]+/u));

@@ -36,7 +36,8 @@ def member_state($row; $api):
         elif $metrics.hasLeader == 1 then "unsettled"
         elif $metrics.hasLeader == 0 or $health.reason == "RAFT NO LEADER" then "no-leader"
         elif $members != null then "peer-only"
-        elif any($ports[]; . == null) then "none"
+        elif any($ports[]; . == null) then
+          if any(timed_out("client.\($row)", "peer.\($row)", "api.\($row)"); .) then "none" else "broken" end
         elif all($ports[]; . == "unreachable") then "silent"
         elif all($ports[]; . != "open") or $api.api == "409" then "closed"
         elif $has_certificates | not then "unasked"
@@ -95,6 +96,10 @@ def read_checks:
     | {$name, claim: .[$name + ".claim"][0], status: exit_status($name), last_line: (.[$name] // [] | last),
        error: first_match($name; "^[0-9:]+ +ERROR: (.*)"), fix: first_match($name; "^[0-9:]+ +Fix: (.*)")}];
 
+# Inside a condition, bash reports an error and carries on, so the exit status does not show every crash.
+def read_crashes:
+  [keys[] as $name | {$name, error: first_match($name; "(triage[.]sh: line [0-9]+: .*)")} | select(.error)];
+
 # Lists the etcd ports that differ between the inventory and what any member says about itself and its peers.
 def read_port_conflicts($hosts):
   def port: sub(".*:"; "");
@@ -109,8 +114,9 @@ def read_facts:
   read_hosts as $hosts | ($hosts[] | select(.id == $host)) as $own
   | {
       $hosts, $own, data: read_local_data($own), snapshots: read_backups, certificates: read_certificates,
-      checks: read_checks, service_state: fields("controlPlane").state, is_misconfigured: (exit_status("service") == 78),
-      tools: (fields("tools") | map_values({state: .})), has_all_tool_results: (exit_status("tools") == 0),
+      checks: read_checks, crashes: read_crashes,
+      service_state: fields("controlPlane").state, is_misconfigured: (exit_status("service") == 78),
+      tools: (fields("tools") | map_values({state: .})), tools_status: exit_status("tools"),
       services: (fields("services") | with_entries(select(.key | IN($hosts[].service)))),
       port_conflicts: read_port_conflicts($hosts), hanging_paths: (.hanging // []),
       orchestrator_state: fields(orchestrator_probe),

@@ -75,7 +75,8 @@ def tool_findings:
     | (.key | startswith("etcd")) as $is_etcd | (.key + if $is_etcd then " 3.6" else "" end) as $expected
     | finding("problem"; "tools"; "\($expected) is not installed") + {$expected, found: .value.state}
       + if $is_etcd then {remedy: "get it from https://github.com/etcd-io/etcd/releases"} else {} end),
-  (select(.has_all_tool_results | not) | finding("unknown"; "tools"; "could not check the tools within \($local_limit) s"));
+  (.tools_status | select(. != 0) | finding("unknown"; "tools";
+    "could not check the tools" + if . == null then " within \($local_limit) s" else ": status \(.)" end));
 
 def recovery_finding:
   select(.state | IN("returned", "closed", "undone") | not)
@@ -89,6 +90,10 @@ def check_finding:
     elif .status == null then finding("unknown"; $about; "timed out verifying that \(.claim)") + {remedy: "add --limit 60"}
     else finding("unknown"; $about; "could not verify that \(.claim): \(.error // .last_line // "status \(.status)")")
       + {remedy: .fix} end;
+
+def crash_finding:
+  finding("unknown"; .name | split(".")[0]; "the \(.name) check crashed: \(.error)")
+  + {remedy: "this says nothing about the cluster. Report it as a bug in plan"};
 
 # Backups are verified in turn, so all but the first that timed out were never reached.
 def reportable_checks:
@@ -106,7 +111,9 @@ read_probes | read_facts | . as $facts | verdict as $verdict
       (.hosts[] | select(.mode == "server") | server_finding($verdict), clock_finding), membership_finding,
       (.port_conflicts[] | port_finding), service_finding, (.hanging_paths[] | hanging_path_finding),
       (.data | data_finding), tool_findings, (.recoveries[] | recovery_finding),
-      (.checks | reportable_checks[] | check_finding | with_orchestrator_advice($facts; $verdict))
+      (.crashes[] | crash_finding),
+      (.checks | reportable_checks[] | select(IN(.name; $facts.crashes[].name) | not)
+        | check_finding | with_orchestrator_advice($facts; $verdict))
       | .what |= gsub("[[:cntrl:]]"; " ")
     ]
   } + .extra

@@ -6,7 +6,8 @@
 start_probe() {
   local result="${SCRATCH}/probes/$1"
   (
-    trap 'echo "$?" >"${result}.status"' EXIT
+    # shellcheck disable=SC2064  # an error of bash drops local variables before it runs the trap
+    trap "echo \$? >${result@Q}.status" EXIT
     "${@:2}"
   ) >"${result}" 2>&1 3>&1 </dev/null &
   AWAITED_PROBES+=("$!")

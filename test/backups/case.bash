@@ -2,6 +2,7 @@
 # shellcheck disable=SC2154,SC2312  # bats and host.bash set the variables
 bats_load_library bats-support
 bats_load_library bats-assert
+load ../tools/shell-errors
 load ../backups/host
 
 setup() {

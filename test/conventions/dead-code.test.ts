@@ -3,11 +3,8 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { parseFunctions } from '../../compiler/bash/functions.ts';
-import { emitBundle } from '../../compiler/bundle/bundle.ts';
 import { loadTemplates } from '../../compiler/emit/templates.ts';
-import { parseInventory } from '../../compiler/inventory/parse.ts';
-import { buildPlans } from '../../compiler/pipeline/compile.ts';
-import { unwrap } from '../tools/unwrap.ts';
+import { everyScript } from '../tools/every-script.ts';
 
 const folder = new URL('../../templates/', import.meta.url);
 const sources = readdirSync(folder, { recursive: true, encoding: 'utf8' })
@@ -19,44 +16,9 @@ const jqModules = sources
   .flatMap(({ text }) => [...text.matchAll(/^include "(.*)";$/gmu)])
   .map(([, name = '']) => `jq_${name.replaceAll('-', '_')}`);
 
-/** The distinct scripts of a cluster that uses every feature, before an incident and after a total loss. */
-function emitScripts(orchestrator: string): readonly string[] {
-  const createHost = (mode: string, index: number) => ({
-    id: `h-${index}`,
-    addresses: [`10.0.0.${index + 1}`],
-    mode,
-  });
-  const hosts = ['server', 'server', 'client'].map(createHost);
-  const inventory = {
-    cluster: 'all',
-    orchestrator,
-    api: { scheme: 'https', caCert: '/a/ca', clientCert: '/a/cert', clientKey: '/a/key' },
-    before: {
-      rsync: 'vault:all',
-      rclone: 's3:all',
-      recipients: ['age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p'],
-    },
-    hosts,
-  };
-  const totalLoss = {
-    ...inventory,
-    swarm: orchestrator === 'swarm' ? { stackFile: '/a/stack' } : {},
-    recovery: {
-      host: 'h-0',
-      snapshot: { source: 'saved', path: '/a/backup', sha256: 'a'.repeat(64) },
-    },
-    hosts: hosts.map((host) => ({ ...host, state: 'replaced' })),
-  };
-  return [inventory, totalLoss].flatMap((value) => {
-    const plans = buildPlans(unwrap(parseInventory(JSON.stringify(value), 'all')).inventory);
-    const files = [...emitBundle(plans.slice(0, 1), null, loadTemplates())];
-    return files.filter(({ path }) => path.endsWith('.sh')).map(({ text }) => text);
-  });
-}
-
 // A script carries only the library functions that it reaches, so this also finds a dead chain of calls.
 test('every library function ends up in a script', () => {
-  const scripts = ['swarm', 'systemd'].flatMap(emitScripts);
+  const scripts = everyScript.map(({ text }) => text);
   const { library, monitoringLibrary } = loadTemplates();
   const functions = [library.swarm, library.systemd, monitoringLibrary]
     .flatMap(parseFunctions)

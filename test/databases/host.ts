@@ -10,6 +10,7 @@ import { text } from 'node:stream/consumers';
 import { expect, onTestFinished } from 'vitest';
 import { $ } from 'zx';
 import { assessQuorum, listRecoveryCandidates } from '../../compiler/cluster/quorum.ts';
+import { findShellError } from '../../compiler/drill/shell-errors.ts';
 import { createScriptEmitter, type EmittedFile } from '../../compiler/emit/scripts/script.ts';
 import { loadTemplates } from '../../compiler/emit/templates.ts';
 import { parseInventory } from '../../compiler/inventory/parse.ts';
@@ -154,13 +155,15 @@ export async function startHost(orchestrator: Site['orchestrator'] = 'swarm') {
     const running = $({ nothrow: true, quiet: true, input: typed, detached: true })`${argv}`;
     const result = Promise.resolve(running).then(({ exitCode, stdout, stderr }) => {
       expect(stdout + stderr + cluster.commands.join()).not.toMatch(/secret-\d/u);
+      expect(findShellError(stdout + stderr), stdout + stderr).toBeUndefined();
       const calls = [...requests.splice(0), ...cluster.commands.slice(earlierCommands)];
       const argvs = calls.map((call) => call.split(' '));
       const started = script.includes('run_repair_script') ? repair.script : undefined;
       expect(findUndeclaredChanges(script, argvs, started)).toEqual([]);
       return { status: exitCode, output: stdout + stderr, stdout };
     });
-    return { result, interrupt: () => process.kill(-Number(running.pid), 'SIGINT') };
+    const getPid = () => Number(running.pid);
+    return { result, getPid, interrupt: () => process.kill(-getPid(), 'SIGINT') };
   }
 
   return {

@@ -3,24 +3,10 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { $ } from 'zx';
-import { drillCommand, typeInDrill } from './terminal.ts';
+import { drill, expectRecovery, getInventory } from './play.ts';
+import { typeInDrill } from './terminal.ts';
 
-const getInventory = (example: string) => `generated/${example}/inventory.json`;
 const three = getInventory('three-servers-two-lost');
-const drill = (...args: readonly string[]) =>
-  $({ nothrow: true, quiet: true, input: '' })`${drillCommand} ${args}`;
-
-async function expectRecovery(example: string, situation: string): Promise<string> {
-  const { exitCode, stdout, stderr } = await drill(
-    getInventory(example),
-    '--play',
-    '--situation',
-    situation,
-  );
-  expect(exitCode, stdout + stderr).toBe(0);
-  expect(stdout).toContain('Verdict: the simulated cluster was recovered.');
-  return stdout;
-}
 
 test('a restored backup is a recovery, and the verdict says what it has cost', async () => {
   const output = await expectRecovery('before-the-incident', 'backup');

@@ -1,6 +1,8 @@
 # shellcheck shell=bash
 # Prints TAP for the tests that tell one long story, which bats would cut into separate processes. A failure does not
 # stop the test. It shows the end of the files in TAP_EVIDENCE.
+# shellcheck source=test/tools/shell-errors.bash
+source "${BASH_SOURCE[0]%/*}/../tools/shell-errors.bash"
 TAP_EVIDENCE=("${WORK}/output")
 tap_count=0 tap_failed=0
 
@@ -8,7 +10,7 @@ tap_count=0 tap_failed=0
 check() {
   local description="$1"
   tap_count=$((tap_count + 1))
-  if "${@:2}"; then
+  if "${@:2}" && ! find_shell_errors "${TAP_EVIDENCE[@]}"; then
     echo "ok ${tap_count} - ${description}"
   else
     printf 'not ok %d - %s\n# %s\n' "${tap_count}" "${description}" "${*:2}"

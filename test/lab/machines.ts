@@ -8,6 +8,7 @@ import { basename, dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { $ } from 'zx';
+import { findShellError } from '../../compiler/drill/shell-errors.ts';
 import type { Engine } from './engine/build.ts';
 import { forgetNamespaces, recordProcess, type State, saveState, startOf } from './state.ts';
 
@@ -438,6 +439,8 @@ function execute(
     child.on('close', (code, signal) => {
       clearTimeout(timer);
       const status = late ? 124 : (code ?? (signal === 'SIGKILL' ? 137 : 128));
+      const error = findShellError(stdout + stderr);
+      if (error !== undefined) reject(new Error(`a script has a bug: ${error}\n${stdout}`));
       resolve({ status, stdout, stderr, seconds: (Date.now() - begun) / 1000 });
     });
     // A command that does not read its input may exit before all of it is written.

@@ -10,6 +10,7 @@ setup() {
   bats_load_library bats-support
   bats_load_library bats-assert
   load watched
+  load ../tools/shell-errors
   local quorum # that subject of phase 1, with its jq programs inlined
   quorum=$(sed -n '/^# ==== 6\. Quorum /,/^# ==== 7\. /p' "${GENERATED}/three-servers-two-lost/01-prepare-on-host-1.sh")
   # shellcheck source=/dev/null

@@ -72,6 +72,17 @@ expect_text "UNKNOWN  could not verify that backup ${backups}/good.db is intact:
 ln -sf "${ETCD_TOOLS}/etcdutl" "${WORK}/tools/"
 rm -r -- "${backups}"/{bad.db,*.tar} "${DATA}/plan-recovery/acme-host-1-1"
 
+expect_status 0 'nothing is wrong'
+expect_no_text UNKNOWN
+
+echo '# Checks that crash'
+cp -r -- "${WORK}"/{default,crashing}
+# shellcheck disable=SC2016  # for the script
+sed -i -E 's/^(check_swarm|collect_tools|collect_holds)\(\) \{/& : "${MISSING["host-1"]:-}";/' "${WORK}/crashing/triage.sh"
+bash "${WORK}/crashing/triage.sh" --host host-1 --limit 30 >"${WORK}/report" 2>&1
+expect_equal 3 "$(grep -cE '^UNKNOWN +the (swarm|tools|holds) check crashed' "${WORK}/report")" 'each crash is reported'
+expect_equal '' "$(grep -E 'timed out|within' "${WORK}/report")" 'none is called a timeout'
+
 echo '# Trouble that is no loss of quorum'
 ctl put plan-recovery/holds/db1:n1 held >/dev/null
 install -D /dev/null "${DATA}/plan-recovery/holds/db2:n2"

@@ -10,6 +10,7 @@ setup() {
   bats_load_library bats-support
   bats_load_library bats-assert
   load watched
+  load ../tools/shell-errors
   create_watched_host "${BATS_FILE_TMPDIR}/default" "${BATS_TEST_TMPDIR}"
   wrapper=()
 }

@@ -3,6 +3,7 @@
 bats_require_minimum_version 1.5.0
 bats_load_library bats-support
 bats_load_library bats-assert
+load ../tools/shell-errors
 load ../scripts/world/replay
 load ../scripts/world/assertions
 

@@ -85,7 +85,7 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
 
     checkViolations(faults.length > 0);
     checkSecrets(result);
-    checkShellErrors(result);
+    checkShellErrors(result.output);
     checkRefusal(result);
     checkVerdict(result);
     updateLedger(ledger, commandLine, result);

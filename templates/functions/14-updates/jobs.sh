@@ -8,7 +8,8 @@ start_job() {
   wait_for_job_slot
   JOBS+=("${database}")
   (
-    trap 'echo "$?" 2>/dev/null >"${job_directory}/status"' EXIT
+    # shellcheck disable=SC2064  # an error of bash drops local variables before it runs the trap
+    trap "echo \$? 2>/dev/null >${job_directory@Q}/status" EXIT
     SCRATCH="${job_directory}" "$@"
   ) &
 }

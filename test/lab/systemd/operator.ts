@@ -81,6 +81,16 @@ export async function runScript(
   return stdout;
 }
 
+/** Runs triage.sh on a host that has nothing wrong with it, so that every check must come to a result. */
+export async function runTriage(
+  incident: Incident,
+  host: Host,
+  expectedStatus: number,
+): Promise<void> {
+  const output = await runScript(incident, host, 'triage.sh --limit 30', expectedStatus);
+  assert.doesNotMatch(output, /^UNKNOWN/mu);
+}
+
 export async function takeStep(incident: Incident, step: Step) {
   const host = hostOf(incident.cluster, step.host);
   const commandLine = formatStep(addOptions(step, '--yes', ...getAddressOptions(host)));

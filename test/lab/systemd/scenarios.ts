@@ -22,6 +22,7 @@ import {
   installTimers,
   loseQuorum,
   runScript,
+  runTriage,
   takeStep,
   verifyRecovery,
 } from './operator.ts';
@@ -190,7 +191,7 @@ async function restoreFromBackup(incident: Incident): Promise<void> {
   const [first, ...others] = servers;
   await runScript(incident, first, 'before/install-timer-on-host-1.sh --apply');
   await runScript(incident, first, 'before/rehearse-on-host-1.sh --apply');
-  await runScript(incident, first, 'triage.sh');
+  await runTriage(incident, first, 0);
   const report = await runScript(incident, first, 'before/watch.sh', 1);
   assert.match(report, /^WARNING: no off-host copy found[^;]*; 3 of 3 voters healthy/u);
   const folder = join(rootOf(first.machine), first.dataDirectory, 'plan-recovery/snapshots');
@@ -275,6 +276,7 @@ async function recoverWithDatabase(incident: Incident): Promise<void> {
   await installTimers(incident);
   await loseQuorum(incident);
   await until('Patroni to demote the primary', 120, async () => !(await insert()) || null);
+  await runTriage(incident, survivor, 3);
 
   const start = Date.now();
   const [writable] = await Promise.all([

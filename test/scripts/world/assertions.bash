@@ -115,8 +115,6 @@ assert_sound() {
     batslib_decorate 'a secret in a file of ours' <"${WORLD}/tmp/secrets" | fail
   fi
   if [[ "${output:-}" =~ ${secrets} ]]; then fail 'a secret in the output'; fi
-  # Inside a condition, bash reports this and carries on.
-  if [[ "${output:-}" =~ \.sh:\ line\ [0-9]+:\ [a-z]+_[a-z_]+:\ command\ not\ found ]]; then fail "${BASH_REMATCH[0]}"; fi
   if find "${WORLD}/disk" -path '*/plan-recovery/log' ! -perm 600 | grep -q .; then
     fail 'a log others can read'
   fi
