@@ -215,7 +215,7 @@ describe.each(releases)('of %s', (commit) => {
   });
 });
 
-describe.each(['53a20cd', '2a02352', 'ddcce66', 'cb1fd744', 'ce12268c', '6f16a8ba'])(
+describe.each(['53a20cd', '2a02352', 'ddcce66', 'cb1fd744', 'ce12268c', '6f16a8ba', '1d5b397a'])(
   'reviewing a bundle of %s',
   (commit) => {
     const original = join(place, commit, 'lost');
@@ -262,11 +262,8 @@ describe.each(['53a20cd', '2a02352', 'ddcce66', 'cb1fd744', 'ce12268c', '6f16a8b
 
     test('diff --json names changed functions, in the runtime and across releases', async () => {
       const edited = editCopy((text) => text.replace(/^main\(\) \{.*\n/mu, '$&  :\n'));
-      const anyName = expect.any(String);
-      const changedSince =
-        { ddcce66: 'begin_run', cb1fd744: anyName, ce12268c: anyName, '6f16a8ba': anyName }[
-          commit
-        ] ?? 'main';
+      const laterName = commit === 'ddcce66' ? 'begin_run' : expect.any(String);
+      const changedSince = hasRuntime ? laterName : 'main';
       for (const [other, name] of [
         [edited, 'main'],
         [newest, changedSince],
@@ -281,7 +278,7 @@ describe.each(['53a20cd', '2a02352', 'ddcce66', 'cb1fd744', 'ce12268c', '6f16a8b
   },
 );
 
-test.each(['2a02352', 'ddcce66', 'cb1fd744', 'ce12268c', '6f16a8ba'])(
+test.each(['2a02352', 'ddcce66', 'cb1fd744', 'ce12268c', '6f16a8ba', '1d5b397a'])(
   'plan record reads the logs of %s, and leaves backups out of the incident',
   (commit) => {
     const archive = join(fixtures, commit, 'hosts.tar.gz');
@@ -320,6 +317,21 @@ test('a reviewed bundle with client hosts stays reviewed, unless it is edited', 
   const edited = await reviewBundle(directory, digests);
   expect(edited.result?.fresh?.flatMap(({ scripts }) => scripts)).toEqual([moved, misdirected]);
 });
+
+test.each(['6f16a8ba', '1d5b397a'])(
+  'a review of %s holds for clients in mixed states, unless their steps are reordered',
+  async (commit) => {
+    const directory = join(place, commit, 'mixed-clients');
+    const digests = join(fixtures, commit, 'digests-mixed-clients.txt');
+    expect((await reviewBundle(directory, digests)).result?.fresh).toEqual([]);
+
+    edit(directory, 'recover.sh', (text) =>
+      text.replace(/^(.* client-clear .*\n)(.* client-join .*\n)/mu, '$2$1'),
+    );
+    const { result } = await reviewBundle(directory, digests);
+    expect(result?.fresh?.flatMap(({ scripts }) => scripts)).toEqual(['recover.sh']);
+  },
+);
 
 test('--subject replacement still selects the code that it once did', async () => {
   const { result } = await reviewBundle(newest, null);
