@@ -68,11 +68,12 @@ report_interrupt() {
 # Leaves no process and no secret behind, however the script exits.
 clean_up() {
   local status="$1"
-  local hook pid
+  local hook
   trap - ERR
+  trap '' TERM # a second one would cut this short
   set +e
   if ((status == 70)); then status=1; fi # see `die`
-  for pid in $(jobs -p); do kill "${pid}"; done
+  stop_jobs
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
   for hook in $(compgen -G "${SCRATCH}/exit-hook.*"); do "${hook##*.}"; done # see add_exit_hook
   stop_heartbeat

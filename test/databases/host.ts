@@ -163,7 +163,13 @@ export async function startHost(orchestrator: Site['orchestrator'] = 'swarm') {
       return { status: exitCode, output: stdout + stderr, stdout };
     });
     const getPid = () => Number(running.pid);
-    return { result, getPid, interrupt: () => process.kill(-getPid(), 'SIGINT') };
+    let screen = '';
+    running.stdout.on('data', (chunk) => {
+      screen += chunk;
+    });
+    const untilPrinted = (part: string) =>
+      expect.poll(() => screen, { timeout: 300_000 }).toContain(part);
+    return { result, getPid, untilPrinted, interrupt: () => process.kill(-getPid(), 'SIGINT') };
   }
 
   return {
