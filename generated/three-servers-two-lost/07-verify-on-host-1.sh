@@ -648,6 +648,32 @@ die() {
   exit "$((status == 1 ? 70 : status))"
 }
 
+# == processes.sh
+# Ends the background jobs when a script exits. A job does not pass a signal on, so its subshells would keep working.
+
+# All are frozen first, so that none starts another, or reports the end of another as a failure.
+stop_jobs() {
+  local running pid frozen
+  local -a pids
+  running=$(jobs -p)
+  frozen=$(for pid in ${running}; do freeze_process_tree "${pid}"; done)
+  read -ra pids <<<"${frozen}"
+  if ((${#pids[@]} == 0)); then return 0; fi
+  kill -TERM "${pids[@]}"
+  kill -CONT "${pids[@]}"
+}
+
+# Prints the ID of each process. A script that this one has started cleans up after itself.
+freeze_process_tree() {
+  local pid="$1"
+  local child children=''
+  kill -STOP "${pid}" || return 0
+  printf '%s ' "${pid}"
+  if grep -qsx "${pid}" "${SCRATCH}"/child-script.*; then return 0; fi
+  read -r children <"/proc/${pid}/task/${pid}/children"
+  for child in ${children}; do freeze_process_tree "${child}"; done
+}
+
 # == sql.sh
 
 # Prints the SQL on standard input. Each argument NAME=VALUE turns :'NAME' into a string literal, as psql would.
@@ -3086,7 +3112,7 @@ SQL
 
 # ==== 11. Rows ========================================================================================================
 # Finds out from positions and logs whether a node has missed anything, and compares the nodes' schemas. Only the repair script
-# reads or writes an application's rows. It changes one only if evidence ties it to a known loss, or the operator has approved.
+# reads or writes an application's rows. Without approval, it only gives a row that a node has missed the version of a complete node.
 #
 # State in $RUN_DIR: id
 # State in plan-recovery/, on disk or in etcd: began, losses, repairs, verdicts
@@ -4514,11 +4540,12 @@ report_interrupt() {
 # Leaves no process and no secret behind, however the script exits.
 clean_up() {
   local status="$1"
-  local hook pid
+  local hook
   trap - ERR
+  trap '' TERM # a second one would cut this short
   set +e
   if ((status == 70)); then status=1; fi # see `die`
-  for pid in $(jobs -p); do kill "${pid}"; done
+  stop_jobs
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
   for hook in $(compgen -G "${SCRATCH}/exit-hook.*"); do "${hook##*.}"; done # see add_exit_hook
   stop_heartbeat

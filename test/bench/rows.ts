@@ -90,6 +90,18 @@ test('comparison and repair', async () => {
   await measure(site, '10 million rows: full comparison', 3, compare);
 });
 
+test.each([1600, 16_000])('missed job with %i deletes', async (deletes) => {
+  const site = await startSurvivors(schema);
+  await fill(site, [...survivors, 'n3'], 1, 2.5 * deletes);
+  await site.commit('n3', 'INSERT INTO heartbeat VALUES (1)');
+  await site.loseN3(`DELETE FROM orders WHERE id <= ${deletes}; UPDATE orders SET customer = -1 WHERE id <= ${1.75 * deletes};
+    INSERT INTO orders SELECT generate_series(-${1.5 * deletes}, -1)`);
+  await site.commit('n1', 'UPDATE orders SET customer = -2 WHERE id BETWEEN -100 AND -1');
+  await measure(site, `${deletes} deletes: plan`, 1, async () =>
+    expectExit(await site.repair('--also', 'host-3'), 3, ` ${deletes} `),
+  );
+});
+
 test('verification', async () => {
   const site = await startSurvivors(schema);
   const verify = async () =>

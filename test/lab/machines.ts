@@ -55,6 +55,8 @@ export type RunOptions = {
   readonly stdin?: string;
   /** Is shown the last line of output, and returns what to type if that is a question. */
   readonly answer?: (line: string) => string | undefined;
+  /** Is shown the output as it arrives. */
+  readonly onOutput?: (text: string) => void;
   /** Added to a bare PATH, HOME and LANG. */
   readonly env?: Readonly<Record<string, string>>;
   /** Seconds until the command and all it started are killed; status is then 124. */
@@ -426,6 +428,7 @@ function execute(
     }, limit * 1000);
     child.stdout.setEncoding('utf8').on('data', (text: string) => {
       stdout += text;
+      options.onOutput?.(text);
       const answer = options.answer?.(getLastLine(stdout.slice(answered)));
       if (answer === undefined) return;
       answered = stdout.length;

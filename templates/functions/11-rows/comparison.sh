@@ -4,7 +4,7 @@
 # A database's request, in request.json, has:
 #   nodes                        [{node, instance, id, dsn, replayed, recent_from, copy_of}]. The first runs the session
 #   losses, tables, is_total     what the nodes have missed, further tables to compare, and whether to compare all
-#   checked, accepted            from the last verdict
+#   checked, accepted, earlier_gaps   from the last verdict
 #   approved, source, is_accepting   the operator's decisions
 
 get_comparison_file() {
@@ -31,15 +31,15 @@ get_node_prelude() {
 # shown, because its details may quote a row.
 call_comparison() {
   local database="$1" prelude="$2" sql="$3" response_file="$4" query_seconds="$5"
-  local request_file request error status=0
+  local request_file request connection_sql error status=0
   request_file=$(get_comparison_file "${database}" request)
   request=$(<"${request_file}")
   COMPARISON=("${database}" "$(jq -r '.nodes[0].instance' <<<"${request}")")
   # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data, even in a dry run)
-  sql=$(sql_prepare_session && sql_connect_nodes session='plan-recovery comparison' \
-    settings="$(sql_configure_session)" prelude="${prelude}" request="${request}" && echo "${sql}")
-  query_instance "${COMPARISON[@]}" postgres "${sql}" >"${SCRATCH}/response" 2>"${SCRATCH}/error" </dev/null \
-    || status=$?
+  connection_sql=$(sql_prepare_session && sql_connect_nodes session='plan-recovery comparison' \
+    settings="$(sql_configure_session)" prelude="${prelude}" request="${request}")
+  query_instance "${COMPARISON[@]}" postgres "${connection_sql}" "${sql}" >"${SCRATCH}/response" \
+    2>"${SCRATCH}/error" </dev/null || status=$?
   if ((status == 0)); then
     COMPARISON=()
     tail -n 1 -- "${SCRATCH}/response" >"${response_file}"
@@ -70,19 +70,20 @@ stop_comparison() {
 # nodes could not be compared. A range that has been started may take until DEADLINE_FRESH later.
 plan_repair() {
   local database="$1" deadline="$2"
-  local plan_file prelude sql seconds progress status=0
+  local plan_file prelude definitions sql seconds progress status=0
   plan_file=$(get_comparison_file "${database}" plan)
   echo '{"is_planned": false, "waiting": []}' >"${plan_file}"
   prelude=$(get_node_prelude)
   # Change: psql CREATE SCHEMA plan_comparison ... CREATE UNLOGGED TABLE ... (in the database postgres, until the comparison ends; even in a dry run)
-  # Change: psql ... plan_comparison ... (keeps the keys that differ there)
   # Change: psql SELECT pg_current_xact_id() (an empty transaction on each primary, to read its commit clock)
-  sql=$(sql_start_comparison && sql_scan_tables && sql_read_candidates && sql_prove_changes && sql_watch_rows \
-    && sql_offer_choices && sql_advance_comparison)
+  definitions=$(sql_start_comparison && sql_scan_tables && sql_read_candidates && sql_find_complete_node \
+    && sql_prove_changes && sql_watch_rows && sql_list_questions && sql_offer_choices)
   while ((status == 0)); do
     seconds=$((deadline - $(get_uptime)))
-    call_comparison "${database}" "${prelude}" "${sql}" "${plan_file}" \
-      "$(((seconds > 0 ? seconds : 0) + DEADLINE_FRESH))" || status=$?
+    if ((seconds < 1)); then seconds=1; fi
+    # Change: psql ... plan_comparison ... (keeps the keys that differ there)
+    sql=$(echo "${definitions}" && sql_advance_comparison seconds_left="${seconds}")
+    call_comparison "${database}" "${prelude}" "${sql}" "${plan_file}" "$((seconds + DEADLINE_FRESH))" || status=$?
     if jq -e .is_planned "${plan_file}" >/dev/null || ! is_before "${deadline}"; then return 0; fi
     progress=$(jq -r '"\(.percent // 0)%, at \(.waiting[0] // "the rows that differ")"' "${plan_file}")
     if ((status == 0)); then info "Comparing the rows of database ${database}: ${progress}"; fi

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { $ } from 'zx';
 import { expectExit } from '../host.ts';
 import { hasSpock } from '../real/nodes.ts';
-import { declareDelta, type Site, startSurvivors } from './survivors.ts';
+import { declareDelta, findChoice, type Site, startSurvivors } from './survivors.ts';
 
 const bank = `CREATE TABLE accounts (id int PRIMARY KEY, balance bigint NOT NULL); ${declareDelta('accounts', 'balance')};
   CREATE TABLE stock (id int PRIMARY KEY, sold int); INSERT INTO accounts VALUES (1, 0); INSERT INTO stock VALUES (1, 0)`;
@@ -50,18 +50,35 @@ withSpock(
   },
 );
 
-withSpock('a missed deposit into a busy balance is settled once the writes pause', async () => {
-  const { loseN3, startLoad, removeN3, expectEqual } = await startSurvivors(bank);
-  await loseN3(deposit(1000));
+const pauseRequest = 'pause the writes to public.accounts on every node';
+
+withSpock('a busy balance is approved while it is written, and copied in a pause', async () => {
+  const { loseN3, startLoad, removeN3, launch, rowsOf, expectEqual } = await startSurvivors(bank);
+  await loseN3(`${deposit(1000)} INSERT INTO heartbeat VALUES (1)`);
   const stops = [startLoad('n1', deposit(1)), startLoad('n2', deposit(1))];
-  expectExit(
-    await removeN3('--source-of-truth', 'db1=n1'),
-    75,
-    '1 row of public.accounts',
-    'pause the writes',
-  );
+  const approval = ['--approve', findChoice((await removeN3()).output, 'n1 is right')];
+  expectExit(await removeN3(...approval), 75, /can resume.*keep writing to public.accounts/su);
+  expect(rowsOf('n2', 'heartbeat')).toBe('(0)');
+
+  const removal = launch('remove-host-3', '--apply', ...approval);
+  await removal.untilPrinted(pauseRequest);
   await Promise.all(stops.map((stop) => stop()));
-  expectExit(await removeN3('--source-of-truth', 'db1=n1'), 0, 'on n2 (1 update)');
+  expectExit(await removal.result, 0, /on n2 \(1 insert, 1 update\).*can resume/su);
+  expectEqual('accounts', 'heartbeat');
+});
+
+withSpock("a new copy's busy balance needs a pause of only its own table", async () => {
+  const { rebuild, cluster, onlyOn, startLoad, launch, expectEqual } = await startSurvivors(bank);
+  await rebuild('n2');
+  const record = { created_at: cluster.database.created_at, hosts: {}, copied: ['n2'] };
+  cluster.etcd.set('plan-recovery/removed/db1', JSON.stringify(record));
+  onlyOn('n2', `SELECT spock.repset_add_all_tables('default', '{public}'); ${deposit(5)} SELECT 1`);
+  startLoad('n1', sale);
+  const stops = [startLoad('n1', deposit(1)), startLoad('n3', deposit(1))];
+  const repair = launch('repair', '--apply');
+  await repair.untilPrinted(pauseRequest);
+  await Promise.all(stops.map((stop) => stop()));
+  expectExit(await repair.result, 0, /on n2 \(1 update\).*can resume/su);
   expectEqual('accounts');
 });
 
@@ -69,7 +86,7 @@ withSpock('a later deposit that was discarded does not replace a missed one', as
   const { loseN3, commit, removeN3, rowsOf } = await startSurvivors(bank);
   await loseN3(deposit(1000), 'DELETE FROM stock');
   await commit('n2', deposit(7) + sale);
-  expectExit(await removeN3(), 75, 'neither node may be right');
+  expectExit(await removeN3(), 75, 'may be on neither node');
   expect([rowsOf('n1', 'accounts'), rowsOf('n2', 'accounts')]).toEqual(['(1,1000)', '(1,7)']);
 });
 

@@ -156,6 +156,14 @@ test('many differences take little memory, and few scans', exhaustive, async () 
   expect((await countRowsRead(site)) - read).toBeLessThan(400_000);
 });
 
+test('a missed purge is planned in time', async () => {
+  const site = await startSurvivors(orders);
+  fill(site, 20_000);
+  await site.loseN3('DELETE FROM orders WHERE id <= 16000');
+  const plan = await site.repair('--also', 'host-3', '--compare-for', '90');
+  expectExit(plan, 3, /n2 +public.orders +0 +0 +16000 /u);
+});
+
 test('identical rows without a key are counted, and a difference in them is named', async () => {
   const { onlyOn, verifyWith } = await startSurvivors(
     "CREATE TABLE clicks (page text); INSERT INTO clicks SELECT '/' FROM generate_series(1, 100000)",

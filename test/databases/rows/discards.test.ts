@@ -3,7 +3,7 @@
 
 import { utimesSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, type TestContext, test } from 'vitest';
 import { expectExit } from '../host.ts';
 import { hasSpock } from '../real/nodes.ts';
 import { findChoice, findRepair, type Site, startSurvivors } from './survivors.ts';
@@ -18,7 +18,7 @@ function beginIncident({ write, directory }: Site): void {
 }
 
 /** n1 commits order 7 and its audit row. The connection of n2 breaks while it applies them. */
-async function interruptTransaction({ sql, commit, lock }: Site) {
+async function interruptTransaction({ sql, commit, lock, rowsOf }: Site, { skip }: TestContext) {
   const inserts = 'INSERT INTO orders VALUES (7); INSERT INTO audit VALUES (7)';
   if (hasSpock) {
     const held = await lock('n2', 'audit');
@@ -32,6 +32,12 @@ async function interruptTransaction({ sql, commit, lock }: Site) {
     );
     held.release();
     await commit('n1', 'TRUNCATE padding');
+    // 5.0.12 has the fix, and so do the builds of its branch that still call themselves 5.0.11.
+    const version = sql('n2', 'SELECT spock.spock_version()');
+    const order = version.localeCompare('5.0.11', 'en', { numeric: true });
+    const hasArrived = rowsOf('n2', 'audit') === '(7)';
+    if (order !== 0) expect(hasArrived).toBe(order > 0);
+    skip(hasArrived, `Spock ${version} loses nothing to a broken connection`);
     return;
   }
   await commit('n1', inserts, ['n3']);
@@ -45,11 +51,11 @@ async function interruptTransaction({ sql, commit, lock }: Site) {
   );
 }
 
-test('a transaction that a broken connection has cost is repaired, and an undo lasts', async () => {
+test('a transaction that a broken connection has cost is repaired, and an undo lasts', async (context) => {
   const site = await startSurvivors(shop);
   const { verify, repair, rowsOf } = site;
   beginIncident(site);
-  await interruptTransaction(site);
+  await interruptTransaction(site, context);
   expect(rowsOf('n2', 'orders')).toBe('');
   const repaired = await verify();
   expectExit(repaired, 0, /n2 +public.audit +1 +0 +0 +discarded since the loss/u, /db1 +ok/u);
@@ -62,13 +68,13 @@ test('a transaction that a broken connection has cost is repaired, and an undo l
 
 test('a broken connection explains later discards, but no earlier one', {
   tags: ['exhaustive'],
-}, async () => {
+}, async (context) => {
   const site = await startSurvivors(shop);
   const { commit, discard, verify, rowsOf } = site;
   beginIncident(site);
   await commit('n1', 'INSERT INTO orders VALUES (1), (2)');
   await discard('n2', 'n1', 1);
-  await interruptTransaction(site);
+  await interruptTransaction(site, context);
   await discard('n1', 'n2', 2);
   expectExit(await verify(), 0, /db1 +REPAIR .* of public.orders/u);
   expect([rowsOf('n1', 'orders'), rowsOf('n2', 'orders')]).toEqual(['(1,) (7,)', '(7,)']);
@@ -76,9 +82,9 @@ test('a broken connection explains later discards, but no earlier one', {
 
 test('a connection that broke before the incident proves nothing', {
   tags: ['exhaustive'],
-}, async () => {
+}, async (context) => {
   const site = await startSurvivors(shop);
-  await interruptTransaction(site);
+  await interruptTransaction(site, context);
   site.sql('n2', "UPDATE spock.exception_log SET retry_errored_at = now() - interval '1 hour'");
   beginIncident(site);
   expectExit(await site.verify(), 0, /db1 +REPAIR/u);

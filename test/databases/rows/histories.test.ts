@@ -22,7 +22,7 @@ import { type Site, type Survivor, startSurvivors } from './survivors.ts';
 
 const toSql = (writes: Transaction) => writes.map(({ sql }) => sql).join('; ');
 const formatRows = (rows: readonly Row[]) =>
-  rows.map(({ number, value, place }) => `${number}|${value}|${place}`).sort();
+  rows.map(({ number, value, place, edition }) => `${number}|${value}|${place}|${edition}`).sort();
 const format = (contents: Contents, isWanted = (_: Row) => true) =>
   Object.fromEntries(
     [...contents].map(([table, rows]) => [table, formatRows(rows.filter(isWanted))]),
@@ -31,7 +31,7 @@ const isOld = ({ number }: Row) => number < firstConcurrent;
 
 function read({ sql }: Site, node: Survivor, tables: readonly { name: string }[]): Contents {
   const query = (name: string) =>
-    `SELECT coalesce(json_agg(t), '[]') FROM (SELECT number, value, place FROM ${name}) AS t`;
+    `SELECT coalesce(json_agg(t), '[]') FROM (SELECT number, value, place, split_part(body, ' ', 1)::int AS edition FROM ${name}) AS t`;
   return new Map(tables.map(({ name }) => [name, JSON.parse(sql(node, query(name)))]));
 }
 
@@ -49,23 +49,35 @@ function runAside({ connectTo }: Site, node: Survivor, statements: readonly stri
 
 /** The choices that give each undecided table the rows of n1, by table. */
 const listApprovals = (output: string) =>
-  [...output.matchAll(/Undecided: .* of public\.(\w+),.*\n.*--approve (\w+) +n1 is right/gu)].map(
-    ([, table = '', id = '']) => ({ table, id }),
-  );
+  [
+    ...output.matchAll(
+      /Undecided: .* public\.(\w+),.*\n.*--approve (\w+) +(?:n1 is right|leave it)/gu,
+    ),
+  ].map(([, table = '', id = '']) => ({ table, id }));
 
 test.each(seeds)('history %i', async (seed) => {
   const history = drawHistory(seed, hasSpock);
-  const { tables, start, drift, missed, migration, load, maintenance, interruptionSeconds } =
-    history;
+  const {
+    tables,
+    start,
+    drift,
+    missed,
+    discarded,
+    migration,
+    load,
+    maintenance,
+    interruptionSeconds,
+  } = history;
   const site = await startSurvivors(
     `CREATE TYPE public.mood AS ENUM ('calm'); ${tables.map(createTable).join('; ')}`,
   );
   await site.commit('n3', toSql(start));
   for (const node of ['n1', 'n2'] as const) site.onlyOn(node, toSql(drift[node]));
+  if (discarded.length > 0) await site.commitDiscarded('n2', toSql(discarded));
   await site.loseN3(...missed.map(toSql), ...(migration === null ? [] : [migration]));
   if (migration !== null) site.onlyOn('n2', migration);
 
-  const lagging = applyWrites(new Map(), [...start, ...drift.n2]);
+  const lagging = applyWrites(new Map(), [...start, ...drift.n2, ...discarded]);
   const later = [...missed, ...load.n1, ...load.n2].flat();
   const expected = {
     n1: applyWrites(new Map(), [...start, ...drift.n1, ...later]),
@@ -101,6 +113,10 @@ test.each(seeds)('history %i', async (seed) => {
   // Without approval, n2 gets all that it has missed or nothing, and keeps its drift.
   let repair = await repairN2();
   transcript += repair.output;
+  if (discarded.length > 0) {
+    expectExit(repair, 78, 'may be on neither node');
+    expect(format(read(site, 'n2', tables), isOld), transcript).toEqual(format(lagging, isOld));
+  }
   if (repair.status !== 0) {
     expectExit(repair, 78, 'nothing was changed');
     expect([format(lagging, isOld), format(expected.n2, isOld)], transcript).toContainEqual(

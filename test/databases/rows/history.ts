@@ -10,8 +10,13 @@ export const seeds = Array.from(
   (_, index) => firstSeed + index,
 );
 
-/** A row's key follows from its number. `place` is unique in the tables that say so. */
-export type Row = { readonly number: number; readonly value: number; readonly place: number };
+/** A row's key follows from its number. `place` is unique in the tables that say so. `edition` is that of its body. */
+export type Row = {
+  readonly number: number;
+  readonly value: number;
+  readonly place: number;
+  readonly edition: number;
+};
 export type Contents = Map<string, readonly Row[]>;
 
 /** A statement, and what it does to the rows of its table. */
@@ -48,24 +53,29 @@ const keyValues = ({ key }: Table, number: number) =>
   key === null ? 'NULL' : keys[key].values.replaceAll('#', String(number));
 
 export function createTable(table: Table): string {
-  const { name, key, isUnique, isToasted } = table;
-  const body = isToasted ? "DEFAULT repeat('long', 2000)" : '';
+  const { name, key, isUnique } = table;
   const definition =
     key === null ? 'id int' : `${keys[key].definition}, PRIMARY KEY (${keyNames(table)})`;
-  return `CREATE TABLE ${name} (dropped int, body text ${body}, ${definition}, number int, value int,
+  return `CREATE TABLE ${name} (dropped int, body text, ${definition}, number int, value int,
       place int ${isUnique ? 'UNIQUE' : ''});
     ALTER TABLE ${name} DROP dropped, ALTER body SET STORAGE EXTERNAL`;
 }
 
+/** An update that leaves a large body untouched does not replicate it. */
+const toBody = ({ isToasted }: Table, edition: number) =>
+  `repeat('${edition} ', ${isToasted ? 4000 : 1})`;
+
 const insert = (table: Table, row: Row): Write => ({
   table: table.name,
-  sql: `INSERT INTO ${table.name} (${keyNames(table)}, number, value, place)
-    VALUES (${keyValues(table, row.number)}, ${row.number}, ${row.value}, ${row.place})`,
+  sql: `INSERT INTO ${table.name} (${keyNames(table)}, number, value, place, body)
+    VALUES (${keyValues(table, row.number)}, ${row.number}, ${row.value}, ${row.place}, ${toBody(table, row.edition)})`,
   apply: (rows) => [...rows, row],
 });
 
 function update(table: Table, number: number, change: Partial<Row>): Write {
-  const settings = Object.entries(change).map(([column, value]) => `${column} = ${value}`);
+  const settings = Object.entries(change).map(([column, value]) =>
+    column === 'edition' ? `body = ${toBody(table, value)}` : `${column} = ${value}`,
+  );
   if (change.number !== undefined)
     settings.push(`(${keyNames(table)}) = ROW(${keyValues(table, change.number)})`);
   return {
@@ -96,7 +106,7 @@ export function applyWrites(contents: Contents, writes: readonly Write[]): Conte
 // Drift has the numbers below 10, and the concurrent writes those from 1000.
 const firstShared = 10;
 export const firstConcurrent = 1000;
-const newRow = (number: number): Row => ({ number, value: 0, place: number });
+const newRow = (number: number): Row => ({ number, value: 0, place: number, edition: 0 });
 const count = (length: number) => Array.from({ length }, (_, index) => index);
 
 function drawTables({ below, chance, pick }: Random): readonly [Table, ...Table[]] {
@@ -106,7 +116,7 @@ function drawTables({ below, chance, pick }: Random): readonly [Table, ...Table[
       name: `t${index}`,
       key: hasKey ? pick(`key ${index}`, Object.keys(keys) as (keyof typeof keys)[]) : null,
       isUnique: hasKey && chance(`unique ${index}`, 40),
-      isToasted: chance(`toast ${index}`, 25),
+      isToasted: chance(`toast ${index}`, 50),
     };
   };
   return [draw(0), ...count(1 + below('tables', 3)).map((index) => draw(index + 1))];
@@ -138,6 +148,7 @@ function drawWrites(
   return random.pick<Transaction>(`${name} kind`, [
     [insert(table, newRow(fresh))],
     [update(table, one.number, { value: fresh })],
+    [update(table, one.number, { edition: fresh })],
     [remove(table, one.number)],
     [update(table, one.number, { number: fresh })],
     [insert(table, newRow(fresh)), remove(table, fresh)],
@@ -188,14 +199,14 @@ function drawLoad(
   ]);
 }
 
-export function drawHistory(seed: number, mayHaveLoad: boolean) {
+export function drawHistory(seed: number, hasSpock: boolean) {
   const random = createRandom(seed);
   const { below, chance, pick } = random;
   const tables = drawTables(random);
   const start = tables.flatMap((table) =>
     count(firstShared + 12).map((number) => insert(table, newRow(number))),
   );
-  const hasLoad = mayHaveLoad && chance('load', 50);
+  const hasLoad = hasSpock && chance('load', 50);
   return {
     tables,
     start,
@@ -204,6 +215,8 @@ export function drawHistory(seed: number, mayHaveLoad: boolean) {
       ...drawMissed(random, tables, applyWrites(new Map(), start)),
       [insert(tables[0], newRow(firstConcurrent))],
     ],
+    /** A commit of n2 that n1 discards, after which no node is complete. */
+    discarded: hasSpock && chance('discard', 25) ? [update(tables[0], 5, { edition: -1 })] : [],
     migration: chance('migration', 8)
       ? `ALTER TABLE ${pick('migrated', tables).name} ADD added int`
       : null,

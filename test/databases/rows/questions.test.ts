@@ -25,7 +25,8 @@ test('a table with an untested feature is a question, which shows its keys but l
   expectExit(
     result,
     75,
-    'neither node may be right',
+    'n1 has every commit',
+    'check it against your ledger',
     'cannot check the constraint seats_place_key',
   );
   expect(rowsOf('n2', 'heartbeat')).toBe('(0)');
@@ -37,6 +38,25 @@ test('a table with an untested feature is a question, which shows its keys but l
   expect(
     [read('plan-recovery/log'), ...cluster.etcd.values(), ...cluster.commands].join(),
   ).not.toContain('Hara');
+});
+
+test('a balance that is written just after the plan leads to a pause, and keeps its approval', async () => {
+  const { commit, loseN3, removeN3, lock, expectEqual } = await startSurvivors(
+    `CREATE TABLE accounts (id int PRIMARY KEY, balance int NOT NULL); ${declareDelta('accounts', 'balance')}`,
+  );
+  await commit('n3', 'INSERT INTO accounts VALUES (1, 0), (2, 0)');
+  await loseN3('UPDATE accounts SET balance = 1000');
+  const choice = findChoice((await removeN3()).output, 'n1 is right');
+  const application = await lock('n2', 'accounts', 'SHARE');
+  const removal = removeN3('--approve', choice);
+  await application.untilAwaited();
+  application.release('UPDATE accounts SET balance = balance + 1 WHERE id = 1; COMMIT;');
+  expectExit(
+    await removal,
+    0,
+    /1 update.*pause the writes to public.accounts.*1 update.*can resume/su,
+  );
+  expectEqual('accounts');
 });
 
 test('a repair that would leave a row without its parent is a question', async () => {
@@ -74,7 +94,7 @@ test.runIf(hasSpock)(
     await commit('n3', 'INSERT INTO orders VALUES (1); INSERT INTO lines VALUES (11, 1, 1)');
     await loseN3('DELETE FROM lines; DELETE FROM orders');
     await commit('n2', 'UPDATE lines SET quantity = 5');
-    expectExit(await removeN3(), 75, 'public.lines, and rows have changed on both sides');
+    expectExit(await removeN3(), 75, 'public.lines, and the right value may be on neither node');
     expect([sql('n1', orphans), sql('n2', orphans)]).toEqual(['0', '0']);
   },
 );
@@ -92,7 +112,10 @@ test.runIf(hasSpock)(
     await commit('n2', "INSERT INTO payments VALUES (2001, 'a')");
     const result = await removeN3();
     expectExit(result, 75, /--rebuild db1=n2.* its version of 1 row of public.payments/u);
-    expectExit(await removeN3('--approve', findChoice(result.output, 'n2 is right')), 0);
+    const ids = ['n2 (100 inserts)', 'n1 (1 insert, 1 delete)'].map((text) =>
+      findChoice(result.output, text),
+    );
+    expectExit(await removeN3('--approve', ids.join()), 0);
     expect(sql('n2', 'SELECT count(*) FROM orders; TABLE payments')).toBe('100\n2001|a');
     expectEqual('orders', 'payments');
   },

@@ -83,7 +83,20 @@ export async function startSurvivors(schema: string) {
       if (each.node_name !== 'n3') each.postgres = { role: 'primary' };
   }
 
-  /** Deletes an order in a transaction that the receiver discards, because it also updates a row that is missing there. */
+  /** The others discard this transaction, because it also updates a row that they lack. Returns its commit time. */
+  async function commitDiscarded(origin: Survivor | 'n3', statement: string) {
+    onlyOn(origin, 'INSERT INTO heartbeat VALUES (-1)');
+    const transaction = `${statement}; UPDATE heartbeat SET id = id WHERE id = -1`;
+    await commit(origin, transaction, hasSpock ? others(origin) : []);
+    const committedAt = sql(
+      origin,
+      'SELECT pg_xact_commit_timestamp(xmin) FROM heartbeat WHERE id = -1',
+    );
+    onlyOn(origin, 'DELETE FROM heartbeat WHERE id = -1');
+    return committedAt;
+  }
+
+  /** Deletes an order in a transaction that the receiver discards. */
   const discard = (origin: Survivor, receiver: Survivor, id: number) =>
     discardChange(origin, receiver, 'DELETE', 'orders', id);
 
@@ -98,14 +111,7 @@ export async function startSurvivors(schema: string) {
       operation === 'INSERT'
         ? [`INSERT INTO ${table} VALUES (${id})`, 'remote_new_tup']
         : [`DELETE FROM ${table} WHERE id = ${id}`, 'remote_old_tup'];
-    onlyOn(origin, 'INSERT INTO heartbeat VALUES (-1)');
-    const transaction = `${statement}; UPDATE heartbeat SET id = id WHERE id = -1`;
-    await commit(origin, transaction, hasSpock ? others(origin) : []);
-    const committedAt = sql(
-      origin,
-      'SELECT pg_xact_commit_timestamp(xmin) FROM heartbeat WHERE id = -1',
-    );
-    onlyOn(origin, 'DELETE FROM heartbeat WHERE id = -1');
+    const committedAt = await commitDiscarded(origin, statement);
     if (hasSpock) return;
     sql(
       receiver,
@@ -170,6 +176,7 @@ export async function startSurvivors(schema: string) {
     loseN3,
     removeN3,
     forgetN3,
+    commitDiscarded,
     discard,
     discardChange,
     readLog: (node: Survivor) => readFileSync(join(nodes.postgresDirectory, `${node}.log`), 'utf8'),

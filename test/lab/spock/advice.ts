@@ -46,7 +46,6 @@ export async function followAdvice(
   const run = async (step: Step): Promise<Command> => {
     const ran = await takeStep(incident, step);
     transcript += ran.output;
-    if (ran.status === 0 && step.options.includes('--approve')) incident.resumeWrites();
     return ran;
   };
   const rules = listRules(incident, habits);
@@ -73,7 +72,7 @@ export function listRules(incident: Incident, habits: Habits): readonly Rule[] {
     typeRemedies(incident),
     visitMissingHost(({ step }) => [step]),
     fetchToken(copyToken),
-    decideOnBalances(incident),
+    decideOnBalances,
     acceptOption,
     retry(incident),
   ];
@@ -137,23 +136,16 @@ function typeRemedies({ type }: Incident): Rule {
   };
 }
 
-/** The owner pauses the application, and takes the balances of the node that is said to have every commit. */
-function decideOnBalances({ pauseWrites }: Incident): Rule {
-  return async ({ step, output, retries }) => {
-    const complete = /(n\d) is the most complete copy/u.exec(output)?.[1];
-    const questions = output.match(/Undecided: .*/gu) ?? [];
-    if (/Fix: pause the writes/u.test(output) && retries < 3) {
-      await pauseWrites();
-      return 'retry';
-    }
-    if (complete === undefined || questions.length === 0) return;
-    if (!questions.every((line) => line.includes('delta-apply'))) return;
-    await pauseWrites();
-    if (output.includes('pause the writes')) return [step];
-    const id = new RegExp(`--approve (\\w+) +${complete} is right`, 'u').exec(output)?.[1];
-    return id === undefined ? undefined : [addOptions(step, '--approve', id)];
-  };
-}
+/** The owner takes the balances of the node that is said to have every commit. */
+const decideOnBalances: Rule = ({ step, output }) => {
+  const complete = /(n\d) has every commit/u.exec(output)?.[1];
+  const questions = output.match(/Undecided: .*\n(?:\S+ {6}.*\n)*/gu) ?? [];
+  const balances = questions.findLast((text) => text.includes('delta-apply')) ?? '';
+  const id = new RegExp(`--approve (\\w+) +${complete} is right`, 'u').exec(balances)?.[1];
+  return id === undefined || step.options.includes(id)
+    ? undefined
+    : [addOptions(step, '--approve', id)];
+};
 
 const acceptOption: Rule = ({ step, output }) => {
   const remedies = [...(output.match(/Fix: .*/gu) ?? []), ...findTable(output)].join('\n');

@@ -85,6 +85,7 @@ export async function startIncident(site: Site, name: string) {
     const { status, stdout, seconds } = await attempt(hostOf(cluster, host).machine, argv, {
       timeout: 1800,
       ownSession: true,
+      onOutput: pauseOnRequest,
     });
     const ran = { host, command, status, at, seconds, output: stdout };
     commands.push(ran);
@@ -115,7 +116,7 @@ export async function startIncident(site: Site, name: string) {
     const at = Date.now();
     const line = `cd ${directory} && ${command}`;
     const argv = ['script', '--quiet', '--return', '--command', line, '/dev/null'];
-    const options = { timeout: 1800, ownSession: true, answer };
+    const options = { timeout: 1800, ownSession: true, answer, onOutput: pauseOnRequest };
     const { status, stdout, seconds } = await attempt(hostOf(cluster, host).machine, argv, options);
     const ran = { host, command, status, at, seconds, output: stdout.replaceAll('\r', '') };
     commands.push(ran);
@@ -129,8 +130,11 @@ export async function startIncident(site: Site, name: string) {
     await stopWriters();
   }
 
-  function resumeWrites(): void {
-    if (pausedAt === undefined) return;
+  /** The owner pauses the application when a script asks for that, and until it says otherwise. */
+  function pauseOnRequest(output: string): void {
+    if (output.includes('ACTION: pause the writes')) void pauseWrites();
+    if (!output.includes('writes can resume') || pausedAt === undefined) return;
+    void record(`writes were paused for ${((Date.now() - pausedAt) / 1000).toFixed(1)} s`);
     pausedAt = undefined;
     writers = startWriters();
   }
@@ -187,7 +191,6 @@ export async function startIncident(site: Site, name: string) {
     type,
     converse,
     pauseWrites,
-    resumeWrites,
     withoutWrites,
     secondsToCommit,
     measure,

@@ -7,24 +7,30 @@
 --   accepted            {TABLE: ROWS} that the operator has decided to leave, as far as they still differ
 --   changes             [{node, table, evidence, inserts, updates, deletes}] that are proved or approved
 --   questions           [{table, rows, obstacle, is_blocking, is_expected, answer, choices: [{id, source, counts}]}], with
---                       the `reason` for asking, how many rows are `busy` and how many of those `unseen`, and a `lookup` query
+--                       the `reason` for asking, how many rows are `busy` and how many of those `unseen`, and a `lookup` query.
+--                       It `needs_pause` if only its busy rows keep it from being settled
+--   joint_choices       [{id, source, tables}] that answer several questions at once
+--   balances            the compared tables that have deltas
+--   complete, gaps      the complete node or null, and [{node, name, cause}] why the others are not
 --   lagging             [{node, rows, tables}] that lack commits, and the rows that only they have
 --   doubts              [{node, origin, text}] why the missed commits may have done more than is proved
 -- Writes: plan_comparison
-CREATE FUNCTION pg_temp.advance() RETURNS boolean LANGUAGE plpgsql AS $$
-DECLARE deadline timestamptz := clock_timestamp() + seconds * interval '1 s' FROM request;
+CREATE FUNCTION pg_temp.advance(deadline timestamptz) RETURNS boolean LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM pg_temp.turn_to(NULL);
   IF NOT pg_temp.scan_tables(deadline) THEN RETURN false; END IF;
   PERFORM pg_temp.read_candidates();
+  PERFORM pg_temp.find_gaps();
   PERFORM pg_temp.prove_changes();
   PERFORM pg_temp.watch_busy_rows();
-  -- A row that has turned out to differ may hold still for another reading.
-  UPDATE plan_comparison.state SET rereads = rereads + 1
-  WHERE rereads < 2 AND EXISTS (SELECT FROM busy WHERE mismatches > 0)
-    AND NOT EXISTS (TABLE plan_comparison.changes);
+  PERFORM pg_temp.list_unexplained();
+  PERFORM pg_temp.list_questions();
+  PERFORM pg_temp.widen_questions();
+  INSERT INTO plan_comparison.scans (name) TABLE tied ON CONFLICT DO NOTHING;
   IF FOUND THEN RETURN false; END IF;
+  PERFORM pg_temp.explain_questions();
   PERFORM pg_temp.offer_choices();
+  PERFORM pg_temp.take_answers();
   RETURN true;
 EXCEPTION WHEN OTHERS THEN
   UPDATE plan_comparison.scans SET failures = failures + 1, error = SQLERRM
@@ -36,7 +42,10 @@ END $$;
 DELETE FROM plan_comparison.changes;
 UPDATE plan_comparison.state SET advanced_at = now();
 SELECT pg_temp.choose_tables();
-CREATE TEMP TABLE result AS SELECT pg_temp.advance() AS is_planned;
+-- Each call first describes every table. So that this stays linear, a call works for longer if there are many.
+CREATE TEMP TABLE result AS
+SELECT pg_temp.advance(clock_timestamp() + least(:'seconds_left'::int, greatest(count(*) / 50, 10)) * interval '1 s')
+  AS is_planned FROM tables;
 
 SELECT jsonb_build_object(
   'is_planned', is_planned,
@@ -56,6 +65,11 @@ SELECT jsonb_build_object(
     SELECT to_jsonb(questions) - 'name' || jsonb_build_object('table', name, 'choices', ARRAY(
       SELECT to_jsonb(choices) - 'name' FROM choices WHERE choices.name = questions.name ORDER BY source))
     FROM questions ORDER BY name),
+  'joint_choices', ARRAY(
+    SELECT jsonb_build_object('id', id, 'source', source, 'tables', cardinality(members)) FROM joint_choices ORDER BY source),
+  'balances', ARRAY(SELECT name FROM scans WHERE has_deltas),
+  'complete', (TABLE complete_node),
+  'gaps', ARRAY(SELECT DISTINCT to_jsonb(gaps) - 'is_new' FROM gaps),
   'lagging', ARRAY(SELECT to_jsonb(lagging) FROM lagging ORDER BY node),
   'doubts', ARRAY(
     SELECT DISTINCT jsonb_build_object('node', node, 'origin', origin, 'text', detail)

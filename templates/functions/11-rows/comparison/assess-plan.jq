@@ -1,4 +1,9 @@
-# Reads a plan, and prints what to do about it: `wait` for more, `hold` it for a decision, `apply` it, or nothing, `done`.
+# Reads a plan, and prints what to do about it: `wait` for more, `hold` it for a decision, have writes `pause`, `apply` it,
+# or nothing, `done`.
 include "plan-words";
 
-if .is_planned | not then "wait" elif is_held then "hold" elif .changes != [] then "apply" else "done" end
+if .is_planned | not then "wait"
+elif is_held then "hold"
+elif tables_to_pause != [] then "pause"
+elif .changes != [] then "apply"
+else "done" end

@@ -1,10 +1,15 @@
 # Reads an observation (see observe_rows), the nodes' addresses and {NODE: SOURCE} of the new copies. Prints the request.
 input | . as {$verdict} | input as $addresses | input as $copies
-| {$database, $source, $is_accepting, $has_other_schema, $patience, $seconds,
+| (.notes != "" and .notes != $verdict.notes) as $has_new_notes
+| {$database, $source, $is_accepting, $has_other_schema, $patience,
   nodes: [.nodes[] | {node, instance, replayed, recent_from, copy_of: $copies[.node]} + $addresses[.node]],
   losses: [.losses[] | select($is_accepting | not) | .origin_id = $addresses[.origin].id],
-  is_total: ($is_requested or $is_accepting or $verdict.is_total or (.notes != "" and .notes != $verdict.notes)
-    or any(.nodes[]; .replayed == [])),
+  is_total: ($is_requested or $is_accepting or $verdict.is_total or $has_new_notes),
+  earlier_gaps: ($verdict.gaps + [.nodes[] | {node, name: null, cause: (
+    (select($has_new_notes) | "may lack rows, according to a repair note"),
+    # Verdicts up to 0.4 do not say which node lacks what.
+    ($verdict | select(.gaps == null and any(.questions, .accepted; length > 0)) | "has differed from another before"))}]),
   approved: ($approved / ","), notes} + ($verdict | {checked, tables, accepted})
 # The request has to fit into one argument of psql.
 | if (.tables | length) > 500 then .is_total = true | .tables = [] else . end
+| .earlier_gaps |= (if length > 200 then map(.name = null) else . end | unique)

@@ -3,21 +3,27 @@
 #   changes, questions         what is left of the plan
 #   is_unfinished, is_total    the comparison has run out of time, and was to cover all tables
 #   tables                     what to compare again
+#   gaps                       why nodes are not complete. Their evidence is dropped, so they are kept while rows differ
 #   checked, notes, accepted   the discarded transactions and the repair notes that it covers, and {TABLE: ROWS} to leave
 include "plan-words";
+
+def remaining_gaps: (INDEX(.changes[].table, open_questions[].table; .) + .accepted) as $differing
+  | [.gaps[]? | select(if .name then $differing[.name] else $differing != {} end)];
 
 input as $request | input
 | if .is_planned | not then
     $request + {is_unfinished: true, findings: ["\(.waiting | if . == [] then "the rows that differ" else list end) "
       + "could not be compared in time: run bash recover.sh to go on, with --compare-for SECONDS for more time"]}
-    | {database, checked, tables, accepted, is_total, is_unfinished, findings}
+    | {database, checked, tables, accepted, gaps: .earlier_gaps, is_total, is_unfinished, findings}
   else {
     database: $request.database, accepted, changes, questions: (open_questions | map(del(.lookup))),
     notes: $request.notes,
     checked: ($request.checked + if $obstacle == "" then .checked else {} end),
-    tables: ([.changes[].table, open_questions[].table] - ["the schema"] | unique),
+    gaps: (if $obstacle == "" then remaining_gaps else $request.earlier_gaps end),
+    tables: ([.changes[].table, open_questions[].table] + tables_to_pause - ["the schema"] | unique),
     findings: [
       (select($obstacle != "" and .changes != []) | "changes are pending on \(.changes | describe_by_node): \($obstacle)"),
+      (tables_to_pause | select(. != []) | "the writes to \(list) have to pause: bash recover.sh says when"),
       (open_questions[] | "\(describe_question): bash recover.sh shows the choices")],
     remarks: ["compared \(.compared) of its \(.tables | count("replicated table"))"
         + if .compared == .tables or $request.is_total then ""

@@ -12,8 +12,8 @@ CREATE FUNCTION pg_temp.execute(text, text) RETURNS text STRICT LANGUAGE c AS 'd
 CREATE TEMP TABLE request AS
 SELECT :'settings'::text AS settings, :'prelude'::text AS prelude, *
 FROM jsonb_to_record(:'request') AS (database text, nodes jsonb, losses jsonb,
-  checked jsonb, tables text[], is_total boolean, has_other_schema boolean, accepted jsonb, approved text[],
-  source text, is_accepting boolean, patience int, seconds int);
+  checked jsonb, tables text[], earlier_gaps jsonb, is_total boolean, has_other_schema boolean, accepted jsonb,
+  approved text[], source text, is_accepting boolean, patience int);
 CREATE TEMP TABLE nodes AS
 SELECT node.*
 FROM request, jsonb_to_recordset(nodes)
@@ -76,13 +76,16 @@ CREATE TEMP TABLE tables AS
 SELECT name COLLATE "C", count(*) = (SELECT count(*) FROM nodes) AND min(shape) = max(shape) AS is_alike,
   every(has_key) AS has_key, every(has_deletes AND NOT has_filter) AS is_strict, max(size) AS size,
   min(caveat) AS caveat, bool_or(has_deltas) AS has_deltas, every(has_whole_updates) AS has_whole_updates,
-  (array_agg(node ORDER BY size DESC))[1] AS largest
+  (array_agg(node ORDER BY size DESC))[1] AS largest, min(root) AS root
 FROM nodes, pg_temp.query(node,
-  'SELECT name, shape, has_key, has_deletes, has_filter, size, caveat, has_deltas, has_whole_updates FROM tables')
-  AS (name text, shape text, has_key boolean, has_deletes boolean, has_filter boolean, size bigint, caveat text,
-    has_deltas boolean, has_whole_updates boolean)
+  'SELECT name, root, shape, has_key, has_deletes, has_filter, size, caveat, has_deltas, has_whole_updates FROM tables')
+  AS (name text, root text, shape text, has_key boolean, has_deletes boolean, has_filter boolean, size bigint,
+    caveat text, has_deltas boolean, has_whole_updates boolean)
 GROUP BY 1;
 CREATE UNIQUE INDEX ON tables (name);
+
+CREATE TEMP VIEW links AS
+SELECT DISTINCT root, other FROM nodes, pg_temp.query(node, 'TABLE links') AS (root text, other text);
 
 -- Replaces what a node has staged with the rows of a query, a few megabytes at a time.
 CREATE FUNCTION pg_temp.stage(connection text, query text) RETURNS void LANGUAGE plpgsql AS $$

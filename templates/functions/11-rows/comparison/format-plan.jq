@@ -3,9 +3,16 @@ include "plan-words";
 
 def table: map(map(tostring)) | (transpose | map(map(length) | max + 2)) as $widths
   | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | "  " + add;
-def describe_choice: "    --approve \(.id)   " + if .source then "\(.source) is right: change \(.counts | describe_by_node)"
-  else "leave it as it is" end;
+def describe_choice: "    --approve \(.id)   " + if .source == null then "leave it as it is"
+  elif .counts == [] then "\(.source) is right: change the busy rows that turn out to differ"
+  else "\(.source) is right: change \(.counts | describe_by_node)"
+    + if .is_open_ended then ", and update any other row of it that differs by then" else "" end end;
+def describe_completeness: select(.gaps | length > 0)
+  | (.gaps | map("\(.node) \(.cause)") | unique | join("; ")) as $gaps
+  | if .complete then "  \(.complete) has every commit, and has discarded none; \($gaps)"
+    else "  No node is known to have every commit, so nothing is repaired without your approval: \($gaps)" end;
 
+(select(.changes != [] or open_questions != []) | describe_completeness),
 (.changes | select(. != []) | [["NODE", "TABLE", "INSERTS", "UPDATES", "DELETES", "EVIDENCE"]]
   + map([.node, .table, .inserts, .updates, .deletes, .evidence]) | table),
 (select(.questions and ($is_final | not)) | open_questions | select(. != [])
@@ -15,6 +22,11 @@ def describe_choice: "    --approve \(.id)   " + if .source then "\(.source) is 
     | "  The commits that \(.node) has \(if .origin then "missed from \(.origin)" else "discarded" end) \(.text)"),
   (open_questions[]
     | "  Undecided: \(describe_question)\(if .obstacle then "" else ", and \(.reason // "nothing proves which is right")" end)",
-      (.busy | values | "    Applications keep writing \(.) of these rows. To settle those, pause the writes and run this again"),
+      (.busy | values | "    Applications keep writing \(.) of these rows. If you name a node, you will be asked to pause the writes briefly"),
       (.choices[] | describe_choice)),
+  (select(.joint_choices[0].tables == (open_questions | map(select(.obstacle | not)) | length))
+    | "  Or answer for all \(.joint_choices[0].tables) tables at once, which keeps their foreign keys intact:",
+      (.joint_choices[] | "    --approve \(.id)   "
+        + if .source then "\(.source) is right in all of them" else "leave them as they are" end)),
+  (select(is_held and .changes != []) | "  Once you have answered, the changes at the top of this plan are made too, whichever node you choose"),
   (select(open_questions != []) | "  To take choices, add them to the same command: --approve ID,ID")))

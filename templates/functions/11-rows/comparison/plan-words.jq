@@ -6,7 +6,9 @@ def describe_counts: . as $all
     | select(. > 0) | count($noun)] | join(", ");
 def describe_by_node: group_by(.node) | map("\(.[0].node) (\(describe_counts))") | join(" and ");
 def describe_question: .obstacle
-  // if .unseen == .rows then "\(.rows | count("row")) of \(.table) changed too often to be compared"
+  // if .rows == 0 then "the nodes agree on \(.table), but may all lack some of its writes"
+    elif .unseen == .rows then "\(.rows | count("row")) of \(.table) changed too often to be compared"
     else "the nodes differ in \(.rows | count("row")) of \(.table)" end;
 def open_questions: [.questions[] | select(.answer == null and (.is_expected | not))];
 def is_held: any(open_questions[]; .is_blocking);
+def tables_to_pause: [.questions[] | select(.needs_pause).table];

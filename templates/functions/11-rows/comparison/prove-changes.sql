@@ -1,20 +1,11 @@
--- Defines `prove_changes`, which fills `states` from the readings, and `changes` with those that the evidence proves.
--- A difference alone proves nothing: a row that one node lacks may have been deleted there, or may never have arrived.
--- Only what rows.md lists as automatic is planned. Any other key of a missed commit is `withheld` for the operator.
+-- Defines `prove_changes`, which plans what needs no approval: a row that a missed commit has written gets the version of
+-- the complete node. A difference alone proves nothing, because nodes may have differed since before the incident.
 -- Writes: plan_comparison, and temporary tables
 
 -- What each node has of a key. It `is_unmoved` if both readings agree.
 CREATE TEMP TABLE states (name text COLLATE "C", key text COLLATE "C", node text, copy_of text, has_key boolean,
   hash bigint, copies bigint, origin oid, at timestamptz, row_json jsonb, is_repaired boolean,
   is_unmoved boolean, is_still_there boolean);
-
--- The commits that a node has not applied, of those that have written the rows which were read.
-CREATE TEMP TABLE missed (node text, origin oid, at timestamptz, reason text);
-
--- The writes of a key that a node has missed, and still lacks. A delete has no hash.
-CREATE TEMP TABLE lacks (name text COLLATE "C", key text COLLATE "C", node text, at timestamptz, hash bigint,
-  reason text);
-CREATE TEMP TABLE withheld (name text COLLATE "C", key text COLLATE "C", reason text);
 
 CREATE FUNCTION pg_temp.collect_states() RETURNS void LANGUAGE sql AS $$
   WITH keys AS (SELECT name, key FROM readings GROUP BY 1, 2 HAVING every(is_shared))
@@ -34,89 +25,7 @@ CREATE FUNCTION pg_temp.collect_states() RETURNS void LANGUAGE sql AS $$
     coalesce(sum(copies) FILTER (WHERE readings.node = nodes.node), 0),
     min(row_json::text)::jsonb, true
   FROM readings JOIN tables USING (name), nodes WHERE NOT has_key GROUP BY 1, 2, 3, 4;
-
-  INSERT INTO missed
-  SELECT DISTINCT ON (1, 2, 3) * FROM (
-    SELECT loss.node, origin_id, at, 'missed commits of ' || loss.origin
-    FROM (SELECT DISTINCT origin, at FROM readings) AS versions
-    JOIN plan_comparison.losses AS loss ON origin_id = versions.origin AND at > after AND at <= before
-    UNION ALL SELECT node, origin, at, 'discarded since the loss' FROM discards) AS commits;
-
-  INSERT INTO named_deletes
-  SELECT readings.name, key, readings.node, evidence.at, 'missed commits of ' || evidence.origin
-  FROM readings JOIN plan_comparison.evidence
-    ON (evidence.node, kind, evidence.name, detail) = (readings.node, 'deleted', readings.name, stored_key);
-  ANALYZE states (name, key, node, has_key, origin, at), missed, named_deletes $$;
-
--- A key has changed on one side only if some node lacks none of its writes. Another node gets that one's row
--- if it has missed that very write, and has no later one.
-CREATE FUNCTION pg_temp.prove_missed_writes() RETURNS void LANGUAGE sql AS $$
-  INSERT INTO lacks
-  SELECT writes.* FROM (
-    SELECT name, key, missed.node, at, hash, reason FROM states JOIN missed USING (origin, at) WHERE copy_of IS NULL
-    UNION SELECT name, key, node, at, NULL, reason FROM named_deletes) AS writes
-  JOIN states AS own USING (name, key, node) WHERE copy_of IS NULL AND own.hash IS DISTINCT FROM writes.hash;
-  ANALYZE lacks;
-
-  INSERT INTO withheld
-  SELECT name, key, 'rows have changed on both sides' FROM lacks GROUP BY name, key
-  HAVING count(DISTINCT node) = (SELECT count(*) FROM nodes WHERE copy_of IS NULL);
-
-  INSERT INTO plan_comparison.changes
-  SELECT DISTINCT ON (1, 2, 3) own.node, name, key, own.row_json, source.row_json, 1, reason
-  FROM lacks JOIN states AS own USING (name, key, node) JOIN states AS source USING (name, key)
-  WHERE source.copy_of IS NULL AND source.hash IS NOT DISTINCT FROM lacks.hash
-    AND NOT EXISTS (SELECT FROM lacks AS l WHERE (l.name, l.key, l.node) = (source.name, source.key, source.node))
-    AND (source.hash IS NULL OR source.is_still_there)
-    AND own.is_unmoved AND (own.hash IS NULL OR own.at <= lacks.at)
-  ORDER BY 1, 2, 3, lacks.at DESC $$;
-
--- A delete can overtake the repair that inserts its row, and then finds nothing.
-CREATE FUNCTION pg_temp.prove_overtaken_inserts() RETURNS void LANGUAGE sql AS $$
-  INSERT INTO plan_comparison.changes
-  SELECT node, name, key, row_json, NULL, 1, 'deleted during this repair' FROM states JOIN (
-    SELECT name, key FROM states WHERE has_key AND copy_of IS NULL GROUP BY 1, 2
-    HAVING every(is_unmoved AND (is_repaired OR hash IS NULL)) AND bool_or(hash IS NULL)) AS keys USING (name, key)
-  WHERE is_repaired AND copy_of IS NULL AND NOT EXISTS (
-    SELECT FROM plan_comparison.changes AS c WHERE (c.name, c.key) = (states.name, states.key)) $$;
-
--- Identical rows can only be counted. A node gets those of the commits that it has missed, and loses those of a
--- commit that it has applied twice, but never beyond what another node has.
-CREATE FUNCTION pg_temp.prove_counts() RETURNS void LANGUAGE sql AS $$
-  WITH commits AS (
-      SELECT name, key, node, origin, at, sum(copies) AS copies, (array_agg(copies ORDER BY xid))[1] AS first_copies
-      FROM readings JOIN tables USING (name) JOIN nodes USING (node)
-      WHERE NOT has_key AND copy_of IS NULL AND at > '-infinity' GROUP BY 1, 2, 3, 4, 5),
-    lacking AS (
-      SELECT name, key, missed.node, sum(copies) AS copies, min(reason) AS reason
-      FROM (SELECT name, key, origin, at, min(first_copies) AS copies, array_agg(node) AS holders FROM commits
-        GROUP BY 1, 2, 3, 4) AS versions JOIN missed USING (origin, at)
-      WHERE missed.node <> ALL (holders) GROUP BY 1, 2, 3),
-    repaired AS (
-      SELECT name, key, node, sum(copies) AS copies FROM readings JOIN plan_comparison.repairs USING (node, xid)
-      GROUP BY 1, 2, 3),
-    replayed AS (
-      SELECT name, key, node, sum(copies - first_copies) AS copies FROM commits JOIN nodes USING (node)
-      WHERE origin <> id GROUP BY 1, 2, 3),
-    totals AS (
-      SELECT *, max(copies) OVER same_key - copies AS shortfall, copies - min(copies) OVER same_key AS surplus
-      FROM states WHERE NOT has_key AND copy_of IS NULL WINDOW same_key AS (PARTITION BY name, key))
-  INSERT INTO plan_comparison.changes
-  SELECT node, name, key, CASE WHEN change < 0 THEN row_json END, CASE WHEN change > 0 THEN row_json END,
-    abs(change), CASE WHEN change > 0 THEN reason ELSE 'applied twice' END
-  FROM totals LEFT JOIN lacking USING (name, key, node) LEFT JOIN repaired USING (name, key, node)
-  LEFT JOIN replayed USING (name, key, node),
-    CAST(least(greatest(lacking.copies - coalesce(repaired.copies, 0), 0), shortfall)
-      - least(coalesce(replayed.copies, 0), surplus) AS bigint) AS change
-  WHERE change <> 0 $$;
-
--- One rejection may be due to a concurrent write.
-CREATE FUNCTION pg_temp.withhold_changes() RETURNS void LANGUAGE sql AS $$
-  WITH taken AS (
-    DELETE FROM plan_comparison.changes AS c USING plan_comparison.scans JOIN tables USING (name)
-    WHERE c.name = scans.name AND (caveat IS NOT NULL OR rejections >= 2)
-    RETURNING c.name, key, coalesce(caveat, format('their repair was rolled back (%s)', rejection)))
-  INSERT INTO withheld TABLE taken $$;
+  ANALYZE states (name, key, node, has_key, origin, at) $$;
 
 -- The change that gives a node what another has of a key, if they differ.
 CREATE FUNCTION pg_temp.follow(own states, source states)
@@ -125,6 +34,58 @@ RETURNS TABLE (old_row jsonb, new_row jsonb, copies bigint) LANGUAGE sql STABLE 
     CASE WHEN own.has_key OR own.copies < source.copies THEN source.row_json END,
     greatest(abs(own.copies - source.copies), 1)
   WHERE (own.hash, own.copies) IS DISTINCT FROM (source.hash, source.copies) $$;
+
+-- The writes that a node has missed, or has applied twice. A delete has no hash. Identical rows without a key
+-- can only be counted, so `copies` says how many the node lacks, or has too many if it is negative.
+CREATE TEMP TABLE missed_writes (name text COLLATE "C", key text COLLATE "C", node text, at timestamptz,
+  hash bigint, copies bigint, reason text);
+
+CREATE FUNCTION pg_temp.list_missed_writes() RETURNS void LANGUAGE sql AS $$
+  WITH versions AS (
+      SELECT name, key, origin, at, hash, max(copies) AS copies
+      FROM readings WHERE NOT is_later GROUP BY 1, 2, 3, 4, 5)
+  INSERT INTO missed_writes
+  SELECT name, key, node, at, hash, copies, 'missed commits of ' || loss.origin
+  FROM versions JOIN plan_comparison.losses AS loss ON origin_id = versions.origin AND at > after AND at <= before
+  UNION SELECT name, key, node, at, hash, copies, 'discarded since the loss' FROM versions JOIN discards USING (origin, at)
+  UNION ALL SELECT name, key, node, at, NULL, -1, 'discarded since the loss' FROM discarded_deletes
+  UNION ALL SELECT name, key, node, evidence.at, NULL, -1, 'missed commits of ' || evidence.origin
+  FROM readings JOIN plan_comparison.evidence USING (node, name) WHERE kind = 'deleted' AND detail = stored_key
+  -- A delete can overtake the repair that inserts its row, and then finds nothing.
+  UNION ALL SELECT name, key, node, at, NULL, -1, 'deleted during this repair' FROM states WHERE is_repaired
+  UNION ALL SELECT name, key, node, at, hash, max(copies) - sum(copies), 'applied twice'
+  FROM readings JOIN tables USING (name) JOIN nodes USING (node) WHERE NOT has_key AND origin <> id AND at > '-infinity'
+  GROUP BY name, key, node, origin, at, hash HAVING count(*) > 1;
+  ANALYZE missed_writes $$;
+
+-- The tables that only the operator may have repaired. One rejection may be due to a concurrent write.
+CREATE TEMP TABLE withheld (name text COLLATE "C", reason text);
+
+CREATE FUNCTION pg_temp.withhold_tables() RETURNS void LANGUAGE sql AS $$
+  WITH RECURSIVE rejected AS (
+    SELECT root, rejection FROM plan_comparison.scans JOIN tables USING (name) WHERE rejections >= 2
+    UNION SELECT other, rejection FROM rejected JOIN links USING (root))
+  INSERT INTO withheld SELECT name, min(reason) FROM (
+    SELECT name, caveat FROM tables WHERE caveat IS NOT NULL
+    UNION ALL SELECT name, format('their repair was rolled back (%s)', rejection) FROM tables JOIN rejected USING (root)
+  ) AS reasons (name, reason)
+  GROUP BY name $$;
+
+-- The missed writes have to account for the difference, and the node must have no later version of its own.
+CREATE FUNCTION pg_temp.prove_missed_writes() RETURNS void LANGUAGE sql AS $$
+  INSERT INTO plan_comparison.changes
+  SELECT own.node, name, key, change.*, reason
+  FROM (
+    SELECT name, key, node, hash, max(at) AS at, sum(copies) AS copies,
+      (array_agg(reason ORDER BY at DESC))[1] AS reason
+    FROM missed_writes GROUP BY 1, 2, 3, 4) AS missed
+  JOIN states AS own USING (name, key, node) JOIN states AS source USING (name, key),
+    pg_temp.follow(own, source) AS change
+  WHERE source.node = (TABLE complete_node) AND own.copy_of IS NULL AND name NOT IN (SELECT name FROM withheld)
+    AND CASE WHEN own.has_key THEN source.hash IS NOT DISTINCT FROM missed.hash
+        AND (source.hash IS NULL OR source.is_still_there)
+        AND own.is_unmoved AND (own.hash IS NULL OR own.at <= missed.at)
+      ELSE source.copies - own.copies BETWEEN SYMMETRIC 0 AND missed.copies END $$;
 
 -- A new copy has no data of its own, except what a client on its host may have written.
 CREATE FUNCTION pg_temp.prove_copies() RETURNS void LANGUAGE sql AS $$
@@ -139,9 +100,8 @@ CREATE FUNCTION pg_temp.prove_copies() RETURNS void LANGUAGE sql AS $$
 
 CREATE FUNCTION pg_temp.prove_changes() RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.collect_states();
+  SELECT pg_temp.list_missed_writes();
+  SELECT pg_temp.withhold_tables();
   SELECT pg_temp.prove_missed_writes();
-  ANALYZE plan_comparison.changes (name, key);
-  SELECT pg_temp.prove_overtaken_inserts();
-  SELECT pg_temp.prove_counts();
-  SELECT pg_temp.withhold_changes();
-  SELECT pg_temp.prove_copies() $$;
+  SELECT pg_temp.prove_copies();
+  ANALYZE plan_comparison.changes (name, key) $$;

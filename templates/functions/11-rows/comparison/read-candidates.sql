@@ -4,8 +4,7 @@
 -- Writes: temporary tables
 CREATE TEMP TABLE cutoffs (node text, id oid, at timestamptz, wall_time timestamptz);
 CREATE TEMP TABLE discards (node text, origin oid, at timestamptz);
-CREATE TEMP TABLE named_deletes (name text COLLATE "C", key text COLLATE "C", node text, at timestamptz,
-  reason text);
+CREATE TEMP TABLE discarded_deletes (name text COLLATE "C", key text COLLATE "C", node text, at timestamptz);
 CREATE TEMP TABLE readings (name text COLLATE "C", node text, is_later boolean, key text COLLATE "C", hash bigint,
   xid bigint, origin oid, at timestamptz, is_shared boolean, copies bigint, row_json jsonb, stored_key text);
 CREATE INDEX ON readings (name);
@@ -66,6 +65,8 @@ BEGIN
       EXCEPT SELECT node, origin, kind, detail FROM plan_comparison.evidence;
     END IF;
     INSERT INTO plan_comparison.scans (name) SELECT name FROM tables WHERE name = place.name ON CONFLICT DO NOTHING;
+    UPDATE plan_comparison.scans SET is_done = false
+    WHERE name = (SELECT name FROM tables WHERE name = place.name AND NOT has_key);
     CONTINUE WHEN NOT EXISTS (SELECT FROM scans WHERE name = place.name AND has_key);
     PERFORM pg_temp.turn_to(place.name);
     WITH keys AS (
@@ -73,8 +74,8 @@ BEGIN
           place.name, place.start)) AS (key text, origin oid, at timestamptz, copies int)
         WHERE pg_temp.is_before_cutoff(origin, at)),
       added AS (INSERT INTO plan_comparison.candidates SELECT place.name, key FROM keys ON CONFLICT DO NOTHING)
-    INSERT INTO named_deletes
-    SELECT place.name, key, node, at, 'discarded since the loss' FROM keys JOIN discards USING (origin, at)
+    INSERT INTO discarded_deletes
+    SELECT place.name, key, node, at FROM keys JOIN discards USING (origin, at)
     WHERE copies = 0 AND node = place.node;
   END LOOP;
 END $$;
@@ -125,7 +126,10 @@ BEGIN
     PERFORM pg_temp.perform(node || ' snapshot', format('pg_temp.require_same_storage(%L)', scan.name)) FROM nodes;
   END LOOP;
   PERFORM pg_temp.execute(node || ' snapshot', 'ROLLBACK') FROM nodes;
-  FOR scan IN SELECT * FROM scans WHERE NOT has_key LOOP
+  FOR scan IN
+    SELECT * FROM scans
+    WHERE NOT has_key AND (NOT is_done OR name IN (SELECT DISTINCT name FROM plan_comparison.candidates))
+  LOOP
     PERFORM pg_temp.turn_to(scan.name);
     DELETE FROM plan_comparison.candidates WHERE name = scan.name;
     PERFORM pg_temp.compare_range(scan.name, '{}', scan.size);
@@ -134,5 +138,5 @@ BEGIN
     UPDATE plan_comparison.scans SET is_done = true WHERE name = scan.name;
   END LOOP;
   PERFORM pg_temp.turn_to(NULL);
-  ANALYZE readings (name, node, is_later, key, origin, at);
+  ANALYZE readings (name, node, is_later, key, origin, at, stored_key), discards;
 END $$;

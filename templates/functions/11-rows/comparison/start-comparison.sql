@@ -3,10 +3,11 @@
 --   scans        the tables to compare, how far each has got, and why a node has rejected its changes
 --   candidates   the keys whose rows seemed to differ
 --   evidence     what the missed commits have done: see read-wal.sql
+--   answers      the choices that this run's approvals have taken, because their ids may change with each plan
 --   changes      the latest plan; `repairs` has the transactions that have applied one
 -- Writes: CREATE SCHEMA plan_comparison, which is dropped when the comparison ends
 CREATE TEMP VIEW subject AS
-SELECT ROW('layout 2', losses, checked, tables, is_total,
+SELECT ROW('layout 3', losses, checked, tables, is_total,
   ARRAY(SELECT ROW(node, copy_of, replayed IS NULL) FROM pg_temp.nodes))::text AS subject
 FROM request;
 
@@ -15,7 +16,7 @@ BEGIN
   DROP SCHEMA IF EXISTS plan_comparison CASCADE;
   CREATE SCHEMA plan_comparison;
   SET LOCAL search_path = plan_comparison;
-  CREATE UNLOGGED TABLE state AS SELECT subject, now() AS advanced_at, NULL::timestamptz AS read_at, 0 AS rereads, (
+  CREATE UNLOGGED TABLE state AS SELECT subject, now() AS advanced_at, NULL::timestamptz AS read_at, (
     SELECT jsonb_object_agg(node, at) FROM nodes, pg_temp.query(node, 'SELECT now()') AS (at timestamptz)) AS started
   FROM subject;
   CREATE UNLOGGED TABLE losses (node text, origin text, origin_id oid, after timestamptz, before timestamptz);
@@ -27,6 +28,7 @@ BEGIN
   CREATE UNLOGGED TABLE candidates (name text COLLATE "C", key text COLLATE "C", PRIMARY KEY (name, key));
   CREATE UNLOGGED TABLE changes (node text, name text COLLATE "C", key text, old_row jsonb, new_row jsonb,
     copies bigint, reason text);
+  CREATE UNLOGGED TABLE answers (name text COLLATE "C", id text, approved text[]);
   CREATE UNLOGGED TABLE repairs (node text, xid bigint);
   SET LOCAL search_path = pg_catalog, pg_temp;
 END $$;
@@ -39,6 +41,10 @@ RETURNS TABLE (kind text, name text, detail text, at timestamptz) LANGUAGE sql A
   FROM pg_temp.query(holder, 'SELECT ' || call) AS (is_complete boolean) WHERE NOT is_complete
   UNION ALL SELECT * FROM pg_temp.query(holder, format('SELECT * FROM pg_temp.examine_commits(%s)', origin_id))
     AS (kind text, name text, detail text, at timestamptz) $$;
+
+CREATE FUNCTION pg_temp.is_logging_discards(node text) RETURNS boolean LANGUAGE sql AS $$
+  SELECT logging IS DISTINCT FROM 'none'
+  FROM pg_temp.query(node, $sql$ SELECT current_setting('spock.exception_logging', true) $sql$) AS (logging text) $$;
 
 CREATE FUNCTION pg_temp.collect_evidence() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
@@ -57,15 +63,15 @@ BEGIN
   INSERT INTO plan_comparison.evidence
   SELECT node, origin, 'doubt', NULL, 'are of a node that has been removed' FROM plan_comparison.losses WHERE origin_id IS NULL
   UNION SELECT loss.node, origin, 'doubt', NULL, format('may have made %s discard others, which it does not log', other.node)
-  FROM plan_comparison.losses AS loss, nodes AS other,
-    pg_temp.query(other.node, $sql$ SELECT current_setting('spock.exception_logging', true) $sql$) AS (logging text)
-  WHERE logging = 'none';
+  FROM plan_comparison.losses AS loss, nodes AS other WHERE NOT pg_temp.is_logging_discards(other.node);
 
   -- A commit that was applied twice proves nothing by itself, but says which tables to compare.
-  INSERT INTO plan_comparison.evidence (kind, name)
-  SELECT DISTINCT CASE kind WHEN 'doubt' THEN 'anything' ELSE 'replayed' END, name
+  INSERT INTO plan_comparison.evidence (node, kind, name)
+  SELECT DISTINCT node, CASE kind WHEN 'doubt' THEN 'anything' ELSE 'replayed' END, name
   FROM nodes, pg_temp.examine(node, 0, format('pg_temp.find_replays(%L, %L)', replayed->>0, replayed->>1))
-  WHERE replayed <> '[]';
+  WHERE replayed <> '[]'
+  UNION SELECT node, 'anything', NULL FROM nodes WHERE replayed = '[]';
+  ANALYZE plan_comparison.evidence;
 END $$;
 
 DO $$ BEGIN

@@ -25,7 +25,8 @@ SELECT attrelid AS id, attnum AS number, attname::text AS name, format_type(attt
   attgenerated = '' AS is_writable, base.typtype = 'b' AND base.typcategory <> 'A' AS is_portable,
   attgenerated = '' AND EXISTS (
     SELECT FROM members WHERE id = attrelid AND coalesce(attname = ANY (set_att_list), true)) AS is_replicated,
-  (SELECT opcnamespace::regnamespace::text FROM pg_opclass WHERE oid = indclass[place]) AS operator_schema,
+  (SELECT opcnamespace::regnamespace::text FROM pg_opclass WHERE place IS NOT NULL AND oid = indclass[place])
+    AS operator_schema,
   CASE own.typtype WHEN 'd' THEN '::' || format_type(base.oid, -1) ELSE '' END AS to_base,
   text, CASE -- These are quicker to hash than their text, and as exact.
     WHEN atttypid = ANY ('{int2,int4,bool,uuid,date,bytea}'::regtype[]) THEN format('t.%I', attname)
@@ -45,7 +46,7 @@ ANALYZE members (id), columns (id, number, place, is_writable, is_replicated);
 
 CREATE TEMP VIEW caveats (id, caveat) AS
 SELECT id, CASE WHEN 'delta_apply_function' = ANY (options)
-  THEN format('%I is a delta-apply column, so neither node may be right', name)
+  THEN format('%I is a delta-apply column, so check it against your ledger', name)
   ELSE format('the column %I has the option %s', name, options[1]) END FROM columns WHERE options <> '{}'
 UNION ALL SELECT oid, 'the table is not a heap' FROM pg_class
 WHERE relkind = 'r' AND relam <> (SELECT oid FROM pg_am WHERE amname = 'heap')
@@ -56,6 +57,15 @@ FROM pg_constraint AS c, LATERAL (VALUES (conrelid, conkey), (confrelid, confkey
 WHERE CASE contype WHEN 'f' THEN to_jsonb(c) @> '{"conperiod": true}' OR EXISTS (
     SELECT FROM columns WHERE id = side.id AND number = ANY (numbers) AND NOT is_replicated)
   ELSE condeferrable OR contype NOT IN ('p', 'u', 'x', 'c', 'n') END;
+
+CREATE FUNCTION pg_temp.get_root(relation regclass) RETURNS text LANGUAGE sql
+RETURN coalesce(pg_partition_root(relation), relation)::text;
+
+-- The tables that a foreign key ties together, in both directions. A partitioned table stands for its partitions.
+CREATE TEMP VIEW links AS
+SELECT pg_temp.get_root(one) AS root, pg_temp.get_root(other) AS other
+FROM pg_constraint, LATERAL (VALUES (conrelid, confrelid), (confrelid, conrelid)) AS sides (one, other)
+WHERE contype = 'f' AND conparentid = 0;
 
 CREATE TEMP TABLE tables AS
 WITH sets AS (
@@ -81,7 +91,7 @@ WITH sets AS (
       format('jsonb_object(%L::text[], ARRAY[%s]::text[])', array_agg(name), string_agg(text, ', ')) AS whole_json,
       bool_or(options <> '{}') AS has_deltas
     FROM columns WHERE is_writable GROUP BY id)
-SELECT id, id::regclass::text COLLATE "C" AS name, relowner::regrole AS owner,
+SELECT id, id::regclass::text COLLATE "C" AS name, pg_temp.get_root(id) AS root, relowner::regrole AS owner,
   relforcerowsecurity AS has_forced_policy,
   greatest(reltuples, relpages * 20)::bigint AS size, key_list IS NOT NULL AS has_key,
   has_deletes AND key_list IS NOT NULL AS has_deletes, filter IS NOT NULL AS has_filter,

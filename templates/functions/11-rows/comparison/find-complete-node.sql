@@ -1,0 +1,24 @@
+-- Defines `complete_node`: a node that has every commit that any other has, and has discarded none.
+-- Its rows are a state that Spock itself has made. If that cannot be shown of any node, the view is empty.
+-- Writes: temporary tables
+
+-- Why a node is not complete, with each table that this is known to concern. A gap `is_new` unless an earlier
+-- comparison has found it, and has left a difference.
+CREATE TEMP TABLE gaps (node text, name text COLLATE "C", cause text, is_new boolean DEFAULT true);
+
+CREATE TEMP VIEW complete_node AS
+SELECT node FROM nodes WHERE copy_of IS NULL AND node NOT IN (SELECT node FROM gaps) ORDER BY node LIMIT 1;
+
+-- Applying a commit twice does harm only where it adds: to a balance, or to a table without a key.
+CREATE FUNCTION pg_temp.find_gaps() RETURNS void LANGUAGE sql AS $$
+  INSERT INTO gaps
+  SELECT node, name, 'has missed commits of ' || origin FROM plan_comparison.evidence WHERE origin IS NOT NULL
+  UNION SELECT node, name, 'has discarded transactions' FROM request, nodes, pg_temp.query(node, format(
+    'SELECT DISTINCT name FROM discards WHERE discarded_at > %L', coalesce(checked->>node, '-infinity'))) AS (name text)
+  UNION SELECT node, NULL, 'does not log what it discards' FROM nodes WHERE NOT pg_temp.is_logging_discards(node)
+  UNION SELECT node, name, 'may have applied commits twice' FROM plan_comparison.evidence LEFT JOIN tables USING (name)
+  WHERE kind = 'anything' OR kind = 'replayed' AND (has_deltas OR NOT has_key);
+  INSERT INTO gaps
+  SELECT earlier.*, false
+  FROM request, jsonb_to_recordset(earlier_gaps) AS earlier (node text, name text, cause text);
+  DELETE FROM gaps WHERE node NOT IN (SELECT node FROM nodes WHERE copy_of IS NULL) $$;

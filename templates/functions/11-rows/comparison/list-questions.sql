@@ -1,0 +1,133 @@
+-- Defines `list_questions`. Each table with a difference that is not repaired is a question for the operator. If no node
+-- is complete, so is each table that the missing commits have written, because equal rows can be equally wrong.
+-- Writes: plan_comparison, and temporary tables
+CREATE TEMP TABLE unexplained (name text COLLATE "C", key text COLLATE "C", rows bigint, is_busy boolean);
+CREATE INDEX ON unexplained (name, key);
+CREATE TEMP TABLE questions (name text COLLATE "C" PRIMARY KEY, rows bigint, obstacle text, is_blocking boolean,
+  is_expected boolean, answer text, reason text, busy bigint, unseen bigint, lookup text, has_deltas boolean,
+  needs_pause boolean, may_be_intended boolean DEFAULT false);
+
+-- A key on which the nodes have been seen to agree is not read again.
+CREATE FUNCTION pg_temp.list_unexplained() RETURNS void LANGUAGE sql AS $$
+  INSERT INTO unexplained
+  SELECT name, key, greatest(max(copies) - min(copies), 1), false FROM states
+  WHERE NOT EXISTS (SELECT FROM plan_comparison.changes AS c WHERE (c.name, c.key) = (states.name, states.key))
+  GROUP BY name, key HAVING every(is_unmoved) AND (min(copies) < max(copies) OR min(hash) <> max(hash))
+  UNION ALL SELECT name, key, 1, true FROM busy;
+  ANALYZE unexplained;
+  TRUNCATE plan_comparison.candidates;
+  INSERT INTO plan_comparison.candidates
+  SELECT name, key FROM unexplained UNION SELECT name, key FROM plan_comparison.changes $$;
+
+-- Of the tables that may differ on purpose, finds those with a differing row whose write or delete was discarded.
+CREATE FUNCTION pg_temp.list_incomplete_tables() RETURNS SETOF text LANGUAGE plpgsql AS $$
+DECLARE scan scans;
+BEGIN
+  RETURN QUERY WITH commits AS MATERIALIZED (
+      SELECT DISTINCT origin, at
+      FROM nodes, pg_temp.query(node, 'SELECT DISTINCT origin, at FROM discards') AS (origin oid, at timestamptz))
+    SELECT DISTINCT name FROM unexplained JOIN readings USING (name, key) JOIN commits USING (origin, at);
+  FOR scan IN SELECT * FROM scans WHERE has_key AND NOT is_strict AND name IN (SELECT name FROM unexplained) LOOP
+    PERFORM pg_temp.turn_to(scan.name);
+    RETURN QUERY WITH deletes AS MATERIALIZED (
+        SELECT node, key COLLATE "C" FROM nodes, pg_temp.query(node, format(
+          'SELECT key FROM pg_temp.list_discarded_keys(%L, %L) WHERE copies = 0', scan.name, '-infinity'))
+          AS (key text))
+      SELECT DISTINCT name FROM unexplained JOIN readings USING (name, key) JOIN deletes USING (node, key)
+      WHERE name = scan.name;
+  END LOOP;
+  PERFORM pg_temp.turn_to(NULL);
+END $$;
+
+-- The tables that may be wrong on every node.
+CREATE TEMP VIEW disputed AS
+SELECT name FROM scans
+WHERE NOT EXISTS (TABLE complete_node) AND (
+  name IN (SELECT name FROM gaps, request WHERE is_new OR accepted->name IS NULL)
+  OR has_deltas AND EXISTS (SELECT FROM plan_comparison.evidence WHERE kind = 'doubt'));
+
+-- A question `is_blocking` if the missed commits may have touched its rows, because the proved changes are then
+-- only a part of those commits. It `is_expected` if replication does not keep these rows equal anyway,
+-- unless a node has discarded a change to one of them.
+CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
+  WITH doubts AS (SELECT node FROM plan_comparison.evidence WHERE kind = 'doubt'),
+    written AS (
+      SELECT name FROM plan_comparison.evidence WHERE kind = 'written'
+      UNION SELECT name FROM gaps WHERE is_new AND name IS NOT NULL AND node IN (SELECT node FROM discards)),
+    suspects AS (
+      TABLE disputed
+      UNION SELECT name FROM unexplained WHERE EXISTS (TABLE doubts)
+      UNION SELECT name FROM unexplained JOIN missed_writes USING (name, key)
+      WHERE node IN (SELECT node FROM gaps) AND (NOT is_busy OR name IN (SELECT name FROM withheld))
+      -- A row names only its last writer, but keeps parts of earlier writes: a sum, or a large value.
+      UNION SELECT name FROM written JOIN tables USING (name) WHERE has_deltas
+      UNION SELECT name FROM unexplained JOIN states USING (name, key) WHERE name IN (TABLE written)
+      GROUP BY name, key, origin, at HAVING min(hash) <> max(hash))
+  INSERT INTO questions
+  SELECT name, sum(rows), NULL, name IN (TABLE suspects),
+    NOT is_strict AND NOT has_deltas AND name NOT IN (TABLE suspects)
+      AND name NOT IN (SELECT pg_temp.list_incomplete_tables())
+  FROM (SELECT name, rows FROM unexplained UNION ALL SELECT name, 0 FROM disputed) AS asked
+  JOIN tables USING (name) GROUP BY name, is_strict, has_deltas
+  UNION ALL
+  SELECT name, 0, format('%s cannot be compared, because %s', name,
+      CASE WHEN is_alike THEN error ELSE 'its columns or replication sets differ between the nodes' END),
+    is_touched OR is_alike AND EXISTS (SELECT FROM nodes WHERE copy_of IS NOT NULL),
+    NOT is_touched AND is_alike IS NOT TRUE
+  FROM plan_comparison.scans LEFT JOIN tables USING (name),
+    CAST(EXISTS (TABLE doubts) OR name IN (TABLE written) AS boolean) AS is_touched
+  WHERE CASE WHEN is_alike IS NOT NULL THEN NOT is_alike OR failures >= 3
+    ELSE is_touched AND EXISTS (SELECT FROM nodes, pg_temp.query(node, format('SELECT to_regclass(%L)', name)) AS (found text)
+      WHERE found IS NOT NULL) END
+  UNION ALL
+  SELECT 'the schema', 0, 'the schemas differ, and the missed rows may depend on that', true, false FROM request
+  WHERE has_other_schema AND EXISTS (TABLE doubts) AND EXISTS (TABLE plan_comparison.changes);
+
+  UPDATE questions AS q SET answer = 'leave it' FROM request
+  WHERE is_accepting OR NOT is_blocking AND rows BETWEEN 1 AND (accepted->>name)::bigint
+    AND NOT EXISTS (SELECT FROM gaps WHERE is_new AND gaps.name = q.name) $$;
+
+-- An answer may be applicable only together with one for the tables that foreign keys tie to it. So those are
+-- compared too, and are asked about even if their difference has been accepted, or may be intended.
+CREATE TEMP VIEW tied AS
+SELECT name FROM tables WHERE root IN (
+  SELECT other FROM questions JOIN tables USING (name) JOIN links USING (root)
+  WHERE rows > 0 AND answer IS NULL AND NOT is_expected);
+
+CREATE FUNCTION pg_temp.widen_questions() RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+  LOOP
+    UPDATE questions SET may_be_intended = is_expected, is_expected = false, answer = NULL
+    WHERE rows > 0 AND (is_expected OR answer IS NOT NULL) AND name IN (TABLE tied);
+    EXIT WHEN NOT FOUND;
+  END LOOP;
+END $$;
+
+CREATE FUNCTION pg_temp.explain_questions() RETURNS void LANGUAGE sql AS $$
+  UPDATE questions AS q SET busy = counts.busy, unseen = counts.unseen, has_deltas = tables.has_deltas,
+    reason = CASE WHEN q.name IN (TABLE disputed) THEN 'the right value may be on neither node'
+      WHEN may_be_intended THEN 'that may be intended, but a foreign key ties it to another undecided table'
+      WHEN is_blocking THEN withheld.reason ELSE caveat END,
+    lookup = (SELECT text FROM pg_temp.query(largest, format('SELECT pg_temp.describe_lookup(%L, %L)', q.name,
+      ARRAY(SELECT key FROM unexplained WHERE name = q.name ORDER BY key LIMIT 5))) AS (text text) WHERE rows > 0)
+  FROM tables LEFT JOIN withheld USING (name)
+  LEFT JOIN (SELECT name, count(*) AS busy, count(*) FILTER (WHERE mismatches = 0) AS unseen FROM busy GROUP BY 1)
+    AS counts USING (name)
+  WHERE tables.name = q.name AND obstacle IS NULL $$;
+
+-- The nodes that lack commits, with the rows that a rebuild would take from them. One that has only discarded some
+-- comes second, because it may have the only copy of what another has missed.
+CREATE TEMP VIEW lagging AS
+WITH behind AS (SELECT node FROM plan_comparison.evidence WHERE origin IS NOT NULL),
+  versions AS (
+    SELECT name, key, (array_agg(node ORDER BY copies DESC))[1] AS node,
+      max(copies) - coalesce((array_agg(copies ORDER BY copies DESC))[2], 0) AS surplus
+    FROM states WHERE hash IS NOT NULL AND (name, key) IN (
+      SELECT name, key FROM unexplained UNION SELECT name, key FROM plan_comparison.changes)
+    GROUP BY name, key, hash),
+  own AS (
+    SELECT * FROM versions AS v WHERE surplus > 0 AND NOT EXISTS (
+      SELECT FROM plan_comparison.changes AS c WHERE (c.name, c.key, c.node) = (v.name, v.key, v.node)))
+SELECT node, coalesce(sum(surplus), 0) AS rows, array_remove(array_agg(DISTINCT name), NULL) AS tables
+FROM (TABLE behind UNION SELECT node FROM discards WHERE NOT EXISTS (TABLE behind)) AS candidates
+LEFT JOIN own USING (node) GROUP BY node;
