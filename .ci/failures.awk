@@ -21,7 +21,7 @@ open == "vitest" && /^[^ ]*[-=\342]/ && NR > started + 2 { over() }
 /^left behind:$/ { over(); open = "lab" }
 /^== check: / { check = $0 }
 /^(error|.* error TS[0-9]+:)/ && check != "" { print check; print }
-/^== compiler/ { check = "" }
+/^== unit/ { check = "" }
 
 open != "" { kept[++lines] = $0; any = 1 }
 

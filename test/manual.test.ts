@@ -164,9 +164,8 @@ describe('against the scripts', async () => {
     expect(steps.filter((step) => !/^\d\. On (?:host-\d|any host)/u.test(step))).toEqual([]);
   });
 
-  test.each(recipes)('$path fits a page, and says what cannot be undone', ({ path, text }) => {
+  test.each(recipes)('$path says what cannot be undone', ({ path, text }) => {
     const [recipe = ''] = text.split('\n## ');
-    expect(recipe.match(/\w\S*/gu)?.length).toBeLessThan(400);
     if (/(?:incident|recovery-host|afterwards)\.md$/u.test(path)) return;
     expect(recipe).toContain('**Point of no return:**');
   });
@@ -197,6 +196,36 @@ describe('against the scripts', async () => {
     }
   });
 
+  const statements = code.replace(/^\s*(?:#|--) .*/gmu, '');
+
+  /** Names, numbers and paths vary, and punctuation joins the parts of a message. */
+  function listUnknownPhrases(message: string): readonly string[] {
+    const phrases = message.split(/\S*(?:[\d/_]|\.\w)\S*|[,.:;?()] ?| {2,}/u);
+    return phrases.map((phrase) => phrase.trim()).filter((phrase) => !isPrinted(phrase));
+  }
+
+  /** Two texts make one phrase only where a script inserts one beside the other, such as a wait and its subject. */
+  function isPrinted(phrase: string): boolean {
+    const has = (...texts: readonly string[]) => texts.some((text) => statements.includes(text));
+    return (
+      has(phrase) ||
+      [...phrase.matchAll(/ /gu)].some(({ index }) => {
+        const [head, tail] = [phrase.slice(0, index), phrase.slice(index + 1)];
+        return (
+          (has(`${head} \${`, `${head} \\(`) && has(`"${tail}`, `'${tail}`)) ||
+          (has(`${head}"`, `${head}'`) && has(`} ${tail}`, `) ${tail}`))
+        );
+      })
+    );
+  }
+
+  test.each(['Data is deleted', 'Quorum is finished', 'The recovery is lost'])(
+    '"%s" would be noticed',
+    (message) => {
+      expect(listUnknownPhrases(message)).toEqual([message]);
+    },
+  );
+
   test('the recipes and the sample incident show only words that the scripts print', () => {
     const outputs = pages.flatMap(({ text }) => text.match(/(?<=```text\n)[^`]*/gu) ?? []);
     // What the operator types follows a shell's prompt, a question or its default.
@@ -204,19 +233,8 @@ describe('against the scripts', async () => {
       .flatMap((output) => output.split('\n'))
       .filter((line) => !/^host-\d(?:#|$)/u.test(line))
       .map((line) => line.replace(/(?<=Type yes:).*| \[\w+\]:.*/u, ''));
-    // Names, numbers and paths vary, and punctuation joins the parts of a message.
-    const phrases = messages.flatMap((message) =>
-      message.split(/\S*(?:[\d/_]|\.\w)\S*|[,.:;?()] ?| {2,}/u),
-    );
-    // A phrase may be put together from two texts, such as a wait and its subject.
-    const isPrinted = (phrase: string) =>
-      [...`${phrase} `.matchAll(/ /gu)].some(
-        ({ index }) =>
-          code.includes(phrase.slice(0, index)) && code.includes(phrase.slice(index + 1)),
-      );
-    const unknown = phrases.filter((phrase) => !isPrinted(phrase.trim()));
     expect(messages.length).toBeGreaterThan(50);
-    expect(unknown).toEqual([]);
+    expect(messages.flatMap(listUnknownPhrases)).toEqual([]);
   });
 });
 

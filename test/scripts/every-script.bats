@@ -3,17 +3,14 @@
 # succeeds, and a second run changes nothing.
 load case
 
-# One complete recovery is among the quick tests. CI adds the rest of that example, the restore after a total loss, and
-# the first script of each kind that the example lacks.
+# CI runs the three-server example, the restore after a total loss, and the first script of each kind that they lack.
 register_tests() {
   local script kind tags
   local -A seen=()
   for script in "${GENERATED}"/{"${three}","${five}",total-loss,guide-rejoin}/{,if-needed/}[0-9]*.sh; do
     script="${script#"${GENERATED}/"}"
     [[ "${script##*/}" =~ ^[0-9]+-(join-client|start-clients|[a-z]+) ]] && kind="${BASH_REMATCH[1]}"
-    if [[ "${script}" == "${three}"/0* ]]; then
-      tags='quick'
-    elif [[ "${script}" == "${three}"/* || "${script}" == total-loss/0[1-5]* || -z "${seen["${kind}"]:-}" ]]; then
+    if [[ "${script}" == "${three}"/* || "${script}" == total-loss/0[1-5]* || -z "${seen["${kind}"]:-}" ]]; then
       tags='slow'
     else
       tags='exhaustive'

@@ -5,7 +5,6 @@ load case
 save="${three}/before/snapshot-on-host-1.sh"
 rehearse="${three}/before/rehearse-on-host-1.sh"
 
-# bats test_tags=quick
 @test "a rehearsal changes neither the data nor the Swarm" {
   WORLD_INTACT=yes build_world "${three}"
   data_tree host-1 >"${BATS_TEST_TMPDIR}/tree"

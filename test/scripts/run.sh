@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the bats tests of the emitted scripts, as TAP: all of them, or those of the files that are named
 # last. Other arguments go to bats, such as -f PATTERN. --filter-tags quick: those that npm test
-# runs, with one complete recovery and the checks of phase 1.
+# runs, which are mostly the checks of phase 1.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 

@@ -1,3 +1,5 @@
+// @module-tag slow
+
 import { describe, expect, test } from 'vitest';
 import { emitBundle, emitPlanBundle, readManifest } from '../../../compiler/bundle/bundle.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';

@@ -1,3 +1,4 @@
+// @module-tag slow
 // The commands that plan pack prints, run with stand-ins for ssh and sudo.
 
 import { spawnSync } from 'node:child_process';

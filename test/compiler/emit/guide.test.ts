@@ -1,3 +1,5 @@
+// @module-tag slow
+
 import { expect, test } from 'vitest';
 import { buildGuideRows } from '../../../compiler/emit/runbook/guide.ts';
 import { loadTemplates } from '../../../compiler/emit/templates.ts';

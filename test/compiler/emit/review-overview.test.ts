@@ -1,3 +1,4 @@
+// @module-tag slow
 // The table at the top of the review is written by hand. These tests compare it with what the scripts declare.
 
 import { readFileSync } from 'node:fs';

@@ -1,3 +1,4 @@
+// @module-tag slow
 // Properties of a whole bundle for the systemd orchestrator.
 
 import { expect, test } from 'vitest';
