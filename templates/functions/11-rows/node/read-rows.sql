@@ -4,21 +4,24 @@ CREATE TYPE pg_temp.checksum AS (key text, hash bigint);
 CREATE TYPE pg_temp.version AS (key text, hash bigint, xid bigint, origin oid, at timestamptz, is_shared boolean,
   copies bigint, tid tid, row_json jsonb);
 
--- Even planning a query can call the owner's functions, so it runs as the owner. Unlike SET ROLE, SECURITY DEFINER
--- cannot be reset by them. Whatever they have done is then rolled back, and only the result is kept.
--- They get their usual search path once the query has been parsed: see run-as-owner.sql.
+-- The owner's functions get their usual search path once the query has been parsed: see run-as-owner.sql.
 SELECT set_config('plan.usual_path', concat_ws(', ', 'pg_catalog', nullif(reset_val, ''), 'pg_temp'), false)
 FROM pg_settings WHERE name = 'search_path';
+CREATE FUNCTION pg_temp.run_query(anyelement, text) RETURNS SETOF anyelement LANGUAGE plpgsql AS $$
+DECLARE result refcursor := 'plan_result';
+BEGIN
+  OPEN result NO SCROLL FOR EXECUTE $2;
+  PERFORM set_config('search_path', current_setting('plan.usual_path'), true);
+  RETURN QUERY EXECUTE 'FETCH ALL FROM plan_result';
+END $$;
+
+-- Even planning a query can call the owner's functions, so it runs as the owner. Unlike SET ROLE, SECURITY DEFINER
+-- cannot be reset by them. Whatever they have done is then rolled back, and only the result is kept.
+-- One function serves all reads, because a session never frees those that it has compiled.
 CREATE FUNCTION pg_temp.read_as_owner(shape anyelement, t tables, query text) RETURNS SETOF anyelement
 LANGUAGE plpgsql AS $$
 BEGIN
-  CREATE FUNCTION pg_temp.run_query(anyelement, text) RETURNS SETOF anyelement SECURITY DEFINER
-    LANGUAGE plpgsql AS $body$ DECLARE result refcursor := 'plan_result';
-    BEGIN
-      OPEN result NO SCROLL FOR EXECUTE $2;
-      PERFORM set_config('search_path', current_setting('plan.usual_path'), true);
-      RETURN QUERY EXECUTE 'FETCH ALL FROM plan_result';
-    END $body$;
+  ALTER FUNCTION pg_temp.run_query(anyelement, text) SECURITY DEFINER;
   EXECUTE format('ALTER FUNCTION pg_temp.run_query(anyelement, text) OWNER TO %s', t.owner);
   IF t.has_forced_policy THEN EXECUTE format('ALTER ROLE %s BYPASSRLS', t.owner); END IF;
   PERFORM set_config('transaction_read_only', 'on', true);
