@@ -315,12 +315,16 @@ test.each([
   expectExit(await verify(), status, expected);
 });
 
-test('a repair whose rows are always written first gives up, and asks for a pause', async () => {
+test('a repair whose balances are always written first gives up, and asks for a pause', async () => {
   const { cluster, run } = await startHost();
   cluster.postgres['db1-n1-689qacsi'] = { changed: [] };
-  cluster.plans = Array.from({ length: 5 }, () => provedPlan);
-  expectExit(await run('repair', '--apply', '--compare', 'db1'), 78, 'Fix: pause the writes');
-  expect(cluster.plans).toHaveLength(1);
+  cluster.plans = Array.from({ length: 5 }, () => ({ ...provedPlan, balances: ['public.t'] }));
+  expectExit(
+    await run('repair', '--apply', '--compare', 'db1'),
+    78,
+    /pause the writes to public.t .*can resume.*Fix: .*pause the writes/su,
+  );
+  expect(cluster.plans).toHaveLength(3);
 });
 
 test('a long answer keeps its characters', async () => {

@@ -67,8 +67,9 @@ test.each(hasSpock ? (['with slots', 'without slots'] as const) : (['without slo
     sql('n1b', insert(6001, 6010));
 
     start('n2');
-    expectExit(await finish(), 0, 'n2 has the last commits of the old primary');
+    // Spock delivers these before the check for gaps ends. Any later, and n2 would count as having missed them.
     if (!hasSpock) deliver(insert(6001, 6010));
+    expectExit(await finish(), 0, 'n2 has the last commits of the old primary');
     await waitUntil('n2', 'SELECT count(*) FROM t WHERE id > 6000', '10');
     expect(sql('n1b', 'SELECT slot_name FROM pg_replication_slots')).toBe(slot);
     expectExit(await verify(), 0, 'on n1 (5000 inserts)', /db1 +ok +2\/2 +- +2\/2/u);

@@ -57,6 +57,7 @@ withSpock('a busy balance is approved while it is written, and copied in a pause
   await loseN3(`${deposit(1000)} INSERT INTO heartbeat VALUES (1)`);
   const stops = [startLoad('n1', deposit(1)), startLoad('n2', deposit(1))];
   const approval = ['--approve', findChoice((await removeN3()).output, 'n1 is right')];
+  expectExit(await removeN3(...approval, '--no-repair'), 75, 'repairs are turned off');
   expectExit(await removeN3(...approval), 75, /can resume.*keep writing to public.accounts/su);
   expect(rowsOf('n2', 'heartbeat')).toBe('(0)');
 

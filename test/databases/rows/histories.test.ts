@@ -124,7 +124,8 @@ test.each(seeds)('history %i', async (seed) => {
     );
     await background;
     const approvals = listApprovals((await site.repair('--also', 'host-3')).output);
-    for (const { table } of approvals) expected.n2.set(table, expected.n1.get(table) ?? []);
+    for (const { table } of approvals.filter((each) => expected.n2.has(each.table)))
+      expected.n2.set(table, expected.n1.get(table) ?? []);
     repair = await repairN2(...approvals.flatMap(({ id }) => ['--approve', id]));
     transcript += repair.output;
   }
