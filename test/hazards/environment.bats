@@ -30,7 +30,7 @@ load ../scripts/case
   length=$(wc -l <"${SCRIPT}")
   for part in 3 2; do
     head -n "$((length * (part - 1) / part))" -- "${SCRIPT}" >"${WORLD}/tmp/half.sh"
-    run on_machine host-1 "${WORLD}/tmp/half.sh" --apply
+    unchecked_run on_machine host-1 "${WORLD}/tmp/half.sh" --apply # bash reports a syntax error
     assert_equal "$(journal)" ''
   done
   # All but its last line.
