@@ -9,7 +9,7 @@ refuses_damage() {
 }
 
 while IFS='|' read -r name damage message; do
-  bats_test_function --tags quick --description "phase 1 refuses a host with ${name}" -- refuses_damage "${damage}" "${message}"
+  bats_test_function --description "phase 1 refuses a host with ${name}" -- refuses_damage "${damage}" "${message}"
 done <<'CASES'
 no generated.config.json|rm -- "$(here generated.config.json)"|holds no Control Plane data
 half a generated.config.json|printf '{"etcd_us' >"$(here generated.config.json)"|generated.config.json
@@ -41,7 +41,6 @@ issue_certificate() {
     -out "$(here certificates/etcd-user.crt)" 2>"${WORLD}/tmp/demo/errors" || cat "${WORLD}/tmp/demo/errors"
 }
 
-# bats test_tags=quick
 @test "a certificate outside its validity period is reported before any host is probed" {
   build_world "${three}"
   issue_certificate '-10 days' '-1 day'

@@ -25,7 +25,7 @@ refuses_symlink() {
 }
 
 for name in etcd etcd/member etcd/member/snap/db etcd/member/wal certificates generated.config.json; do
-  bats_test_function --tags quick --description "a symlink at ${name} is refused" -- refuses_symlink "${name}"
+  bats_test_function --description "a symlink at ${name} is refused" -- refuses_symlink "${name}"
 done
 
 refuses_mount() {
@@ -35,10 +35,9 @@ refuses_mount() {
 }
 
 for name in etcd etcd/member/wal certificates plan-recovery; do
-  bats_test_function --tags quick --description "a mount at ${name} is refused" -- refuses_mount "${name}"
+  bats_test_function --description "a mount at ${name} is refused" -- refuses_mount "${name}"
 done
 
-# bats test_tags=quick
 @test "a symlink or mount that appears after phase 1 is refused" {
   world_before "${restore}"
   mount_at "$(here etcd)" etcd
@@ -83,7 +82,6 @@ done
   refused 78 'is read-only' "${prepare}"
 }
 
-# bats test_tags=quick
 @test "etcd/ from another cluster is refused" {
   build_world "${three}"
   sed -i -E 's/PGEDGE-[0-9a-f]{8}/PGEDGE-00000000/' "$(here etcd/member/snap/db)"

@@ -9,7 +9,7 @@ refuses_without() {
 }
 
 for name in etcd etcdctl etcdutl docker jq curl openssl ip flock; do
-  bats_test_function --tags quick --description "phase 1 reports that ${name} is missing" -- refuses_without "${name}"
+  bats_test_function --description "phase 1 reports that ${name} is missing" -- refuses_without "${name}"
 done
 
 @test "etcd tools of versions 3.5 and 3.7 are refused" {

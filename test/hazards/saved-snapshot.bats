@@ -18,7 +18,7 @@ refuses_snapshot() {
 }
 
 while IFS='|' read -r name change message pinned; do
-  bats_test_function --tags quick --description "a saved snapshot is refused if it ${name}" -- \
+  bats_test_function --description "a saved snapshot is refused if it ${name}" -- \
     refuses_snapshot "${change}" "${message}" "${pinned}"
 done <<'CASES'
 does not exist|rm -- "${file}"|/var/backups/etcd/acme.db does not exist|
