@@ -76,7 +76,7 @@ export const stackFile = '/root/stack.yml';
 
 const standardPorts = { api: 3000, etcdClient: 2379, etcdPeer: 2380 };
 const standardDirectory = '/data/pgedge/control-plane';
-const imageName = 'lab/control-plane:1';
+export const controlPlaneImage = 'registry.lab/control-plane:1';
 
 /** Boots the machines, makes them a Swarm, starts and joins every Control Plane. */
 export async function createCluster(
@@ -147,7 +147,7 @@ export async function createCluster(
 export async function bootHost(cluster: Cluster, host: Host): Promise<void> {
   await mkdir(join(rootOf(host.machine), host.dataDirectory), { recursive: true });
   await powerOn(host.machine);
-  const present = await attempt(host.machine, ['docker', 'image', 'inspect', imageName]);
+  const present = await attempt(host.machine, ['docker', 'image', 'inspect', controlPlaneImage]);
   if (present.status === 0) return;
   await importImage(cluster, host.machine);
   await cluster.provision(host);
@@ -186,7 +186,7 @@ async function importImage(cluster: Cluster, machine: Machine): Promise<void> {
   await runHere(['cp', '--link', cluster.controlPlane.image, tar]).catch(() =>
     runHere(['cp', cluster.controlPlane.image, tar]),
   );
-  await run(machine, ['docker', 'import', '/var/tmp/control-plane.tar', imageName]);
+  await run(machine, ['docker', 'import', '/var/tmp/control-plane.tar', controlPlaneImage]);
   await run(machine, ['rm', '/var/tmp/control-plane.tar']);
 }
 
@@ -252,7 +252,7 @@ export function stackFileOf(cluster: Cluster): string {
     const environment = Object.entries(environmentOf(cluster, host));
     return `
   ${host.id}:
-    image: ${imageName}
+    image: ${controlPlaneImage}
     command: /pgedge-control-plane run
     environment:
 ${environment.map(([name, value]) => `      - ${name}=${value}`).join('\n')}

@@ -21,8 +21,11 @@ main() {
     # containerd finds runc by PATH too.
     PATH="/opt/engine:${PATH}"
   fi
+  if [[ -e /etc/meminfo ]]; then mount --bind /etc/meminfo /proc/meminfo; fi
+  local -a environment
+  mapfile -t environment < <(sed -n 's/^Environment=//p' /etc/systemd/system/docker.service.d/*.conf 2>/dev/null || true)
   # Docker finds bridges and iptables by PATH; nothing of the outer environment comes in.
-  dockerd --bip 172.17.0.1/16 --cgroup-parent "/${CGROUP}" "$@" >>/var/log/dockerd.log 2>&1 &
+  env "${environment[@]}" dockerd --bip 172.17.0.1/16 --cgroup-parent "/${CGROUP}" "$@" >>/var/log/dockerd.log 2>&1 &
   local -r daemon="$!"
   skip_dead_virtual_ips >/dev/null 2>&1 &
   wait "${daemon}"

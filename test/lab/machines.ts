@@ -22,6 +22,8 @@ export type Network = {
   /** Directory of etcd, etcdctl and etcdutl; every machine sees it as /opt/etcd. */
   readonly tools: string;
   readonly engine: Engine;
+  /** What every new disk gets, by path. */
+  readonly files?: Record<string, string>;
   /** Machines outlive this process, for people who want to look around. */
   readonly keep: boolean;
 };
@@ -171,6 +173,10 @@ async function makeDisk(machine: Machine): Promise<void> {
     'machine-id': `${randomBytes(16).toString('hex')}\n`,
   };
   for (const [name, text] of Object.entries(texts)) await writeFile(join(root, 'etc', name), text);
+  for (const [path, text] of Object.entries(machine.network.files ?? {})) {
+    await mkdir(dirname(join(root, path)), { recursive: true });
+    await writeFile(join(root, path), text);
+  }
   machine.power.disks += 1;
 }
 

@@ -40,7 +40,7 @@ export async function createEmptyDatabase(cluster: Cluster, database: Database):
       { username, password, db_owner: true, attributes: ['SUPERUSER', 'LOGIN'] },
       { username: applicationUser, password, attributes: ['LOGIN'] },
     ],
-    postgresql_conf: { max_connections: 60, shared_buffers: '32MB' },
+    postgresql_conf: { shared_buffers: '32MB' },
     nodes,
     ...database.spec,
   };

@@ -15,11 +15,17 @@ export type Draw = {
   readonly hasPgbench: boolean;
   /** Whether the operator follows the manual on a terminal, instead of the printed advice. */
   readonly followsRecipe: boolean;
+  /** Whether the registry, and the name server, keep answering. */
+  readonly hasRegistry: boolean;
+  readonly hasNameServer: boolean;
+  /** Whether ordinary failures follow the recovery. */
+  readonly hasNextFailures: boolean;
   /** The hosts in the order in which they are considered as the survivor. */
   readonly survivors: readonly string[];
 };
 
 const shapeNames = Object.keys(shapes) as readonly ShapeName[];
+const knownWords = 'idle no-backup drift pgbench recipe registry no-dns next'.split(' ');
 const hosts = ['host-1', 'host-2', 'host-3'];
 
 /** The same key gives the same order. */
@@ -30,16 +36,11 @@ function shuffle<T>(items: readonly T[], key: string): readonly [T, ...T[]] {
   return ranked.sort((a, b) => a.rank.localeCompare(b.rank)).map(({ item }) => item) as [T, ...T[]];
 }
 
-/** Parses `SHAPE[:idle][:no-backup][:drift][:pgbench][:recipe][:HOST]`. Without a host, `key` chooses the survivor. */
+/** Parses `SHAPE[:WORD...][:HOST]`. Without a host, `key` chooses the survivor. */
 export function parseDraw(text: string, key: string): Draw {
   const [name, ...words] = text.split(':');
   const shape = [...shapeNames, 'finish' as const].find((one) => one === name);
-  if (
-    shape === undefined ||
-    words.some(
-      (word) => !['idle', 'no-backup', 'drift', 'pgbench', 'recipe', ...hosts].includes(word),
-    )
-  ) {
+  if (shape === undefined || words.some((word) => ![...knownWords, ...hosts].includes(word))) {
     throw new Error(`no incident ${text}`);
   }
   const followsRecipe = words.includes('recipe');
@@ -55,6 +56,9 @@ export function parseDraw(text: string, key: string): Draw {
     hasDrift: words.includes('drift'),
     hasPgbench: words.includes('pgbench'),
     followsRecipe,
+    hasRegistry: words.includes('registry'),
+    hasNameServer: !words.includes('no-dns'),
+    hasNextFailures: words.includes('next'),
     survivors: named.length > 0 ? named : usual,
   };
 }
@@ -73,6 +77,9 @@ export function drawAtRandom(key: string): Draw {
     hasDrift: false,
     hasPgbench: false,
     followsRecipe: false,
+    hasRegistry: false,
+    hasNameServer: true,
+    hasNextFailures: false,
     survivors: shuffle(hosts, key),
   };
 }
@@ -86,6 +93,9 @@ export function nameDraw(draw: Draw, survivor?: string): string {
     draw.hasDrift && 'drift',
     draw.hasPgbench && 'pgbench',
     draw.followsRecipe && 'recipe',
+    draw.hasRegistry && 'registry',
+    !draw.hasNameServer && 'no-dns',
+    draw.hasNextFailures && 'next',
     survivor,
   ];
   return words.filter(Boolean).join(':');

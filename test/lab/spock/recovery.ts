@@ -20,12 +20,14 @@ import type { Draw } from './draw.ts';
 import { plantDrift, settleDrift } from './drift.ts';
 import { describeOutages, findGaps, type Incident, startIncident } from './incident.ts';
 import type { Veteran } from './kept.ts';
+import { playNextFailures } from './next-failures.ts';
 import { examineDatabase } from './oracle.ts';
 import { addEarlierWal, makeNodesEqual, ordinaryLoad } from './ordinary.ts';
 import { initializePgbench } from './pgbench.ts';
 import { recordProfile } from './profile.ts';
 import { followRecipe } from './recipe.ts';
 import { hasRegions, survivingRegion } from './regions.ts';
+import { silence } from './registry.ts';
 import {
   database,
   type Loss,
@@ -93,13 +95,18 @@ export async function playRecovery(
       await takeBackup(incident, survivor);
     if (hasDrift) await plantDrift(incident);
     recoveryHosts.push(survivor);
+    if (!draw.hasNameServer) await silence(cluster.network, ['registry', 'name server']);
+    else if (!draw.hasRegistry) await silence(cluster.network, ['registry']);
     const loss = (await shape?.strike(incident, survivor)) ?? { options: '', destroyed: [] };
     const recipe = draw.followsRecipe ? shape?.recipe : undefined;
     await recover(incident, { ...loss, survivor, replicas, shape, hasDrift, recipe }, result);
     await recordProfile(incident, survivor);
     for (const each of databases) await repair(incident, each, survivor, result);
+    const findings = draw.hasNextFailures ? await playNextFailures(site, survivor) : [];
+    if (findings.length > 0) throw new Error(findings.join('\n'));
   } finally {
     await incident.pauseWrites();
+    await silence(cluster.network, []);
   }
 }
 

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { type Cluster, type HostSpec, hostOf } from '../cluster.ts';
 import { outside, portOf, until } from '../machines.ts';
 import { servers } from '../stage.ts';
-import { startServer } from './cluster.ts';
 import { type Database, withBackups } from './databases.ts';
+import { startServer } from './registry.ts';
 
 /** host-4 is in the region of host-1, and so on. */
 export const regionalHosts: readonly HostSpec[] = servers(6).map((host) =>

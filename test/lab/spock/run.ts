@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { $ } from 'zx';
 import { buildTools } from '../../tools/build.ts';
+import { hostOf } from '../cluster.ts';
 import { dockerEngine } from '../engine/build.ts';
 import { controlPlane } from '../image.ts';
 import { keepLogs } from '../logs.ts';
@@ -19,12 +20,14 @@ import { loadCluster, saveCluster, type Veteran } from './kept.ts';
 import { createDatabase } from './ordinary.ts';
 import { playRecovery, type Result } from './recovery.ts';
 import { regionalHosts, separateRegions } from './regions.ts';
+import { saveImages } from './registry.ts';
 import { listDatabases } from './shapes.ts';
 import { formatSummary, hasPassed, type Played } from './summary.ts';
 
-const usage = `usage: npm run lab:spock -- [OPTION...] [SHAPE[:idle][:no-backup][:drift][:pgbench][:recipe][:HOST]...]
+const usage = `usage: npm run lab:spock -- [OPTION...] [SHAPE[:WORD...][:HOST]...]
   SHAPE       return, destroyed, lagging, young, site, second, diverged, migrated, interrupted, cancelled, crashed, large,
               reconsidered or together. finish continues a kept cluster's last recovery
+  WORD        idle, no-backup, drift, pgbench, recipe, registry, no-dns or next
   --regions   build three regions with a server and a client each, for the shapes return, destroyed, together,
               client-returns, regions-return and regions-destroyed
   --all       the first six shapes, under load and idle
@@ -62,7 +65,7 @@ async function main(): Promise<number> {
     return values.help ? 0 : 2;
   }
 
-  await meetRequirements('debian');
+  await meetRequirements('current');
   const kept = values.fresh ? null : await resumeState(lane);
   if (kept === null) await sweep();
   const state = kept ?? (await openState(lane));
@@ -113,13 +116,14 @@ async function buildCluster(state: State, keep: boolean, hasRegions: boolean): P
   const network = await createNetwork(
     state,
     await buildTools(),
-    await dockerEngine('debian'),
+    await dockerEngine('current'),
     keep,
   );
   const stage = stageOf({ network, controlPlane: await controlPlane('0.9') }, lane);
   stage.note('== building a cluster');
   const cluster = await createSpockCluster(stage, hasRegions ? regionalHosts : undefined);
   await Promise.all(listDatabases(cluster).map((database) => createDatabase(cluster, database)));
+  await saveImages(hostOf(cluster, 'host-1').machine);
   if (hasRegions) await separateRegions(cluster);
   return { cluster, recoveryHosts: [] };
 }

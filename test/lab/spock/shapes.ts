@@ -7,7 +7,7 @@ import { type Cluster, hostOf } from '../cluster.ts';
 import { copyIn, partition, rootOf, until } from '../machines.ts';
 import { lose, replaceHost, returnHosts } from '../stage.ts';
 import { changeMind } from './change-of-mind.ts';
-import { pullPostgres } from './cluster.ts';
+import { withMemory } from './cluster.ts';
 import {
   attemptScript,
   type Database,
@@ -24,6 +24,7 @@ import type { Incident } from './incident.ts';
 import { probeArchive } from './oracle.ts';
 import { addLargeTable, ordinaryLoad } from './ordinary.ts';
 import { hasRegions, regionalDatabases, survivingRegion } from './regions.ts';
+import { serveSavedImages } from './registry.ts';
 import { takeBackup } from './situations.ts';
 
 /** The instance ids sort as their hosts do, so n1 starts with its replica first, and n2 with its primary. */
@@ -266,7 +267,7 @@ async function loseWithYoungReplica(incident: Incident, survivor: string): Promi
   return loss;
 }
 
-/** Only an archive and the pgBackRest repository remain. The rows since the full backup are in archived WAL. */
+/** Only an archive and the pgBackRest repository remain, and the new machines have half the memory. The rows since the full backup are in archived WAL. */
 async function destroySite(incident: Incident, recoveryHost: string): Promise<Loss> {
   const { cluster } = incident;
   const { machine } = hostOf(cluster, recoveryHost);
@@ -280,6 +281,7 @@ async function destroySite(incident: Incident, recoveryHost: string): Promise<Lo
 
   const others = othersOf(cluster, recoveryHost).join();
   const destroyed = cluster.hosts.map(({ id }) => id);
+  Object.assign(cluster.network.files ?? {}, withMemory(1));
   await destroy(incident, destroyed);
   await copyIn(machine, copy, '/root/backup.tar');
   const options = `--from /root/backup.tar --fenced ${others} --replace ${others}`;
@@ -298,7 +300,7 @@ async function destroy(
   const loggedIn = sleep(hosts.length < cluster.hosts.length ? secondsToLogIn * 1000 : 0);
   for (const host of hosts) {
     await replaceHost(stage, cluster, host, bundle);
-    await pullPostgres(cluster, host);
+    await serveSavedImages(hostOf(cluster, host).machine);
     await partition(hostOf(cluster, host).machine);
   }
   await loggedIn;
