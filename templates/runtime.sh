@@ -34,7 +34,7 @@ announce_part() {
 
 # Logs and runs a command that changes something. Its output is shown only if it fails.
 run() {
-  local running_command # read by report_failure
+  local running_command # for the ERR trap
   printf -v running_command '%q ' "$@"
   debug "run: ${running_command% }"
   "$@" >"${SCRATCH}/output" 2>&1
@@ -44,14 +44,14 @@ is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
 # Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
 report_failure() {
-  local status="$1" line="$2"
-  local failed_command="${running_command:-}" output retry="run this script again: bash ${COMMAND_LINE}"
+  local status="$1" line="$2" failed_command="$3" etcd_request="$4"
+  local output retry="run this script again: bash ${COMMAND_LINE}"
   if ((status >= 64 && status <= 78)); then exit "${status}"; fi
   if is_guided; then retry='run recover.sh again'; fi
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output")
     if [[ -n "${output}" ]]; then info "${output}"; fi
-  elif [[ -n "${etcd_request:-}" ]]; then
+  elif [[ -n "${etcd_request}" ]]; then
     die 75 "etcdctl ${etcd_request} failed" "wait a minute, then ${retry}"
   else
     failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
@@ -132,7 +132,7 @@ main() {
   SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) # in memory, because it holds secrets
   LOG_FILE="${SCRATCH}/log"
   trap 'clean_up "$?"' EXIT
-  trap 'report_failure "$?" "${LINENO}"' ERR
+  trap 'report_failure "$?" "${LINENO}" "${running_command:-}" "${etcd_request:-}"' ERR
   trap 'report_interrupt 130' INT
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery

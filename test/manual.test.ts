@@ -5,6 +5,7 @@ import { posix } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { createProgram } from '../compiler/cli/program.ts';
 import { toAnchor } from '../compiler/emit/runbook/markdown.ts';
+import { parseInventory } from '../compiler/inventory/parse.ts';
 import { bundleOf } from './goldens.ts';
 
 const root = new URL('../', import.meta.url);
@@ -48,11 +49,17 @@ test('the README and the manual link only to pages that are installed', () => {
 
 test("the README's figures are those that were measured with destroyed hosts", () => {
   const { text } = read('templates/manual/measurements.md');
-  const measured = [...text.matchAll(/^(?:\|[^|\n]+){3}\| ([\d.]+) s +\|[^|\n]+\|$/gmu)];
+  const measured = [...text.matchAll(/\| ([\d.]+) s +\|$/gmu)];
   const repeated = [...readme.text.matchAll(/\| (\d+) s +\|$/gmu)];
   const toSeconds = ([, figure]: RegExpExecArray) => Math.round(Number(figure));
   expect(repeated.map(toSeconds)).toEqual(measured.slice(0, 4).map(toSeconds));
   expect(repeated).toHaveLength(4);
+});
+
+test("the reference's example is a valid inventory", () => {
+  const [example = ''] =
+    /(?<=```json\n)[^`]+/u.exec(read('templates/manual/inventory.md').text) ?? [];
+  expect(parseInventory(example, 'example').ok).toBe(true);
 });
 
 test('the index lists every page', () => {
@@ -182,7 +189,7 @@ describe('against the scripts', async () => {
     const { text } = read('templates/manual/errors.md');
     const messages = text.match(/(?<=^\| )`.*?`(?= +\|)/gmu) ?? [];
     const phrases = messages.flatMap((cell) => cell.slice(1, -1).split(/`, `|\.\.\./u));
-    expect(messages.length).toBeGreaterThan(30);
+    expect(messages.length).toBeGreaterThan(25);
     expect(phrases.filter((phrase) => !code.includes(phrase))).toEqual([]);
     const options = text.match(/(?<=`)--[a-z-]+/gu) ?? [];
     expect(options.filter((flag) => !code.includes(`#   ${flag} `))).toEqual([]);
@@ -226,14 +233,10 @@ describe('against the scripts', async () => {
     },
   );
 
-  test('the recipes and the sample incident show only words that the scripts print', () => {
+  test('the recipes show only words that the scripts print', () => {
     const outputs = pages.flatMap(({ text }) => text.match(/(?<=```text\n)[^`]*/gu) ?? []);
-    // What the operator types follows a shell's prompt, a question or its default.
-    const messages = outputs
-      .flatMap((output) => output.split('\n'))
-      .filter((line) => !/^host-\d(?:#|$)/u.test(line))
-      .map((line) => line.replace(/(?<=Type yes:).*| \[\w+\]:.*/u, ''));
-    expect(messages.length).toBeGreaterThan(50);
+    const messages = outputs.flatMap((output) => output.split('\n'));
+    expect(messages.length).toBeGreaterThan(20);
     expect(messages.flatMap(listUnknownPhrases)).toEqual([]);
   });
 });

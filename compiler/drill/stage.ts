@@ -18,7 +18,7 @@ import {
 export type Situation = 'return' | 'destroyed' | 'backup';
 
 /** Every host has the bundle here, as after `plan pack`. */
-export const getBundleDirectory = ({ cluster }: Plan): string => `/opt/plan/${cluster.name}`;
+export const getBundleDirectory = ({ cluster }: Plan): string => `/opt/plan/${cluster.name}-drill`;
 
 /** A bundle from before the incident has a folder for each recovery host. */
 export const getPlanFolder = ({ quorum, recovery }: Plan): string =>

@@ -19,4 +19,7 @@ const bash = [
   ...Object.values(templates.scripts),
 ];
 const html = [runbookPage, templates.reviewPage, templates.manualPage];
-writeFileSync(builtFile, precompileTemplates([...bash, alerts, runbook, choice, review], html));
+writeFileSync(
+  builtFile,
+  precompileTemplates([...bash, alerts, runbook, choice, review, templates.audit], html),
+);

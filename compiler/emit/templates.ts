@@ -65,6 +65,7 @@ export function loadTemplates() {
     /** The README.md of a bundle that is compiled before an incident. */
     choice: read('choice.md.hbs'),
     review: read('review.md.hbs'),
+    audit: read('audit.md.hbs'),
     /** The layout of REVIEW.html, and what it adds to the runbook's style sheet. */
     reviewPage: read('review.html.hbs'),
     reviewStyle: read('review.css'),

@@ -38,3 +38,7 @@ export const partOfRole: Readonly<Record<Role, PartName>> = {
   rehearse: 'backups',
   'install-timer': 'backups',
 };
+
+export function getPartTitle(part: PartName, repairsRows: boolean): string {
+  return part === 'repair' && !repairsRows ? 'Row comparison' : partTitles[part];
+}

@@ -3,6 +3,7 @@
 #
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-1 (192.168.104.1).
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
+# It runs in strict mode (set -Eeuo pipefail, at the end of this file). To read it, start at "---- main".
 #
 # The snapshot comes first, so that nothing is stopped until it is known to be usable. This script can be run again
 # at any time before phase 4. Its preflight record expires after an hour or a reboot.
@@ -36,6 +37,19 @@
 #       ss --kill --tcp state established ...  (connections to the Swarm's manager port)  @close_manager_connections:8
 #     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @revive_swarm:19
 #       ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]  @unmute_gossip:3
+#   stop_old_member:
+#       docker service scale control-plane_host-1=0  @stop_service:3
+#       docker kill <container>  (of control-plane_host-1)  @kill_containers:5
+#   scale_down_hosts:
+#       docker service scale {control-plane_host-2,control-plane_host-3}=0  @scale_down_hosts:6
+#   stop_database_containers:  [if the Swarm has no leader]
+#       docker exec ... <container> sh -c ... pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate if a replica hangs, or a primary after its checkpoint)  @stop_database_container:12
+#       docker kill <container>  (once its Postgres has stopped)  @stop_database_container:15
+#   finish_preparation:
+#       docker node update --availability active --label-add plan.recovery=<recovery> <node>  @set_recovery_mark:6
+#   ONLY ON RARER PATHS
+#   prepare_snapshot:  [rarely, if a backup is restored]
+#       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]  @salvage_snapshot:7
 #   abandon_swarm:  [rarely, if this host has moved]
 #     ! docker swarm leave --force  (stops all of that Swarm's containers here)  @leave_swarm:2
 #   create_swarm:  [rarely, if this machine has no Swarm or no stack]
@@ -49,22 +63,13 @@
 #     ! docker node demote <old node>  @pin_service:17
 #     ! docker node rm --force <old node>  @pin_service:19
 #   stop_old_member:
-#       docker service scale control-plane_host-1=0  @stop_service:3
-#       docker kill <container>  (of control-plane_host-1)  @kill_containers:5
 #       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]  @salvage_snapshot:7
-#   scale_down_hosts:
-#       docker service scale {control-plane_host-2,control-plane_host-3}=0  @scale_down_hosts:6
-#   stop_database_containers:  [if the Swarm has no leader]
-#       docker exec ... <container> sh -c ... pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate if a replica hangs, or a primary after its checkpoint)  @stop_database_container:12
-#       docker kill <container>  (once its Postgres has stopped)  @stop_database_container:15
 #   apply_new_address:  [rarely, if this host has moved]
 #       docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-1  @set_service_address:10
 #   install_credentials:  [rarely, if this host has lost its credentials]
 #       mv {certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:12
 #       write {certificates,generated.config.json}  (from the backup)  @install_credentials:10
 #       write <path>  (each other file of the backup that is missing here)  @install_archived_files:8
-#   finish_preparation:
-#       docker node update --availability active --label-add plan.recovery=<recovery> <node>  @set_recovery_mark:6
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -103,6 +108,7 @@ readonly OWNER='reference'
 readonly DEADLINE_STOP='60'
 readonly DEADLINE_SWARM='120'
 readonly DEADLINE_ETCD='60'
+readonly DEADLINE_JOIN='600'
 readonly DEADLINE_TRANSFER='3600'
 readonly -a API_TLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
@@ -166,6 +172,7 @@ apply() {
   if [[ "${SOURCE}" == 'local' ]]; then
     step "1.1, 1.2 Save and verify a snapshot of ${DATA_DIR}/etcd" prepare_snapshot
   elif [[ "${SOURCE}" == 'backup' ]]; then
+    # Rarely: a backup is restored
     step "1.1, 1.2 Take the verified snapshot from ${BACKUP_FILE}" prepare_snapshot
   fi
   # Databases are down from a revival until phase 4, so what is slow or can fail comes first.
@@ -299,10 +306,10 @@ add_irreversible() {
   IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
 }
 
-# Prints a step or a command of a dry run. On a terminal, recover.sh keeps it until the operator types `show`.
+# Prints a step or a command of a dry run. recover.sh keeps it until the operator types `show`, or out of --status.
 print_detail() {
   local text="$1"
-  if is_interviewing; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
 }
 
 # == data-directory.sh
@@ -427,13 +434,6 @@ notify_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
 } 2>/dev/null
 
-# Like `read`, for a line that the operator types. It gives up after an hour.
-read_typed_line() {
-  notify_heartbeat question
-  read -rt 3600 "$@" || true
-  notify_heartbeat output
-}
-
 # == lists.sh
 
 # Succeeds if the first argument equals one of the others.
@@ -454,19 +454,18 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
-# Calls a function for each item of a list, all at once, and prints one line for each, in order. A call to another
-# region takes several round trips.
-ask_each() (
+# Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
+ask_each() {
   local list="$1" ask=("${@:2}")
-  local item position=0 answer
-  for item in ${list}; do
-    position=$((position + 1))
-    {
-      answer=$("${ask[@]}" "${item}") || true
-      echo "${position} ${answer}"
-    } &
-  done | sort -n | cut -d ' ' -f 2-
-)
+  local item others answer
+  read -r item others <<<"${list//$'\n'/ }"
+  if [[ -z "${item}" ]]; then return 0; fi
+  ask_each "${others}" "${ask[@]}" | {
+    answer=$("${ask[@]}" "${item}" </dev/null) || true
+    if [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
+    cat
+  }
+}
 
 # == network.sh
 
@@ -526,14 +525,12 @@ is_machine_answering() {
 }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
-get_listening() (
-  local seconds="$1"
-  local endpoint
-  for endpoint in "${@:2}"; do
-    if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi &
-  done
-  wait
-)
+get_listening() { ask_each "${*:2}" name_if_listening "$1"; }
+
+name_if_listening() {
+  local seconds="$1" endpoint="$2"
+  is_listening "${endpoint}" "${seconds}" && printf '%s\n' "${endpoint}"
+}
 
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
 http_request() {
@@ -698,6 +695,45 @@ freeze_process_tree() {
   for child in ${children}; do freeze_process_tree "${child}"; done
 }
 
+# == prompts.sh
+
+# Like `read`, for a line that the operator types. It fails at the end of the input, and after an hour.
+read_typed_line() {
+  local status=0
+  notify_heartbeat question
+  read -rt 3600 "$@" || status=$?
+  notify_heartbeat output
+  return "${status}"
+}
+
+# Succeeds once the operator has typed this word, and fails if they refuse. On a terminal, a slip is neither.
+ask_to_confirm() {
+  local word="$1" prompt="$2"
+  local typed
+  printf '%s' "${prompt}" >&3
+  while read_typed_line typed && [[ "${typed}" != "${word}" && -t 0 ]] && ! is_refusal "${typed}"; do
+    printf 'That is neither %s nor no.\n%s' "${word}" "${prompt}" >&3
+  done
+  [[ "${typed}" == "${word}" ]]
+}
+
+is_refusal() {
+  local typed="$1"
+  is_one_of "${typed,,}" n no
+}
+
+# Prints the first pasted line that contains the marker, or nothing if the operator refuses.
+ask_for_secret() {
+  local request="$1" marker="$2"
+  local line
+  info "${request}:"
+  while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_refusal "${line}"; do
+    # A key file begins with comments.
+    if [[ -t 0 && "${line}" != '#'* ]]; then info "That line lacks ${marker}. Paste it again, or type no to stop:"; fi
+  done
+  if [[ "${line}" == *"${marker}"* ]]; then printf '%s' "${line}"; fi
+}
+
 # == sudo.sh
 
 # Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
@@ -767,15 +803,11 @@ poll_until() {
   done
 }
 
-# Like poll_until, but exits when the time is up.
+# Like poll_until, but exits when the time is up. The way out is for a wait that would never end.
 wait_for() {
-  local limit="$1" subject="$2"
-  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
-}
-
-die_waiting() {
-  local limit="$1" subject="$2"
-  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+  local limit="$1" subject="$2" way_out="$3"
+  poll_until "${limit}" "${subject}" "${@:4}" || die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
+    "run this script again to keep waiting. If it times out again, ${way_out}"
 }
 
 # Prints how long ago a Unix time was, such as "3 h 12 min".
@@ -973,8 +1005,8 @@ fill_in_variables() {
 
 # Requires that no etcd listens at the former address of a server that has moved.
 # Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
-# It allows for one lost packet, unless the caller lowers connect_seconds.
 require_silent_former_addresses() {
+  local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
   local -A host_at=()
   for host in "${!FORMER_ADDRESS_OF[@]}"; do
@@ -984,7 +1016,7 @@ require_silent_former_addresses() {
     host_at["${url}"]="${host}"
   done
   if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening "${connect_seconds:-1.3}" "${!host_at[@]}")
+  listening=$(get_listening "${seconds}" "${!host_at[@]}")
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
     fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
@@ -1186,15 +1218,14 @@ etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
   local seconds="$1"
-  # shellcheck disable=SC2034  # read by report_failure
+  # shellcheck disable=SC2034  # for the ERR trap
   local etcd_request="${*:2}"
   with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
 }
 
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs. A preflight may keep the list in a local etcd_members.
+# This reads the text format, because jq rounds 64-bit IDs.
 get_members() {
-  if [[ -n "${etcd_members:-}" ]]; then echo "${etcd_members}" && return; fi
   etcdctl_timed member list \
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
@@ -1248,7 +1279,7 @@ start_temporary_etcd() {
   EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
   export ETCDCTL_ENDPOINTS="${client_url}"
   wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${log_file}" \
-    'ready|exited|denied' probe_temporary_etcd
+    'that log says why. For a slow disk, raise recovery.deadlines.etcd' 'ready|exited|denied' probe_temporary_etcd
   if [[ "${LAST_STATE}" == 'denied' ]]; then
     die 78 "the data in ${directory} does not accept the password in generated.config.json" \
       "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"
@@ -1369,9 +1400,9 @@ get_revision_from_peer() {
 #   uninitialized             it has no data
 #   unreachable               no port accepts a connection, which does not prove that it is off
 #   unknown                   a port is open, but there is no usable answer
-# It allows for one lost packet, unless the caller lowers connect_seconds.
+# The usual time for a connection allows for one lost packet.
 probe_server() {
-  local host="$1"
+  local host="$1" seconds="${2:-1.3}"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
   # Its certificate may not cover its new address yet.
   if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
@@ -1379,7 +1410,7 @@ probe_server() {
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
     client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
     peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening "${connect_seconds:-1.3}" "${api_url}" "${client_url}" "${peer_url}")
+    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}")
     if [[ -n "${listening}" ]]; then
       probe_server_at "${api_url}" "${client_url}" "${peer_url}"
       return
@@ -1408,24 +1439,22 @@ probe_server_at() {
 
 # Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
 survey_servers() {
-  local answers answer host state revision voters
+  local hosts="$1" seconds="${2:-}"
+  local answers host state revision voters
   declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
-  if (($# == 0)); then return; fi
-  answers=$(
-    for host in "$@"; do
-      {
-        answer=$(probe_server "${host}") || answer='unknown'
-        echo "${host} ${answer}"
-      } &
-    done
-    wait
-  )
+  if [[ -z "${hosts}" ]]; then return; fi
+  answers=$(ask_each "${hosts}" describe_server "${seconds}")
   while read -r host state revision voters; do
     STATE_OF["${host}"]="${state}"
     REVISION_OF["${host}"]="${revision:-unknown}"
     VOTERS_OF["${host}"]="${voters}"
     debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
   done <<<"${answers}"
+}
+
+describe_server() {
+  local seconds="$1" host="$2"
+  echo "${host} $(probe_server "${host}" "${seconds}" || echo unknown)"
 }
 
 # Prints the surveyed servers that are in a state, apart from this host.
@@ -1556,7 +1585,7 @@ record_machine_id() {
 # Prints those of the hosts that neither accept a connection nor refuse it.
 list_silent_machines() {
   local hosts="$1"
-  ask_each "${hosts}" name_if_silent | sed '/^$/d'
+  ask_each "${hosts}" name_if_silent
 }
 
 name_if_silent() {
@@ -1567,11 +1596,13 @@ name_if_silent() {
 # == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect. A caller may raise retry_seconds.
+# unless the command has taken effect.
 # Docker's exit status does not tell a permanent error from a temporary one; only its message does.
 docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${retry_seconds:-${DEADLINE_SWARM}}"
+  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
+  # A service is pinned to a manager that has just joined. From another region, that can block changes for minutes.
+  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
   spec_before=$(get_spec_before_update "$@")
   deadline=$(($(get_uptime) + limit))
   until output=$(docker_once "$@" 2>"${error_file}"); do
@@ -1586,7 +1617,7 @@ docker_retry() {
     fi
     reported='yes'
     sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
       'done|repeatable' probe_docker_result "${spec_before}" "$@"
     if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
@@ -1764,7 +1795,12 @@ probe_service_node() {
   if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
     node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
   fi
-  docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
+  probe_node "${node}"
+} 2>/dev/null
+
+probe_node() {
+  local node="$1"
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep . || echo unknown
 } 2>/dev/null
 
 # Pins a service to the node of a replacement machine, and drops the node that it replaces.
@@ -1919,7 +1955,7 @@ has_data_dir_among() {
 stop_service() {
   # Change: docker service scale ${SERVICE}=0
   run docker_retry service scale --detach "${SERVICE}=0"
-  wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" stopped cancel_tasks
+  wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" 'run systemctl restart docker here' stopped cancel_tasks
   kill_containers
 }
 
@@ -1941,7 +1977,8 @@ kill_containers() {
   containers=$(get_containers)
   # Change: docker kill <container> (of ${SERVICE})
   for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
-  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
+  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" 'run systemctl restart docker here' \
+    stopped get_service_state
 }
 
 # Prints `stopped` if this Swarm controls another host and keeps its Control Plane stopped.
@@ -2150,7 +2187,7 @@ require_restored_cluster_down() {
 find_server_of_recovery() {
   local name="$1"
   local host published
-  survey_servers "${OTHER_SERVERS[@]}"
+  survey_servers "${OTHER_SERVERS[*]}"
   for host in $(get_other_servers_in serving); do
     if published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_published_recovery_id 2>/dev/null) \
       && [[ "${published%.*}" == "${name}" ]]; then
@@ -2163,8 +2200,7 @@ find_server_of_recovery() {
 # Until the gate is open no other server can have joined, so phase 4 only needs to be run again.
 is_start_interrupted() {
   if ! is_in_state started || ! has_marker id || has_finished_start; then return 1; fi
-  RECOVERY_ID=$(<"${RUN_DIR}/id")
-  ! is_gate_open
+  [[ ! -d "plan-recovery/joined/$(<"${RUN_DIR}/id")" ]]
 }
 
 has_finished_start() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
@@ -2238,10 +2274,6 @@ begin_run() {
   run mkdir -p -- "${RUN_DIR}"
   run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
 }
-
-# The gate is a directory that exists only on hosts whose data belongs to this recovery. A gated service cannot start
-# without it. It is outside RUN_DIR, so that deleting old data never keeps a service from starting.
-is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
 
 get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
@@ -2328,7 +2360,7 @@ require_quorum_lost() {
   local source="$1"
   local service_state stop_command fix
   require_silent_former_addresses
-  require_no_leader "${SERVERS[@]}"
+  require_no_leader "${SERVERS[*]}"
 
   # With wrong ports in the inventory, a healthy cluster would be silent too.
   if [[ "${STATE_OF["${HOST}"]}" == 'unreachable' ]]; then
@@ -2456,16 +2488,15 @@ require_fencing() {
   require_fencing "${source}"
 }
 
-# Has the operator type the name of each of these servers, and exits on any other answer.
+# Has the operator type the name of each of these servers, and exits if they refuse.
 confirm_fencing() {
   local servers="$1" retry="$2"
-  local host machine typed
+  local host machine question
   warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
   for host in ${servers}; do
     machine="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
-    info "Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
-    read_typed_line typed
-    if [[ "${typed}" != "${host}" ]]; then
+    question="Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
+    if ! ask_to_confirm "${host}" "${question}"$'\n'; then
       die 78 "${host} is not confirmed as fenced" "power it off or isolate it, then ${retry}"
     fi
   done
@@ -2806,11 +2837,8 @@ load_identity() {
 
 read_identity() {
   local identity="$1"
-  local key=''
   if [[ "${identity}" == '-' && -t 0 ]]; then
-    info 'Paste the age private key:'
-    while read_typed_line -s key && [[ "${key}" == '#'* ]]; do :; done # a key file begins with comments
-    printf '%s' "${key}"
+    ask_for_secret 'Paste the age private key' AGE-
   elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
     cat -- "${identity}"
   else
@@ -3088,6 +3116,20 @@ is_gossip_muted() {
   rules=$(ip rule list pref 1 2>/dev/null) && [[ "${rules}" == *7946*blackhole* ]]
 }
 
+# == images.sh
+# The hosts may have no registry, or Docker may have been told never to pull. See no-registry.md.
+
+has_image() {
+  local image="$1"
+  docker_once image inspect "${image}" >/dev/null 2>&1
+}
+
+# The daemon asks, because it has the proxy and the registry settings that a pull would use.
+is_in_registry() {
+  local image="$1" seconds="${2:-30}"
+  http_request "${seconds}" -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" "http://docker/distribution/${image}/json"
+}
+
 # == revival.sh
 
 # Requires that this machine manages a Swarm that has a leader or can be revived, and that no other recovery has marked,
@@ -3099,6 +3141,7 @@ assess_swarm() {
   load_swarm_settings
   node_state=$(get_docker_info .Swarm.LocalNodeState)
   if [[ "${node_state}" == 'inactive' ]]; then
+    require_no_dormant_swarm
     SWARM_ACTION='create'
     # Rarely: this machine has no Swarm or no stack
     require_stack_source 'this machine is not in a Swarm'
@@ -3114,12 +3157,22 @@ assess_swarm() {
   require_swarm_manager
   SWARM_ACTION=$(get_swarm_action)
   if [[ "${SWARM_ACTION}" == 'revive' ]]; then
-    require_no_autolock
+    require_safe_revival
     if is_interviewing; then return; fi # the operator's screen says so
     warn "reviving the Swarm restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
   else
     require_no_foreign_mark
     require_own_service
+  fi
+}
+
+# After a failed revival, Docker can report no Swarm although its files are intact. Leaving a Swarm deletes them.
+require_no_dormant_swarm() {
+  local docker_root
+  docker_root=$(get_docker_info .DockerRootDir)
+  if [[ -s "${docker_root}/swarm/docker-state.json" ]]; then
+    die 75 "Docker reports no Swarm, but ${docker_root}/swarm holds one" \
+      "systemctl restart docker, then run this script again. Only if that fails, rename that directory, for a new Swarm"
   fi
 }
 
@@ -3168,7 +3221,7 @@ get_swarm_action() {
     echo revive
   else
     wait_for "${DEADLINE_SWARM}" "a Swarm leader, with ${reachable} of the ${others} other managers up" \
-      elected probe_swarm_leader
+      'restart Docker on each manager, or stop it on the others, so that the Swarm is revived here' elected probe_swarm_leader
     echo keep
   fi
 }
@@ -3191,12 +3244,15 @@ is_manager_majority() {
   ((2 * (reachable + 1) > others + 1))
 }
 
-# Requires that a Swarm which has to be revived is not autolocked.
+# Requires that a Swarm which has to be revived is not autolocked, and has room for a new Raft log.
 # Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
-require_no_autolock() {
-  local docker_root
+require_safe_revival() {
+  local docker_root free
   docker_root=$(get_docker_info .DockerRootDir)
-  if [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
+  if free=$(df --output=avail --block-size=1M -- "${docker_root}" | tail -n 1) && ((free < 200)); then
+    die 75 "reviving the Swarm needs 200 MB, but ${docker_root} has ${free// /} MB free" \
+      'make room, for example by truncating a container log, then run this script again'
+  elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
     || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
     die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
       'revive the Swarm yourself, unless it is autolocked: docker swarm init --force-new-cluster; then run this script again'
@@ -3250,7 +3306,9 @@ revive_swarm() {
     warn "the revival did not succeed: $(<"${SCRATCH}/output")"
     is_revived='no'
   fi
-  wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
+  poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader \
+    || die 75 "timed out after ${DEADLINE_SWARM} s waiting for a Swarm leader" "make sure that ${docker_root} has room, \
+systemctl restart docker, then run this script again. The last resort is a new Swarm: docker swarm leave --force"
   load_docker_info
   # When: the Swarm has other nodes that may have survived
   unmute_gossip
@@ -3271,12 +3329,11 @@ close_manager_connections() {
 
 # After a revival, Docker gives each container 10 s to stop. Without etcd, Patroni uses them all, and Postgres is
 # usually killed. A clean shutdown spares it crash recovery, and lets Swarm's restart delay pass during phases 2 to 4.
-stop_database_containers() (
-  local containers id
+stop_database_containers() {
+  local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres)
-  for id in ${containers}; do stop_database_container "${id}" & done
-  wait
-)
+  ask_each "${containers}" stop_database_container
+}
 
 # Leaves the container to Docker unless its Postgres is known to have stopped. The wait is short, because the other
 # databases are down meanwhile. A replica can hang while it looks up its lost primary, and a primary while it archives
@@ -3532,17 +3589,6 @@ require_stack_image() {
   fi
 }
 
-has_image() {
-  local image="$1"
-  docker_once image inspect "${image}" >/dev/null 2>&1
-}
-
-# The daemon asks, because it has the proxy and the registry settings that a pull would use.
-is_in_registry() {
-  local image="$1"
-  http_request 30 -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" "http://docker/distribution/${image}/json"
-}
-
 # == stack-reader.sh
 # Reading stack files. Hosts have no YAML tool, and Docker 20.10 has no "stack config". The checks use what is found
 # here only as evidence against a file, so YAML that this does not understand never blocks a recovery.
@@ -3745,7 +3791,7 @@ create_swarm() {
     # Irreversible: docker swarm init --advertise-addr <address> ... (with the ports and settings of the old Swarm)
     run docker_once swarm init "${options[@]}"
   fi
-  wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
+  wait_for "${DEADLINE_SWARM}" 'a Swarm leader' 'run systemctl restart docker here' elected probe_swarm_leader
   load_docker_info
   node=$(get_docker_info .Swarm.NodeID)
   # Change: docker node update --availability drain <node>
@@ -3931,7 +3977,8 @@ salvage_snapshot() {
 shut_down_temporary_etcd() {
   local status=0 terminated=143
   kill -TERM "${ETCD_PID}" 2>/dev/null || true
-  wait_for "${DEADLINE_TRANSFER}" 'the temporary etcd to shut down' exited probe_process "${ETCD_PID}"
+  wait_for "${DEADLINE_TRANSFER}" 'the temporary etcd to shut down' \
+    'restore a backup instead: bash recover.sh --from FILE' exited probe_process "${ETCD_PID}"
   wait "${ETCD_PID}" 2>/dev/null || status=$?
   ETCD_PID=''
   if ((status != 0 && status != terminated)); then
@@ -4259,7 +4306,11 @@ announce_source() {
   own_revision=$(get_own_revision) || own_revision=''
   if [[ "${SOURCE}" == 'local' ]] && ((${BACKUP_REVISION:-0} <= ${own_revision:-0})); then
     RESTORED_FILE='etcd/member/snap/db'
-    announce_consequence 'etcd' "is restored from this host's own data, at revision ${own_revision:-unknown}"
+    if [[ -n "${own_revision}" ]]; then
+      announce_consequence 'etcd' "is restored from this host's own data, at revision ${own_revision}"
+    else
+      announce_consequence 'etcd' 'has data here that may be DAMAGED. It is used only if a copy passes the checks'
+    fi
     return
   fi
   RESTORED_FILE="${BACKUP_FILE}"
@@ -4361,32 +4412,47 @@ get_checksums() {
 # Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
 # may be out of date, so evidence about the data itself comes from Postgres.
 
-# == patroni.sh
-# Reads what etcd stores about Postgres instances. Each node of a database is one Patroni cluster, or scope.
-
-# Prints the output of an etcdctl query, or exits.
-read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+# == records.sh
+# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, or scope.
 
 die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
-get_instances() {
-  local root values value
-  root="${KEY_ROOT-$(retry_once get_key_root)}" || die_etcd_unreadable
-  values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
-  for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
-    host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
+# Prints one revision of these scripts' keys, Patroni's keys and the instances, or exits: see jq_decode_records. The
+# arguments are further prefixes. The key root is usually empty, and looking it up would take another login.
+read_records() {
+  local root
+  read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null && return
+  root=$(retry_once get_key_root) && read_records_below "${root}" "$@" || die_etcd_unreadable
 }
 
-# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
-get_keys_below() {
-  local prefix="$1"
-  if [[ -n "${etcd_records:-}" && "${prefix}" == plan-recovery/* ]]; then
-    echo "${etcd_records}"
-  else
-    read_etcd get -w json --prefix "${prefix}"
-  fi | jq -c --arg prefix "${prefix}" '.kvs // [] | map((.key | @base64d | select(startswith($prefix))) as $key
-    | {key: ($key | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))}) | from_entries'
+read_records_below() {
+  local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
+  local requests response value
+  printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
+    plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
+  response=$(printf '\n%s\n\n' "${requests}" | etcdctl_timed txn -w json) || return
+  for value in $(grep -o '"H4sI[^"]*' <<<"${response}" | tr -d '"' || true); do # gzip's signature in base64
+    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}'
+  done | jq_decode_records -nce --arg root "${root}" <(echo "${response}") -
+}
+
+# == decode-records.jq
+
+# Reads etcd's response, and the contents of its compressed values. Prints nothing if $root is wrong, or else an object
+# with each folder of plan-recovery/. An instance that was added again has its old id, but is not in quarantine.
+jq_decode_records() {
+  jq '
+    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
+    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
+    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
+      select(below("\($root)/hosts/") != {})
+    | {patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
+        scope: "\(.database_id):\(.node_name)", created_at}]}
+      + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]
+        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
+      | select($record.created_at == .created_at) | . + $record]' "$@"
 }
 
 # ==== 12. Promotion ===================================================================================================
@@ -4438,8 +4504,8 @@ read_state_to_restore() (
   IS_SNAPSHOT_VERIFIED='yes' restore_snapshot "${file}" "${copy}" || return
   start_temporary_etcd "${copy}.log" "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" || return
   load_key_root
-  { get_instances && get_keys_below /patroni/ && get_stored_value "/host_statuses/${HOST}"; } \
-    | jq -sc '{instances: .[0], keys: .[1], written_at: .[2].updated_at}'
+  { read_records && get_stored_value "/host_statuses/${HOST}"; } \
+    | jq -sc '{instances: .[0].instances, keys: .[0].patroni, written_at: .[1].updated_at}'
 )
 
 announce_age() {
@@ -4471,14 +4537,14 @@ list_hosts_without_instances() {
 # == forecast-nodes.jq
 
 # Reads the instances and Patroni's keys, if they could be read, and foresees what hold_promotions and
-# jq_find_missing_instances decide. Prints `lines` of SUBJECT OUTCOME, whether phase 4 `promotes` a replica, and whether
+# jq_decide_hold decide. Prints `lines` of SUBJECT OUTCOME, whether phase 4 `promotes` a replica, and whether
 # it `trusts_leaders`, which a failover that this host has missed would make wrong.
 # $silent lists the hosts without a Control Plane, and $off the client hosts among them whose machine does not answer.
 jq_forecast_nodes() {
   jq '
     def names: unique | join(", ");
 
-    def forecast($leader):
+    def forecast($leader; $is_paused):
       map(.host) as $hosts | ($hosts - $silent / "\n") as $up | ($hosts - $up) as $down
       | ($down - $destroyed / ",") as $awaited | (map(select(.id == $leader))[0].host) as $primary
       | def keep($host): {text: ("keeps its primary on \($host)"
@@ -4490,6 +4556,7 @@ jq_forecast_nodes() {
       elif $up == [] then {text: "is down, and waits for \($awaited | names)"}
       elif length == 1 then keep($up[0])
       elif $current == "yes" and IN($primary; $up[]) then keep($primary)
+      elif $is_paused then {text: "is read-only, because its Patroni is paused"}
       elif $awaited == [] then promote("")
       elif $current == "yes" and $leader != "plan-recovery-hold" and ($awaited - $servers / " " - $off / "\n") == [] then
         promote(" if that replica has caught up")
@@ -4504,7 +4571,8 @@ jq_forecast_nodes() {
         "databases may get a replica promoted, without the commits that only a lost primary has"]}
     else
       .keys as $keys | (.instances | group_by(.scope)) as $nodes
-      | [$nodes[] | .[0].scope as $scope | forecast($keys["\($scope)/leader"]) + {$scope}]
+      | [$nodes[] | .[0].scope as $scope | forecast($keys["\($scope)/leader"]; $keys["\($scope)/config"].pause)
+        + {$scope}]
       | {promotes: any(.promotes), trusts_leaders: ($current == "yes" and any($nodes[]; length > 1)),
         lines: map("\(.scope | sub(":"; "/")) \(.text)")}
     end' "$@"
@@ -4546,7 +4614,7 @@ announce_part() {
 
 # Logs and runs a command that changes something. Its output is shown only if it fails.
 run() {
-  local running_command # read by report_failure
+  local running_command # for the ERR trap
   printf -v running_command '%q ' "$@"
   debug "run: ${running_command% }"
   "$@" >"${SCRATCH}/output" 2>&1
@@ -4556,14 +4624,14 @@ is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
 # Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
 report_failure() {
-  local status="$1" line="$2"
-  local failed_command="${running_command:-}" output retry="run this script again: bash ${COMMAND_LINE}"
+  local status="$1" line="$2" failed_command="$3" etcd_request="$4"
+  local output retry="run this script again: bash ${COMMAND_LINE}"
   if ((status >= 64 && status <= 78)); then exit "${status}"; fi
   if is_guided; then retry='run recover.sh again'; fi
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output")
     if [[ -n "${output}" ]]; then info "${output}"; fi
-  elif [[ -n "${etcd_request:-}" ]]; then
+  elif [[ -n "${etcd_request}" ]]; then
     die 75 "etcdctl ${etcd_request} failed" "wait a minute, then ${retry}"
   else
     failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
@@ -4644,7 +4712,7 @@ main() {
   SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) # in memory, because it holds secrets
   LOG_FILE="${SCRATCH}/log"
   trap 'clean_up "$?"' EXIT
-  trap 'report_failure "$?" "${LINENO}"' ERR
+  trap 'report_failure "$?" "${LINENO}" "${running_command:-}" "${etcd_request:-}"' ERR
   trap 'report_interrupt 130' INT
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery

@@ -3,6 +3,7 @@
 #
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-1 (192.168.104.1), after 01-prepare-on-host-1.sh.
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
+# It runs in strict mode (set -Eeuo pipefail, at the end of this file). To read it, start at "---- main".
 #
 # The current etcd/ stays in place until the restored one is complete and on disk. It is then set aside, not deleted.
 #
@@ -19,12 +20,13 @@
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
-#   stage_restored_data:  [rarely, if phase 1 has not restored it yet]
-#       etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted  @stage_restored_data:6
-#       {chown,chmod,chcon} ... $RUN_DIR/half  (gives the restored data its owner and permissions)  @set_owner:6
 #   swap_data:
 #       mv etcd $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:12
 #       mv $RUN_DIR/new etcd  @swap_data:7
+#   ONLY ON RARER PATHS
+#   stage_restored_data:  [rarely, if phase 1 has not restored it yet]
+#       etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted  @stage_restored_data:6
+#       {chown,chmod,chcon} ... $RUN_DIR/half  (gives the restored data its owner and permissions)  @set_owner:6
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -58,6 +60,7 @@ readonly DEADLINE_STOP='60'
 readonly DEADLINE_SWARM='120'
 readonly DEADLINE_ETCD='60'
 readonly DEADLINE_FRESH='90'
+readonly DEADLINE_JOIN='600'
 readonly DEADLINE_TRANSFER='3600'
 readonly -a API_TLS=()
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
@@ -144,10 +147,10 @@ is_held_to_confirmation() {
   is_interviewing && ! is_step_of_another_script && grep -qxF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
 
-# Prints a step or a command of a dry run. On a terminal, recover.sh keeps it until the operator types `show`.
+# Prints a step or a command of a dry run. recover.sh keeps it until the operator types `show`, or out of --status.
 print_detail() {
   local text="$1"
-  if is_interviewing; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
 }
 
 # == data-directory.sh
@@ -278,6 +281,19 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
+# Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
+ask_each() {
+  local list="$1" ask=("${@:2}")
+  local item others answer
+  read -r item others <<<"${list//$'\n'/ }"
+  if [[ -z "${item}" ]]; then return 0; fi
+  ask_each "${others}" "${ask[@]}" | {
+    answer=$("${ask[@]}" "${item}" </dev/null) || true
+    if [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
+    cat
+  }
+}
+
 # == network.sh
 
 # Prints the IP addresses of a host name or address.
@@ -329,14 +345,12 @@ try_connection() {
 is_listening() { try_connection "$@" 2>/dev/null; }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
-get_listening() (
-  local seconds="$1"
-  local endpoint
-  for endpoint in "${@:2}"; do
-    if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi &
-  done
-  wait
-)
+get_listening() { ask_each "${*:2}" name_if_listening "$1"; }
+
+name_if_listening() {
+  local seconds="$1" endpoint="$2"
+  is_listening "${endpoint}" "${seconds}" && printf '%s\n' "${endpoint}"
+}
 
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
 http_request() {
@@ -537,15 +551,11 @@ poll_until() {
   done
 }
 
-# Like poll_until, but exits when the time is up.
+# Like poll_until, but exits when the time is up. The way out is for a wait that would never end.
 wait_for() {
-  local limit="$1" subject="$2"
-  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
-}
-
-die_waiting() {
-  local limit="$1" subject="$2"
-  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+  local limit="$1" subject="$2" way_out="$3"
+  poll_until "${limit}" "${subject}" "${@:4}" || die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
+    "run this script again to keep waiting. If it times out again, ${way_out}"
 }
 
 # == tools.sh
@@ -720,8 +730,8 @@ fill_in_variables() {
 
 # Requires that no etcd listens at the former address of a server that has moved.
 # Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
-# It allows for one lost packet, unless the caller lowers connect_seconds.
 require_silent_former_addresses() {
+  local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
   local -A host_at=()
   for host in "${!FORMER_ADDRESS_OF[@]}"; do
@@ -731,7 +741,7 @@ require_silent_former_addresses() {
     host_at["${url}"]="${host}"
   done
   if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening "${connect_seconds:-1.3}" "${!host_at[@]}")
+  listening=$(get_listening "${seconds}" "${!host_at[@]}")
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
     fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
@@ -979,9 +989,9 @@ get_revision_from_peer() {
 #   uninitialized             it has no data
 #   unreachable               no port accepts a connection, which does not prove that it is off
 #   unknown                   a port is open, but there is no usable answer
-# It allows for one lost packet, unless the caller lowers connect_seconds.
+# The usual time for a connection allows for one lost packet.
 probe_server() {
-  local host="$1"
+  local host="$1" seconds="${2:-1.3}"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
   # Its certificate may not cover its new address yet.
   if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
@@ -989,7 +999,7 @@ probe_server() {
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
     client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
     peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening "${connect_seconds:-1.3}" "${api_url}" "${client_url}" "${peer_url}")
+    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}")
     if [[ -n "${listening}" ]]; then
       probe_server_at "${api_url}" "${client_url}" "${peer_url}"
       return
@@ -1018,24 +1028,22 @@ probe_server_at() {
 
 # Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
 survey_servers() {
-  local answers answer host state revision voters
+  local hosts="$1" seconds="${2:-}"
+  local answers host state revision voters
   declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
-  if (($# == 0)); then return; fi
-  answers=$(
-    for host in "$@"; do
-      {
-        answer=$(probe_server "${host}") || answer='unknown'
-        echo "${host} ${answer}"
-      } &
-    done
-    wait
-  )
+  if [[ -z "${hosts}" ]]; then return; fi
+  answers=$(ask_each "${hosts}" describe_server "${seconds}")
   while read -r host state revision voters; do
     STATE_OF["${host}"]="${state}"
     REVISION_OF["${host}"]="${revision:-unknown}"
     VOTERS_OF["${host}"]="${voters}"
     debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
   done <<<"${answers}"
+}
+
+describe_server() {
+  local seconds="$1" host="$2"
+  echo "${host} $(probe_server "${host}" "${seconds}" || echo unknown)"
 }
 
 # Prints the surveyed servers that are in a state, apart from this host.
@@ -1125,11 +1133,13 @@ require_machine_id() {
 # == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect. A caller may raise retry_seconds.
+# unless the command has taken effect.
 # Docker's exit status does not tell a permanent error from a temporary one; only its message does.
 docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${retry_seconds:-${DEADLINE_SWARM}}"
+  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
+  # A service is pinned to a manager that has just joined. From another region, that can block changes for minutes.
+  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
   spec_before=$(get_spec_before_update "$@")
   deadline=$(($(get_uptime) + limit))
   until output=$(docker_once "$@" 2>"${error_file}"); do
@@ -1144,7 +1154,7 @@ docker_retry() {
     fi
     reported='yes'
     sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
       'done|repeatable' probe_docker_result "${spec_before}" "$@"
     if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
@@ -1184,7 +1194,12 @@ probe_service_node() {
   if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
     node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
   fi
-  docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
+  probe_node "${node}"
+} 2>/dev/null
+
+probe_node() {
+  local node="$1"
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep . || echo unknown
 } 2>/dev/null
 
 # == swarm/repetition.sh
@@ -1571,9 +1586,9 @@ assess_survey() {
 # Requires that the other servers still have no leader and no majority, and that none has newer data. Each of phases 2
 # to 4 repeats this proof, because a fenced host may have come back.
 require_no_other_cluster() {
-  local revision
-  require_silent_former_addresses
-  require_no_leader "${OTHER_SERVERS[@]}"
+  local seconds="${1:-}" revision
+  require_silent_former_addresses "${seconds}"
+  require_no_leader "${OTHER_SERVERS[*]}" "${seconds}"
   require_no_majority "power them off and run this script again, or return to the old cluster with ${UNDO_SCRIPT}"
   if ! has_started; then
     revision=$(<"${RUN_DIR}/revision")
@@ -1584,7 +1599,7 @@ require_no_other_cluster() {
 # Requires that the other servers still have no leader and no majority, judging by a shorter wait.
 # For a phase that shows the restored data to no other host. Databases are down meanwhile, so this does not wait for a
 # lost packet to be sent again. Phase 4 does, before it starts anything.
-require_no_other_cluster_quickly() { connect_seconds=0.3 require_no_other_cluster; }
+require_no_other_cluster_quickly() { require_no_other_cluster 0.3; }
 
 # Surveys the servers, and exits if one has a leader or might have one.
 require_no_leader() {
@@ -1736,7 +1751,7 @@ announce_part() {
 
 # Logs and runs a command that changes something. Its output is shown only if it fails.
 run() {
-  local running_command # read by report_failure
+  local running_command # for the ERR trap
   printf -v running_command '%q ' "$@"
   debug "run: ${running_command% }"
   "$@" >"${SCRATCH}/output" 2>&1
@@ -1746,14 +1761,14 @@ is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
 # Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
 report_failure() {
-  local status="$1" line="$2"
-  local failed_command="${running_command:-}" output retry="run this script again: bash ${COMMAND_LINE}"
+  local status="$1" line="$2" failed_command="$3" etcd_request="$4"
+  local output retry="run this script again: bash ${COMMAND_LINE}"
   if ((status >= 64 && status <= 78)); then exit "${status}"; fi
   if is_guided; then retry='run recover.sh again'; fi
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output")
     if [[ -n "${output}" ]]; then info "${output}"; fi
-  elif [[ -n "${etcd_request:-}" ]]; then
+  elif [[ -n "${etcd_request}" ]]; then
     die 75 "etcdctl ${etcd_request} failed" "wait a minute, then ${retry}"
   else
     failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
@@ -1834,7 +1849,7 @@ main() {
   SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) # in memory, because it holds secrets
   LOG_FILE="${SCRATCH}/log"
   trap 'clean_up "$?"' EXIT
-  trap 'report_failure "$?" "${LINENO}"' ERR
+  trap 'report_failure "$?" "${LINENO}" "${running_command:-}" "${etcd_request:-}"' ERR
   trap 'report_interrupt 130' INT
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery

@@ -3,6 +3,7 @@
 #
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-1 (192.168.104.1), after 02-restore-on-host-1.sh.
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
+# It runs in strict mode (set -Eeuo pipefail, at the end of this file). To read it, start at "---- main".
 #
 # Runs a temporary etcd on the restored data, and keeps Patroni from promoting an outdated instance because of it.
 # Run the next script straight after this one: databases are waiting for etcd.
@@ -22,22 +23,24 @@
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   start_restored_etcd:
 #       etcd --data-dir etcd ... --force-new-cluster ...  (temporary, with clients on loopback)  @start_restored_etcd:3
-#       etcdctl defrag  [rarely, if etcd had reached its quota]  @clear_alarms:8
-#       etcdctl alarm disarm  [rarely, if etcd had an alarm]  @clear_alarms:15
 #       etcdctl del plan-recovery  (our own key, in the Control Plane's etcd)  @start_restored_etcd:8
 #   hold_promotions:  [if a database node has replicas]
-#       etcdctl txn  (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)  @hold_node:10
+#       etcdctl txn  (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)  @hold_node:11
 #       etcdctl put plan-recovery/quarantine/<instance> ...  @quarantine_instance:10
 #       etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  @quarantine_instance:12
+#   invalidate_auth_tokens:  [if a database has kept running]
+#       etcd --data-dir etcd ... --auth-token ...  (temporary, with clients on all interfaces)  @invalidate_auth_tokens:7
+#   stop_restored_etcd:
+#       {chown,chmod,chcon} ... etcd  (gives the restored data its owner and permissions)  @set_owner:6
+#   ONLY ON RARER PATHS
+#   start_restored_etcd:
+#       etcdctl defrag  [rarely, if etcd had reached its quota]  @clear_alarms:8
+#       etcdctl alarm disarm  [rarely, if etcd had an alarm]  @clear_alarms:15
 #   reissue_server_certificate:  [rarely, if this host has moved]
 #       write certificates/etcd-server.crt...  (signed for the new address; the original is kept)  @reissue_server_certificate:2
 #   repoint_instances:  [rarely, if this host has moved]
 #       write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)  @repoint_instance:8
 #       docker stop <container>  (of that instance, if it is running)  @restart_running_instance:6
-#   invalidate_auth_tokens:  [if a database has kept running]
-#       etcd --data-dir etcd ... --auth-token ...  (temporary, with clients on all interfaces)  @invalidate_auth_tokens:7
-#   stop_restored_etcd:
-#       {chown,chmod,chcon} ... etcd  (gives the restored data its owner and permissions)  @set_owner:6
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -73,6 +76,7 @@ readonly DEADLINE_STOP='60'
 readonly DEADLINE_SWARM='120'
 readonly DEADLINE_ETCD='60'
 readonly DEADLINE_FRESH='90'
+readonly DEADLINE_JOIN='600'
 readonly DEADLINE_TRANSFER='3600'
 readonly -a API_TLS=()
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
@@ -209,10 +213,10 @@ is_held_to_confirmation() {
   is_interviewing && ! is_step_of_another_script && grep -qxF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
 
-# Prints a step or a command of a dry run. On a terminal, recover.sh keeps it until the operator types `show`.
+# Prints a step or a command of a dry run. recover.sh keeps it until the operator types `show`, or out of --status.
 print_detail() {
   local text="$1"
-  if is_interviewing; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
 }
 
 # == data-directory.sh
@@ -355,19 +359,18 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
-# Calls a function for each item of a list, all at once, and prints one line for each, in order. A call to another
-# region takes several round trips.
-ask_each() (
+# Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
+ask_each() {
   local list="$1" ask=("${@:2}")
-  local item position=0 answer
-  for item in ${list}; do
-    position=$((position + 1))
-    {
-      answer=$("${ask[@]}" "${item}") || true
-      echo "${position} ${answer}"
-    } &
-  done | sort -n | cut -d ' ' -f 2-
-)
+  local item others answer
+  read -r item others <<<"${list//$'\n'/ }"
+  if [[ -z "${item}" ]]; then return 0; fi
+  ask_each "${others}" "${ask[@]}" | {
+    answer=$("${ask[@]}" "${item}" </dev/null) || true
+    if [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
+    cat
+  }
+}
 
 # == network.sh
 
@@ -427,14 +430,12 @@ is_machine_answering() {
 }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
-get_listening() (
-  local seconds="$1"
-  local endpoint
-  for endpoint in "${@:2}"; do
-    if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi &
-  done
-  wait
-)
+get_listening() { ask_each "${*:2}" name_if_listening "$1"; }
+
+name_if_listening() {
+  local seconds="$1" endpoint="$2"
+  is_listening "${endpoint}" "${seconds}" && printf '%s\n' "${endpoint}"
+}
 
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
 http_request() {
@@ -653,15 +654,11 @@ poll_until() {
   done
 }
 
-# Like poll_until, but exits when the time is up.
+# Like poll_until, but exits when the time is up. The way out is for a wait that would never end.
 wait_for() {
-  local limit="$1" subject="$2"
-  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
-}
-
-die_waiting() {
-  local limit="$1" subject="$2"
-  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+  local limit="$1" subject="$2" way_out="$3"
+  poll_until "${limit}" "${subject}" "${@:4}" || die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
+    "run this script again to keep waiting. If it times out again, ${way_out}"
 }
 
 # == tools.sh
@@ -836,8 +833,8 @@ fill_in_variables() {
 
 # Requires that no etcd listens at the former address of a server that has moved.
 # Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
-# It allows for one lost packet, unless the caller lowers connect_seconds.
 require_silent_former_addresses() {
+  local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
   local -A host_at=()
   for host in "${!FORMER_ADDRESS_OF[@]}"; do
@@ -847,7 +844,7 @@ require_silent_former_addresses() {
     host_at["${url}"]="${host}"
   done
   if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening "${connect_seconds:-1.3}" "${!host_at[@]}")
+  listening=$(get_listening "${seconds}" "${!host_at[@]}")
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
     fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
@@ -1075,15 +1072,14 @@ etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
   local seconds="$1"
-  # shellcheck disable=SC2034  # read by report_failure
+  # shellcheck disable=SC2034  # for the ERR trap
   local etcd_request="${*:2}"
   with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
 }
 
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs. A preflight may keep the list in a local etcd_members.
+# This reads the text format, because jq rounds 64-bit IDs.
 get_members() {
-  if [[ -n "${etcd_members:-}" ]]; then echo "${etcd_members}" && return; fi
   etcdctl_timed member list \
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
@@ -1143,7 +1139,7 @@ start_temporary_etcd() {
   EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
   export ETCDCTL_ENDPOINTS="${client_url}"
   wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${log_file}" \
-    'ready|exited|denied' probe_temporary_etcd
+    'that log says why. For a slow disk, raise recovery.deadlines.etcd' 'ready|exited|denied' probe_temporary_etcd
   if [[ "${LAST_STATE}" == 'denied' ]]; then
     die 78 "the data in ${directory} does not accept the password in generated.config.json" \
       "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"
@@ -1235,9 +1231,9 @@ get_revision_from_peer() {
 #   uninitialized             it has no data
 #   unreachable               no port accepts a connection, which does not prove that it is off
 #   unknown                   a port is open, but there is no usable answer
-# It allows for one lost packet, unless the caller lowers connect_seconds.
+# The usual time for a connection allows for one lost packet.
 probe_server() {
-  local host="$1"
+  local host="$1" seconds="${2:-1.3}"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
   # Its certificate may not cover its new address yet.
   if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
@@ -1245,7 +1241,7 @@ probe_server() {
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
     client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
     peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening "${connect_seconds:-1.3}" "${api_url}" "${client_url}" "${peer_url}")
+    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}")
     if [[ -n "${listening}" ]]; then
       probe_server_at "${api_url}" "${client_url}" "${peer_url}"
       return
@@ -1274,24 +1270,22 @@ probe_server_at() {
 
 # Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
 survey_servers() {
-  local answers answer host state revision voters
+  local hosts="$1" seconds="${2:-}"
+  local answers host state revision voters
   declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
-  if (($# == 0)); then return; fi
-  answers=$(
-    for host in "$@"; do
-      {
-        answer=$(probe_server "${host}") || answer='unknown'
-        echo "${host} ${answer}"
-      } &
-    done
-    wait
-  )
+  if [[ -z "${hosts}" ]]; then return; fi
+  answers=$(ask_each "${hosts}" describe_server "${seconds}")
   while read -r host state revision voters; do
     STATE_OF["${host}"]="${state}"
     REVISION_OF["${host}"]="${revision:-unknown}"
     VOTERS_OF["${host}"]="${voters}"
     debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
   done <<<"${answers}"
+}
+
+describe_server() {
+  local seconds="$1" host="$2"
+  echo "${host} $(probe_server "${host}" "${seconds}" || echo unknown)"
 }
 
 # Prints the surveyed servers that are in a state, apart from this host.
@@ -1381,7 +1375,7 @@ require_machine_id() {
 # Prints those of the hosts that neither accept a connection nor refuse it.
 list_silent_machines() {
   local hosts="$1"
-  ask_each "${hosts}" name_if_silent | sed '/^$/d'
+  ask_each "${hosts}" name_if_silent
 }
 
 name_if_silent() {
@@ -1392,11 +1386,13 @@ name_if_silent() {
 # == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect. A caller may raise retry_seconds.
+# unless the command has taken effect.
 # Docker's exit status does not tell a permanent error from a temporary one; only its message does.
 docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${retry_seconds:-${DEADLINE_SWARM}}"
+  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
+  # A service is pinned to a manager that has just joined. From another region, that can block changes for minutes.
+  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
   spec_before=$(get_spec_before_update "$@")
   deadline=$(($(get_uptime) + limit))
   until output=$(docker_once "$@" 2>"${error_file}"); do
@@ -1411,7 +1407,7 @@ docker_retry() {
     fi
     reported='yes'
     sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
       'done|repeatable' probe_docker_result "${spec_before}" "$@"
     if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
@@ -1468,7 +1464,12 @@ probe_service_node() {
   if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
     node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
   fi
-  docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
+  probe_node "${node}"
+} 2>/dev/null
+
+probe_node() {
+  local node="$1"
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep . || echo unknown
 } 2>/dev/null
 
 # == swarm/repetition.sh
@@ -1837,9 +1838,9 @@ assess_survey() {
 # Requires that the other servers still have no leader and no majority, and that none has newer data. Each of phases 2
 # to 4 repeats this proof, because a fenced host may have come back.
 require_no_other_cluster() {
-  local revision
-  require_silent_former_addresses
-  require_no_leader "${OTHER_SERVERS[@]}"
+  local seconds="${1:-}" revision
+  require_silent_former_addresses "${seconds}"
+  require_no_leader "${OTHER_SERVERS[*]}" "${seconds}"
   require_no_majority "power them off and run this script again, or return to the old cluster with ${UNDO_SCRIPT}"
   if ! has_started; then
     revision=$(<"${RUN_DIR}/revision")
@@ -1850,7 +1851,7 @@ require_no_other_cluster() {
 # Requires that the other servers still have no leader and no majority, judging by a shorter wait.
 # For a phase that shows the restored data to no other host. Databases are down meanwhile, so this does not wait for a
 # lost packet to be sent again. Phase 4 does, before it starts anything.
-require_no_other_cluster_quickly() { connect_seconds=0.3 require_no_other_cluster; }
+require_no_other_cluster_quickly() { require_no_other_cluster 0.3; }
 
 # Surveys the servers, and exits if one has a leader or might have one.
 require_no_leader() {
@@ -1952,51 +1953,34 @@ jq_assess_survey() {
 #
 # State in plan-recovery/, on disk or in etcd: repointing
 
-# == patroni.sh
-# Reads what etcd stores about Postgres instances. Each node of a database is one Patroni cluster, or scope.
+# == records.sh
+# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, or scope.
 
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
 die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
-get_instances() {
-  local root values value
-  root="${KEY_ROOT-$(retry_once get_key_root)}" || die_etcd_unreadable
-  values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
-  for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
-    host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
+# Prints one revision of these scripts' keys, Patroni's keys and the instances, or exits: see jq_decode_records. The
+# arguments are further prefixes. The key root is usually empty, and looking it up would take another login.
+read_records() {
+  local root
+  read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null && return
+  root=$(retry_once get_key_root) && read_records_below "${root}" "$@" || die_etcd_unreadable
 }
 
-# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
-get_keys_below() {
-  local prefix="$1"
-  if [[ -n "${etcd_records:-}" && "${prefix}" == plan-recovery/* ]]; then
-    echo "${etcd_records}"
-  else
-    read_etcd get -w json --prefix "${prefix}"
-  fi | jq -c --arg prefix "${prefix}" '.kvs // [] | map((.key | @base64d | select(startswith($prefix))) as $key
-    | {key: ($key | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))}) | from_entries'
+read_records_below() {
+  local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
+  local requests response value
+  printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
+    plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
+  response=$(printf '\n%s\n\n' "${requests}" | etcdctl_timed txn -w json) || return
+  for value in $(grep -o '"H4sI[^"]*' <<<"${response}" | tr -d '"' || true); do # gzip's signature in base64
+    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}'
+  done | jq_decode_records -nce --arg root "${root}" <(echo "${response}") -
 }
 
-# Prints a line of JSON for each node that has replicas or is held:
-#   scope, database
-#   leader      the name in Patroni's leader key, or null
-#   timeline    the highest that Patroni knows of
-#   position    the last WAL position that a primary published
-#   is_paused, is_strictly_synchronous   Patroni's settings
-#   synchronous   with synchronous_mode, the instances that have every acknowledged commit
-#   instances   each with is_registered: its Patroni has a member key, and so can act on the leader key
-get_replicated_nodes() {
-  local instances keys hold
-  hold=$(get_hold_name)
-  instances=$(get_instances) || return
-  keys=$(get_keys_below /patroni/) || return
-  jq_list_replicated_nodes -nc --arg hold "${hold}" <<<"${instances} ${keys}"
-}
-
-get_hold_name() { echo plan-recovery-hold; }
+get_replicated_nodes() { read_records | jq_list_replicated_nodes -c; }
 
 # == relocation.sh
 # What a host needs when it, or the recovery host, has a new address.
@@ -2039,25 +2023,49 @@ repoint_instance() {
 
 list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
 
+# == decode-records.jq
+
+# Reads etcd's response, and the contents of its compressed values. Prints nothing if $root is wrong, or else an object
+# with each folder of plan-recovery/. An instance that was added again has its old id, but is not in quarantine.
+jq_decode_records() {
+  jq '
+    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
+    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
+    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
+      select(below("\($root)/hosts/") != {})
+    | {patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
+        scope: "\(.database_id):\(.node_name)", created_at}]}
+      + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]
+        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
+      | select($record.created_at == .created_at) | . + $record]' "$@"
+}
+
 # == list-replicated-nodes.jq
 
-# Reads the instances and Patroni's keys, and prints the nodes for get_replicated_nodes.
+# Reads the result of read_records, and prints each node that has replicas or is held:
+#   leader        the name in Patroni's leader key, or null
+#   timeline      the highest that Patroni knows of
+#   position      the last WAL position that a primary published
+#   synchronous   with synchronous_mode, the instances that have every acknowledged commit. No one standby of a quorum does
+#   instances     each with is_registered: its Patroni has a member key, and so can act on the leader key
 jq_list_replicated_nodes() {
   jq '
-    input as $instances | input as $keys
+    . as {$instances, $holds, patroni: $keys}
     | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
       | {$scope, $id, timeline: .value.timeline?}] as $members
     | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
-      ($keys | to_entries[] | select(.value == $hold).key | rtrimstr("/leader"))] | unique[] as $scope
+      ($keys | to_entries[] | select(.value == "plan-recovery-hold").key | rtrimstr("/leader"))] | unique[] as $scope
     | ($members | map(select(.scope == $scope))) as $registered
-    | $keys["\($scope)/config"] as $config
+    | $keys["\($scope)/config"] as $config | ($config.synchronous_mode | tostring | ascii_downcase) as $mode
     | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
       timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
       position: ($keys["\($scope)/status"].optime? // null),
-      is_paused: ($config.pause == true),
+      is_paused: ($config.pause == true), fenced: ($holds[$scope].fenced // []), was_paused: $holds[$scope].was_paused,
       is_strictly_synchronous: ($config | .synchronous_mode and .synchronous_mode_strict),
-      synchronous: (if $config.synchronous_mode | IN(null, false, "off") then null
-        else $keys["\($scope)/sync"] | "\(.leader // ""),\(.sync_standby // "")" / "," end),
+      synchronous: ($keys["\($scope)/sync"] | if $mode | IN("null", "false", "off") then null
+        elif $mode == "quorum" and .quorum != 0 then [.leader] else [.leader] + (.sync_standby // "") / "," end),
       instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}' "$@"
 }
 
@@ -2088,7 +2096,7 @@ hold_promotions() {
       hold_node "${node}" ''
     elif has_kept_running "${leader_host}" "${lost_hosts}"; then
       quarantine_lost_replicas "${node}" "${lost_hosts}"
-    elif ! is_held "${node}"; then
+    elif jq -e '.leader != "plan-recovery-hold"' <<<"${node}" >/dev/null; then
       hold_node "${node}" "${lost_hosts}"
     fi </dev/null
   done <<<"${nodes}"
@@ -2120,27 +2128,21 @@ record_restored_leaders() {
   run write_file "${RUN_DIR}/nodes" <<<"${nodes}"
 }
 
-is_held() {
-  local node="$1"
-  local name
-  name=$(get_hold_name)
-  jq -e --arg name "${name}" '.leader == $name' <<<"${node}" >/dev/null
-}
-
-# Holds a node. Its promotion need not wait for the fenced hosts that are named, as in an ordinary failover.
+# Holds a node. Its promotion need not wait for the fenced hosts that are named, as in an ordinary failover. A
+# paused primary does not step down, so then only the operator can say that it is gone.
 hold_node() {
   local node="$1" fenced_hosts="$2"
-  local scope record name
+  local scope record
   scope=$(jq -r .scope <<<"${node}")
-  record=$(jq -nc --arg hosts "${fenced_hosts}" '{fenced: ($hosts / ",")}')
-  name=$(get_hold_name)
+  record=$(jq -c --arg hosts "${fenced_hosts}" \
+    'if .is_paused then {fenced: [], was_paused: true} else {fenced: ($hosts / ",")} end' <<<"${node}")
   show_hold "${scope}"
   # A running Patroni writes its member key again, so afterwards those keys show which instances are back.
   # Change: etcdctl txn (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)
   run etcdctl_timed txn <<END
 
 put plan-recovery/holds/${scope} ${record}
-put /patroni/${scope}/leader ${name}
+put /patroni/${scope}/leader plan-recovery-hold
 del /patroni/${scope}/failover
 del --prefix /patroni/${scope}/members/
 
@@ -2235,7 +2237,7 @@ announce_part() {
 
 # Logs and runs a command that changes something. Its output is shown only if it fails.
 run() {
-  local running_command # read by report_failure
+  local running_command # for the ERR trap
   printf -v running_command '%q ' "$@"
   debug "run: ${running_command% }"
   "$@" >"${SCRATCH}/output" 2>&1
@@ -2245,14 +2247,14 @@ is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
 # Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
 report_failure() {
-  local status="$1" line="$2"
-  local failed_command="${running_command:-}" output retry="run this script again: bash ${COMMAND_LINE}"
+  local status="$1" line="$2" failed_command="$3" etcd_request="$4"
+  local output retry="run this script again: bash ${COMMAND_LINE}"
   if ((status >= 64 && status <= 78)); then exit "${status}"; fi
   if is_guided; then retry='run recover.sh again'; fi
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output")
     if [[ -n "${output}" ]]; then info "${output}"; fi
-  elif [[ -n "${etcd_request:-}" ]]; then
+  elif [[ -n "${etcd_request}" ]]; then
     die 75 "etcdctl ${etcd_request} failed" "wait a minute, then ${retry}"
   else
     failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
@@ -2333,7 +2335,7 @@ main() {
   SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) # in memory, because it holds secrets
   LOG_FILE="${SCRATCH}/log"
   trap 'clean_up "$?"' EXIT
-  trap 'report_failure "$?" "${LINENO}"' ERR
+  trap 'report_failure "$?" "${LINENO}" "${running_command:-}" "${etcd_request:-}"' ERR
   trap 'report_interrupt 130' INT
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery

@@ -3,6 +3,7 @@
 #
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-1 (192.168.104.1), after 03-rewrite-on-host-1.sh.
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
+# It runs in strict mode (set -Eeuo pipefail, at the end of this file). To read it, start at "---- main".
 #
 # If a database node is held, its last step starts if-needed/promote-on-host-1.sh.
 # If the Swarm has lost its leader since, another run revives it, which restarts every container on this host.
@@ -22,20 +23,22 @@
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   start_restored_service:
+#       docker service update --replicas 1 ... control-plane_host-1  @start_service:2
+#   gate_returning_servers:
+#       docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)  @gate_returning_servers:7
+#   publish_recovery:
+#       etcdctl put plan-recovery $RECOVERY_ID  (our own key, in the Control Plane's etcd)  @publish_recovery:8
+#   ONLY ON RARER PATHS
 #   revive_again:  [rarely, if the Swarm has lost its leader again]
 #       ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker's outgoing gossip during the revival)  [if the Swarm has other nodes that may have survived]  @mute_gossip:6
 #       ss --kill --tcp state established ...  (connections to the Swarm's manager port)  @close_manager_connections:8
 #     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @revive_swarm:19
 #       ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]  @unmute_gossip:3
-#   start_restored_service:
-#       docker service update --replicas 1 ... control-plane_host-1  @start_service:2
-#   gate_returning_servers:
-#       docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)  @gate_returning_servers:7
 #   verify_overlay_networking:
 #       ip rule del pref 1 ipproto udp sport 7946 blackhole  [rarely, if a script was killed during a revival]  @unmute_gossip:3
 #   publish_recovery:
 #       etcdctl put plan-recovery/from-backup $RECOVERY_ID  [rarely, if a backup is restored]  @publish_recovery:5
-#       etcdctl put plan-recovery $RECOVERY_ID  (our own key, in the Control Plane's etcd)  @publish_recovery:8
 #   restore_database_services:  [rarely, if phase 1 has created a new Swarm]
 #       POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  @create_swarm_object:6
 #       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  @repin_database_services:10
@@ -79,6 +82,7 @@ readonly DEADLINE_SWARM='120'
 readonly DEADLINE_ETCD='60'
 readonly DEADLINE_API='180'
 readonly DEADLINE_FRESH='90'
+readonly DEADLINE_JOIN='600'
 readonly -a API_TLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
@@ -138,7 +142,7 @@ preflight() {
   elif [[ "${SWARM_ACTION}" == 'revive' ]]; then
     load_docker_info
     load_swarm_settings
-    require_no_autolock
+    require_safe_revival
   else
     require_swarm_leader
   fi
@@ -184,7 +188,8 @@ revive_again() {
   local container
   container=$(get_containers)
   revive_swarm
-  wait_for "${DEADLINE_SWARM}" "Docker to stop the old container of ${SERVICE}" gone probe_container "${container}"
+  wait_for "${DEADLINE_SWARM}" "Docker to stop the old container of ${SERVICE}" 'run systemctl restart docker here' \
+    gone probe_container "${container}"
 }
 
 verify_overlay_networking() {
@@ -212,7 +217,8 @@ start_restored_service() {
 }
 
 verify_restored_etcd() {
-  wait_for "${DEADLINE_ETCD}" 'etcd' healthy probe_etcd_health "${HOST}"
+  wait_for "${DEADLINE_ETCD}" 'etcd' 'run triage.sh, which names any alarm and its fix' \
+    healthy probe_etcd_health "${HOST}"
   require_only_voter
 }
 
@@ -292,10 +298,10 @@ add_irreversible() {
   IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
 }
 
-# Prints a step or a command of a dry run. On a terminal, recover.sh keeps it until the operator types `show`.
+# Prints a step or a command of a dry run. recover.sh keeps it until the operator types `show`, or out of --status.
 print_detail() {
   local text="$1"
-  if is_interviewing; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
 }
 
 # == data-directory.sh
@@ -426,19 +432,18 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
-# Calls a function for each item of a list, all at once, and prints one line for each, in order. A call to another
-# region takes several round trips.
-ask_each() (
+# Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
+ask_each() {
   local list="$1" ask=("${@:2}")
-  local item position=0 answer
-  for item in ${list}; do
-    position=$((position + 1))
-    {
-      answer=$("${ask[@]}" "${item}") || true
-      echo "${position} ${answer}"
-    } &
-  done | sort -n | cut -d ' ' -f 2-
-)
+  local item others answer
+  read -r item others <<<"${list//$'\n'/ }"
+  if [[ -z "${item}" ]]; then return 0; fi
+  ask_each "${others}" "${ask[@]}" | {
+    answer=$("${ask[@]}" "${item}" </dev/null) || true
+    if [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
+    cat
+  }
+}
 
 # == network.sh
 
@@ -491,14 +496,12 @@ try_connection() {
 is_listening() { try_connection "$@" 2>/dev/null; }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
-get_listening() (
-  local seconds="$1"
-  local endpoint
-  for endpoint in "${@:2}"; do
-    if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi &
-  done
-  wait
-)
+get_listening() { ask_each "${*:2}" name_if_listening "$1"; }
+
+name_if_listening() {
+  local seconds="$1" endpoint="$2"
+  is_listening "${endpoint}" "${seconds}" && printf '%s\n' "${endpoint}"
+}
 
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
 http_request() {
@@ -733,15 +736,11 @@ poll_until() {
   done
 }
 
-# Like poll_until, but exits when the time is up.
+# Like poll_until, but exits when the time is up. The way out is for a wait that would never end.
 wait_for() {
-  local limit="$1" subject="$2"
-  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
-}
-
-die_waiting() {
-  local limit="$1" subject="$2"
-  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+  local limit="$1" subject="$2" way_out="$3"
+  poll_until "${limit}" "${subject}" "${@:4}" || die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
+    "run this script again to keep waiting. If it times out again, ${way_out}"
 }
 
 # == tools.sh
@@ -902,8 +901,8 @@ fill_in_variables() {
 
 # Requires that no etcd listens at the former address of a server that has moved.
 # Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
-# It allows for one lost packet, unless the caller lowers connect_seconds.
 require_silent_former_addresses() {
+  local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
   local -A host_at=()
   for host in "${!FORMER_ADDRESS_OF[@]}"; do
@@ -913,7 +912,7 @@ require_silent_former_addresses() {
     host_at["${url}"]="${host}"
   done
   if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening "${connect_seconds:-1.3}" "${!host_at[@]}")
+  listening=$(get_listening "${seconds}" "${!host_at[@]}")
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
     fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
@@ -995,15 +994,14 @@ move_host() {
 
 # Takes the other servers' addresses from the API's host entries. The entry of one that is down may predate its move.
 learn_new_addresses() {
-  local host_entries="$1"
-  local entries host state addresses known
-  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${host_entries}")
-  while read -r host state addresses; do
+  local host_states="$1"
+  local host state addresses known
+  while read -r host state _ addresses; do
     if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
     if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
     known="${ADDRESSES_OF["${host}"]}"
     if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
-  done <<<"${entries}"
+  done <<<"${host_states}"
 }
 
 # A host name follows its host by itself.
@@ -1098,7 +1096,7 @@ require_hairpin() {
 # Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
 # Credentials reach a client through its environment or a file, never as an argument.
 #
-# Sets: HOST_ENTRIES, REGISTERED_HOSTS, REVISION_OF, STATE_OF, VOTERS_OF
+# Sets: HOST_ENTRIES, HOST_STATES, REGISTERED_HOSTS, REVISION_OF, STATE_OF, VOTERS_OF
 
 # == api.sh
 
@@ -1138,21 +1136,23 @@ probe_api() {
   esac
 }
 
-# Prints the host entries as a JSON array, or fails.
-get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
+# Sets HOST_ENTRIES to a JSON array, HOST_STATES to lines of ID STATE SWARM_NODE ADDRESS..., and REGISTERED_HOSTS, or fails.
+read_host_entries() {
+  local answer
+  answer=$(api_query /v1/hosts -rc '.hosts | arrays
+    | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
+  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}")
+  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}")
+  learn_new_addresses "${HOST_STATES}"
+}
 
-# Sets HOST_ENTRIES, for is_registered and get_host_field.
 load_host_entries() {
-  if ! HOST_ENTRIES=$(get_host_entries); then
+  if ! read_host_entries; then
     die 75 "the API at ${RECOVERY_API} does not list the hosts" \
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
-  REGISTERED_HOSTS=$(list_registered_hosts)
-  learn_new_addresses "${HOST_ENTRIES}"
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
 }
-
-list_registered_hosts() { jq -r '.[].id' <<<"${HOST_ENTRIES}"; }
 
 is_registered() {
   local host="$1"
@@ -1180,15 +1180,14 @@ etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
   local seconds="$1"
-  # shellcheck disable=SC2034  # read by report_failure
+  # shellcheck disable=SC2034  # for the ERR trap
   local etcd_request="${*:2}"
   with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
 }
 
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs. A preflight may keep the list in a local etcd_members.
+# This reads the text format, because jq rounds 64-bit IDs.
 get_members() {
-  if [[ -n "${etcd_members:-}" ]]; then echo "${etcd_members}" && return; fi
   etcdctl_timed member list \
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
@@ -1296,9 +1295,9 @@ get_revision_from_peer() {
 #   uninitialized             it has no data
 #   unreachable               no port accepts a connection, which does not prove that it is off
 #   unknown                   a port is open, but there is no usable answer
-# It allows for one lost packet, unless the caller lowers connect_seconds.
+# The usual time for a connection allows for one lost packet.
 probe_server() {
-  local host="$1"
+  local host="$1" seconds="${2:-1.3}"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
   # Its certificate may not cover its new address yet.
   if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
@@ -1306,7 +1305,7 @@ probe_server() {
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
     client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
     peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening "${connect_seconds:-1.3}" "${api_url}" "${client_url}" "${peer_url}")
+    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}")
     if [[ -n "${listening}" ]]; then
       probe_server_at "${api_url}" "${client_url}" "${peer_url}"
       return
@@ -1335,24 +1334,22 @@ probe_server_at() {
 
 # Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
 survey_servers() {
-  local answers answer host state revision voters
+  local hosts="$1" seconds="${2:-}"
+  local answers host state revision voters
   declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
-  if (($# == 0)); then return; fi
-  answers=$(
-    for host in "$@"; do
-      {
-        answer=$(probe_server "${host}") || answer='unknown'
-        echo "${host} ${answer}"
-      } &
-    done
-    wait
-  )
+  if [[ -z "${hosts}" ]]; then return; fi
+  answers=$(ask_each "${hosts}" describe_server "${seconds}")
   while read -r host state revision voters; do
     STATE_OF["${host}"]="${state}"
     REVISION_OF["${host}"]="${revision:-unknown}"
     VOTERS_OF["${host}"]="${voters}"
     debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
   done <<<"${answers}"
+}
+
+describe_server() {
+  local seconds="$1" host="$2"
+  echo "${host} $(probe_server "${host}" "${seconds}" || echo unknown)"
 }
 
 # Prints the surveyed servers that are in a state, apart from this host.
@@ -1442,11 +1439,13 @@ require_machine_id() {
 # == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect. A caller may raise retry_seconds.
+# unless the command has taken effect.
 # Docker's exit status does not tell a permanent error from a temporary one; only its message does.
 docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${retry_seconds:-${DEADLINE_SWARM}}"
+  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
+  # A service is pinned to a manager that has just joined. From another region, that can block changes for minutes.
+  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
   spec_before=$(get_spec_before_update "$@")
   deadline=$(($(get_uptime) + limit))
   until output=$(docker_once "$@" 2>"${error_file}"); do
@@ -1461,7 +1460,7 @@ docker_retry() {
     fi
     reported='yes'
     sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
       'done|repeatable' probe_docker_result "${spec_before}" "$@"
     if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
@@ -1588,7 +1587,12 @@ probe_service_node() {
   if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
     node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
   fi
-  docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
+  probe_node "${node}"
+} 2>/dev/null
+
+probe_node() {
+  local node="$1"
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep . || echo unknown
 } 2>/dev/null
 
 # == swarm/repetition.sh
@@ -1699,7 +1703,8 @@ wait_for_service() {
   local service="$1" limit="$2" subject="$3"
   if ! poll_until "${@:2}"; then
     require_no_service_error "${service}"
-    die_waiting "${limit}" "${subject}"
+    die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
+      "run this script again to keep waiting. If it times out again, the log of ${service} says why"
   fi
 }
 
@@ -2010,9 +2015,9 @@ assess_survey() {
 # Requires that the other servers still have no leader and no majority, and that none has newer data. Each of phases 2
 # to 4 repeats this proof, because a fenced host may have come back.
 require_no_other_cluster() {
-  local revision
-  require_silent_former_addresses
-  require_no_leader "${OTHER_SERVERS[@]}"
+  local seconds="${1:-}" revision
+  require_silent_former_addresses "${seconds}"
+  require_no_leader "${OTHER_SERVERS[*]}" "${seconds}"
   require_no_majority "power them off and run this script again, or return to the old cluster with ${UNDO_SCRIPT}"
   if ! has_started; then
     revision=$(<"${RUN_DIR}/revision")
@@ -2264,12 +2269,15 @@ is_manager_majority() {
   ((2 * (reachable + 1) > others + 1))
 }
 
-# Requires that a Swarm which has to be revived is not autolocked.
+# Requires that a Swarm which has to be revived is not autolocked, and has room for a new Raft log.
 # Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
-require_no_autolock() {
-  local docker_root
+require_safe_revival() {
+  local docker_root free
   docker_root=$(get_docker_info .DockerRootDir)
-  if [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
+  if free=$(df --output=avail --block-size=1M -- "${docker_root}" | tail -n 1) && ((free < 200)); then
+    die 75 "reviving the Swarm needs 200 MB, but ${docker_root} has ${free// /} MB free" \
+      'make room, for example by truncating a container log, then run this script again'
+  elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
     || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
     die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
       'revive the Swarm yourself, unless it is autolocked: docker swarm init --force-new-cluster; then run this script again'
@@ -2313,7 +2321,9 @@ revive_swarm() {
     warn "the revival did not succeed: $(<"${SCRATCH}/output")"
     is_revived='no'
   fi
-  wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
+  poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader \
+    || die 75 "timed out after ${DEADLINE_SWARM} s waiting for a Swarm leader" "make sure that ${docker_root} has room, \
+systemctl restart docker, then run this script again. The last resort is a new Swarm: docker swarm leave --force"
   load_docker_info
   # When: the Swarm has other nodes that may have survived
   unmute_gossip
@@ -2598,7 +2608,7 @@ list_local_instances() {
 # A replica that was added after the backup cannot log in to etcd, so its node goes on without asking it.
 note_unknown_instances() {
   local instances unknown scope instance note
-  instances=$(get_instances)
+  instances=$(read_records | jq -c .instances)
   unknown=$(list_local_instances | jq -Rr --slurpfile known <(printf '%s' "${instances}") '
     (. / " ") as [$scope, $id] | select(IN($scope; $known[0][].scope) and (IN($id; $known[0][].id) | not))')
   if [[ -z "${unknown}" ]]; then return 0; fi
@@ -2643,21 +2653,31 @@ Verification will show the remedy"
   fi
 }
 
-# == patroni.sh
-# Reads what etcd stores about Postgres instances. Each node of a database is one Patroni cluster, or scope.
+# == records.sh
+# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, or scope.
 
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
 die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
-get_instances() {
-  local root values value
-  root="${KEY_ROOT-$(retry_once get_key_root)}" || die_etcd_unreadable
-  values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
-  for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
-    host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
+# Prints one revision of these scripts' keys, Patroni's keys and the instances, or exits: see jq_decode_records. The
+# arguments are further prefixes. The key root is usually empty, and looking it up would take another login.
+read_records() {
+  local root
+  read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null && return
+  root=$(retry_once get_key_root) && read_records_below "${root}" "$@" || die_etcd_unreadable
+}
+
+read_records_below() {
+  local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
+  local requests response value
+  printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
+    plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
+  response=$(printf '\n%s\n\n' "${requests}" | etcdctl_timed txn -w json) || return
+  for value in $(grep -o '"H4sI[^"]*' <<<"${response}" | tr -d '"' || true); do # gzip's signature in base64
+    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}'
+  done | jq_decode_records -nce --arg root "${root}" <(echo "${response}") -
 }
 
 # == swarm/database-instances.sh
@@ -2753,6 +2773,25 @@ create_swarm_object() {
     409) ;; # Another returning host has just created it.
     *) warn "could not recreate ${kind} ${name}, verification will try again: $(<"${response_file}")" ;;
   esac
+}
+
+# == decode-records.jq
+
+# Reads etcd's response, and the contents of its compressed values. Prints nothing if $root is wrong, or else an object
+# with each folder of plan-recovery/. An instance that was added again has its old id, but is not in quarantine.
+jq_decode_records() {
+  jq '
+    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
+    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
+    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
+      select(below("\($root)/hosts/") != {})
+    | {patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
+        scope: "\(.database_id):\(.node_name)", created_at}]}
+      + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]
+        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
+      | select($record.created_at == .created_at) | . + $record]' "$@"
 }
 
 # == list-stopped-instances.jq
@@ -2876,7 +2915,7 @@ announce_part() {
 
 # Logs and runs a command that changes something. Its output is shown only if it fails.
 run() {
-  local running_command # read by report_failure
+  local running_command # for the ERR trap
   printf -v running_command '%q ' "$@"
   debug "run: ${running_command% }"
   "$@" >"${SCRATCH}/output" 2>&1
@@ -2886,14 +2925,14 @@ is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
 # Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
 report_failure() {
-  local status="$1" line="$2"
-  local failed_command="${running_command:-}" output retry="run this script again: bash ${COMMAND_LINE}"
+  local status="$1" line="$2" failed_command="$3" etcd_request="$4"
+  local output retry="run this script again: bash ${COMMAND_LINE}"
   if ((status >= 64 && status <= 78)); then exit "${status}"; fi
   if is_guided; then retry='run recover.sh again'; fi
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output")
     if [[ -n "${output}" ]]; then info "${output}"; fi
-  elif [[ -n "${etcd_request:-}" ]]; then
+  elif [[ -n "${etcd_request}" ]]; then
     die 75 "etcdctl ${etcd_request} failed" "wait a minute, then ${retry}"
   else
     failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
@@ -2974,7 +3013,7 @@ main() {
   SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) # in memory, because it holds secrets
   LOG_FILE="${SCRATCH}/log"
   trap 'clean_up "$?"' EXIT
-  trap 'report_failure "$?" "${LINENO}"' ERR
+  trap 'report_failure "$?" "${LINENO}" "${running_command:-}" "${etcd_request:-}"' ERR
   trap 'report_interrupt 130' INT
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery

@@ -3,6 +3,7 @@
 #
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-2 (192.168.104.2), after 04-start-on-host-1.sh.
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
+# It runs in strict mode (set -Eeuo pipefail, at the end of this file). To read it, start at "---- main".
 #
 # Only its etcd membership is replaced. The old etcd/ is set aside, not deleted.
 # If a database node or instance is waiting for this host, its last step starts if-needed/promote-on-host-2.sh.
@@ -22,6 +23,11 @@
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
+#   leave_old_cluster:
+#       docker kill <container>  (of control-plane_host-2)  [if its Control Plane is running]  @kill_containers:5
+#       mv etcd $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:12
+#       write generated.config.json  (so that it joins through https://192.168.104.1:2379; the original is kept)  @point_config_at_recovery_host:8
+#   ONLY ON RARER PATHS
 #   join_swarm:  [rarely, if this machine is not in the Swarm of host-1]
 #       docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]  @resign_as_manager:10
 #     ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]  @leave_swarm:2
@@ -31,9 +37,6 @@
 #     ! docker node demote <old node>  @pin_service:17
 #     ! docker node rm --force <old node>  @pin_service:19
 #   leave_old_cluster:
-#       docker kill <container>  (of control-plane_host-2)  [if its Control Plane is running]  @kill_containers:5
-#       mv etcd $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:12
-#       write generated.config.json  (so that it joins through https://192.168.104.1:2379; the original is kept)  @point_config_at_recovery_host:8
 #       etcdctl member remove <learner>  [rarely, if a failed join has left a learner]  @remove_stale_learner:7
 #   apply_new_address:  [rarely, if this host has moved]
 #       docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2  @set_service_address:10
@@ -127,7 +130,6 @@ declare IRREVERSIBLE='promoting a database replica that was waiting for this hos
 # ---- main: the preflight checks, then the steps.
 
 preflight() {
-  local etcd_members
   require_this_machine
   require_commands 'etcdctl'
   require_api_certificates
@@ -136,14 +138,14 @@ preflight() {
   require_no_partial_rollback
   load_host_entries
   require_free_address
-  wait_for "${DEADLINE_ETCD}" 'the member list' 'voter|learner|absent' probe_membership "${HOST}"
+  wait_for "${DEADLINE_ETCD}" 'the member list' "run triage.sh on ${RECOVERY_HOST}" \
+    'voter|learner|absent' probe_membership "${HOST}"
   MEMBERSHIP="${LAST_STATE}"
   if [[ "${MEMBERSHIP}" == 'voter' ]]; then
     exit_if_back
     require_data_of_this_recovery
   else
     require_reattachable_entry
-    etcd_members=$(get_members)
     require_no_other_learner
     report_old_cluster
   fi
@@ -178,8 +180,9 @@ apply() {
     # Rarely: a backup is restored
     step '6.1f Look for databases that were created or deleted after the backup' report_database_drift
   fi
+  assess_dropped_instances
   # Rarely: this host is back after its instances were dropped
-  if must_clear_host; then step '6.1f Set the data of dropped instances aside' clear_dropped_instances; fi
+  if [[ -n "${CLEARING_WORK}" ]]; then step '6.1f Set the data of dropped instances aside' clear_dropped_instances; fi
   step "6.1f If a database node or instance is waiting, start ${PROMOTE_SCRIPT}" start_promotions
 }
 
@@ -351,10 +354,10 @@ add_irreversible() {
   IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
 }
 
-# Prints a step or a command of a dry run. On a terminal, recover.sh keeps it until the operator types `show`.
+# Prints a step or a command of a dry run. recover.sh keeps it until the operator types `show`, or out of --status.
 print_detail() {
   local text="$1"
-  if is_interviewing; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
 }
 
 # == data-directory.sh
@@ -477,13 +480,6 @@ notify_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
 } 2>/dev/null
 
-# Like `read`, for a line that the operator types. It gives up after an hour.
-read_typed_line() {
-  notify_heartbeat question
-  read -rt 3600 "$@" || true
-  notify_heartbeat output
-}
-
 # == lists.sh
 
 # Succeeds if the first argument equals one of the others.
@@ -504,19 +500,18 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
-# Calls a function for each item of a list, all at once, and prints one line for each, in order. A call to another
-# region takes several round trips.
-ask_each() (
+# Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
+ask_each() {
   local list="$1" ask=("${@:2}")
-  local item position=0 answer
-  for item in ${list}; do
-    position=$((position + 1))
-    {
-      answer=$("${ask[@]}" "${item}") || true
-      echo "${position} ${answer}"
-    } &
-  done | sort -n | cut -d ' ' -f 2-
-)
+  local item others answer
+  read -r item others <<<"${list//$'\n'/ }"
+  if [[ -z "${item}" ]]; then return 0; fi
+  ask_each "${others}" "${ask[@]}" | {
+    answer=$("${ask[@]}" "${item}" </dev/null) || true
+    if [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
+    cat
+  }
+}
 
 # == network.sh
 
@@ -569,14 +564,12 @@ try_connection() {
 is_listening() { try_connection "$@" 2>/dev/null; }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
-get_listening() (
-  local seconds="$1"
-  local endpoint
-  for endpoint in "${@:2}"; do
-    if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi &
-  done
-  wait
-)
+get_listening() { ask_each "${*:2}" name_if_listening "$1"; }
+
+name_if_listening() {
+  local seconds="$1" endpoint="$2"
+  is_listening "${endpoint}" "${seconds}" && printf '%s\n' "${endpoint}"
+}
 
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
 http_request() {
@@ -742,6 +735,34 @@ freeze_process_tree() {
   for child in ${children}; do freeze_process_tree "${child}"; done
 }
 
+# == prompts.sh
+
+# Like `read`, for a line that the operator types. It fails at the end of the input, and after an hour.
+read_typed_line() {
+  local status=0
+  notify_heartbeat question
+  read -rt 3600 "$@" || status=$?
+  notify_heartbeat output
+  return "${status}"
+}
+
+is_refusal() {
+  local typed="$1"
+  is_one_of "${typed,,}" n no
+}
+
+# Prints the first pasted line that contains the marker, or nothing if the operator refuses.
+ask_for_secret() {
+  local request="$1" marker="$2"
+  local line
+  info "${request}:"
+  while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_refusal "${line}"; do
+    # A key file begins with comments.
+    if [[ -t 0 && "${line}" != '#'* ]]; then info "That line lacks ${marker}. Paste it again, or type no to stop:"; fi
+  done
+  if [[ "${line}" == *"${marker}"* ]]; then printf '%s' "${line}"; fi
+}
+
 # == sudo.sh
 
 # Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
@@ -811,15 +832,11 @@ poll_until() {
   done
 }
 
-# Like poll_until, but exits when the time is up.
+# Like poll_until, but exits when the time is up. The way out is for a wait that would never end.
 wait_for() {
-  local limit="$1" subject="$2"
-  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
-}
-
-die_waiting() {
-  local limit="$1" subject="$2"
-  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+  local limit="$1" subject="$2" way_out="$3"
+  poll_until "${limit}" "${subject}" "${@:4}" || die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
+    "run this script again to keep waiting. If it times out again, ${way_out}"
 }
 
 # == tools.sh
@@ -1046,15 +1063,14 @@ move_host() {
 
 # Takes the other servers' addresses from the API's host entries. The entry of one that is down may predate its move.
 learn_new_addresses() {
-  local host_entries="$1"
-  local entries host state addresses known
-  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${host_entries}")
-  while read -r host state addresses; do
+  local host_states="$1"
+  local host state addresses known
+  while read -r host state _ addresses; do
     if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
     if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
     known="${ADDRESSES_OF["${host}"]}"
     if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
-  done <<<"${entries}"
+  done <<<"${host_states}"
 }
 
 # A host name follows its host by itself.
@@ -1149,7 +1165,7 @@ require_hairpin() {
 # Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
 # Credentials reach a client through its environment or a file, never as an argument.
 #
-# Sets: HOST_ENTRIES, REGISTERED_HOSTS, REVISION_OF, STATE_OF, VOTERS_OF
+# Sets: HOST_ENTRIES, HOST_STATES, REGISTERED_HOSTS, REVISION_OF, STATE_OF, VOTERS_OF
 
 # == api.sh
 
@@ -1189,21 +1205,29 @@ probe_api() {
   esac
 }
 
-# Prints the host entries as a JSON array, or fails.
-get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
+# Sets HOST_ENTRIES to a JSON array, HOST_STATES to lines of ID STATE SWARM_NODE ADDRESS..., and REGISTERED_HOSTS, or fails.
+read_host_entries() {
+  local answer
+  answer=$(api_query /v1/hosts -rc '.hosts | arrays
+    | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
+  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}")
+  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}")
+  learn_new_addresses "${HOST_STATES}"
+}
 
-# Sets HOST_ENTRIES, for is_registered and get_host_field.
 load_host_entries() {
-  if ! HOST_ENTRIES=$(get_host_entries); then
+  if ! read_host_entries; then
     die 75 "the API at ${RECOVERY_API} does not list the hosts" \
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
-  REGISTERED_HOSTS=$(list_registered_hosts)
-  learn_new_addresses "${HOST_ENTRIES}"
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
-list_registered_hosts() { jq -r '.[].id' <<<"${HOST_ENTRIES}"; }
+# Prints the Swarm node that the cluster has on record for a host, or nothing.
+get_recorded_node() {
+  local host="$1"
+  awk -v host="${host}" '$1 == host "" && $3 != "null" { print $3 }' <<<"${HOST_STATES}"
+}
 
 is_registered() {
   local host="$1"
@@ -1230,7 +1254,7 @@ wait_for_healthy_hosts() {
 probe_hosts() {
   local since="$1"
   local statuses
-  statuses=$(get_host_entries | jq -r '.[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
+  statuses=$(api_query /v1/hosts -r '.hosts[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
   ask_each "${*:2}" probe_host_health "${since}" "${statuses}" | find_unhealthy "$(($# - 1))"
 }
 
@@ -1294,15 +1318,14 @@ etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
   local seconds="$1"
-  # shellcheck disable=SC2034  # read by report_failure
+  # shellcheck disable=SC2034  # for the ERR trap
   local etcd_request="${*:2}"
   with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
 }
 
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs. A preflight may keep the list in a local etcd_members.
+# This reads the text format, because jq rounds 64-bit IDs.
 get_members() {
-  if [[ -n "${etcd_members:-}" ]]; then echo "${etcd_members}" && return; fi
   etcdctl_timed member list \
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
@@ -1339,9 +1362,11 @@ remove_stale_learner() {
 }
 
 report_fault_tolerance() {
-  local count state
-  count=$(get_voters | wc -l)
-  state="${count} of ${#SERVERS[@]} servers are voting members; the cluster tolerates the loss of $(((count - 1) / 2))"
+  local count="$1"
+  local state
+  state="${count} of ${#SERVERS[@]} servers are voting members"
+  if ((count == 1)); then state="1 of ${#SERVERS[@]} servers is a voting member"; fi
+  state+="; the cluster tolerates the loss of $(((count - 1) / 2))"
   advise "${state}"
   add_to_summary "Cluster: ${state}"
   if ((count == 2)); then
@@ -1423,9 +1448,9 @@ get_revision_from_peer() {
 #   uninitialized             it has no data
 #   unreachable               no port accepts a connection, which does not prove that it is off
 #   unknown                   a port is open, but there is no usable answer
-# It allows for one lost packet, unless the caller lowers connect_seconds.
+# The usual time for a connection allows for one lost packet.
 probe_server() {
-  local host="$1"
+  local host="$1" seconds="${2:-1.3}"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
   # Its certificate may not cover its new address yet.
   if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
@@ -1433,7 +1458,7 @@ probe_server() {
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
     client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
     peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening "${connect_seconds:-1.3}" "${api_url}" "${client_url}" "${peer_url}")
+    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}")
     if [[ -n "${listening}" ]]; then
       probe_server_at "${api_url}" "${client_url}" "${peer_url}"
       return
@@ -1462,24 +1487,22 @@ probe_server_at() {
 
 # Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
 survey_servers() {
-  local answers answer host state revision voters
+  local hosts="$1" seconds="${2:-}"
+  local answers host state revision voters
   declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
-  if (($# == 0)); then return; fi
-  answers=$(
-    for host in "$@"; do
-      {
-        answer=$(probe_server "${host}") || answer='unknown'
-        echo "${host} ${answer}"
-      } &
-    done
-    wait
-  )
+  if [[ -z "${hosts}" ]]; then return; fi
+  answers=$(ask_each "${hosts}" describe_server "${seconds}")
   while read -r host state revision voters; do
     STATE_OF["${host}"]="${state}"
     REVISION_OF["${host}"]="${revision:-unknown}"
     VOTERS_OF["${host}"]="${voters}"
     debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
   done <<<"${answers}"
+}
+
+describe_server() {
+  local seconds="$1" host="$2"
+  echo "${host} $(probe_server "${host}" "${seconds}" || echo unknown)"
 }
 
 # Surveys the servers that are not members of the restored cluster. One that has a leader is part of the old cluster.
@@ -1490,7 +1513,7 @@ survey_non_members() {
   for host in "${SERVERS[@]}"; do
     if ! is_listed "${host}" "${names}"; then outsiders+=("${host}"); fi
   done
-  survey_servers "${outsiders[@]}"
+  survey_servers "${outsiders[*]}"
 }
 
 # ==== 4. Service ======================================================================================================
@@ -1564,11 +1587,13 @@ require_machine_id() {
 # == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect. A caller may raise retry_seconds.
+# unless the command has taken effect.
 # Docker's exit status does not tell a permanent error from a temporary one; only its message does.
 docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${retry_seconds:-${DEADLINE_SWARM}}"
+  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
+  # A service is pinned to a manager that has just joined. From another region, that can block changes for minutes.
+  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
   spec_before=$(get_spec_before_update "$@")
   deadline=$(($(get_uptime) + limit))
   until output=$(docker_once "$@" 2>"${error_file}"); do
@@ -1583,7 +1608,7 @@ docker_retry() {
     fi
     reported='yes'
     sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
       'done|repeatable' probe_docker_result "${spec_before}" "$@"
     if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
@@ -1725,6 +1750,11 @@ get_pinned_node() {
   get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
 }
 
+probe_node() {
+  local node="$1"
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep . || echo unknown
+} 2>/dev/null
+
 # Pins a service to the node of a replacement machine, and drops the node that it replaces.
 pin_service() {
   local service="$1" node="$2"
@@ -1865,7 +1895,8 @@ kill_containers() {
   containers=$(get_containers)
   # Change: docker kill <container> (of ${SERVICE})
   for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
-  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
+  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" 'run systemctl restart docker here' \
+    stopped get_service_state
 }
 
 # Stops a returning host's Control Plane once its gate is closed. This needs no manager: see gate_service.
@@ -2220,18 +2251,18 @@ assess_swarm_membership() {
 # Compares node IDs rather than addresses, because the Swarm may use another network than etcd. While Docker
 # reconnects, its list of managers is incomplete, so a missing recovery host does not prove that it is another Swarm.
 probe_swarm_membership() {
-  local node_state manager known_managers
+  local fields node_state node manager known_managers
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || DOCKER_INFO='{}'
   printf '%s\n' "${DOCKER_INFO}" >"${SCRATCH}/docker-info" # for join_swarm, because asking can take 20 s
-  node_state=$(get_docker_info .Swarm.LocalNodeState)
-  manager=$(get_host_field "${RECOVERY_HOST}" .cohort.member_id)
-  known_managers=$(get_docker_info '.Swarm.RemoteManagers[]?.NodeID')
+  fields=$(get_docker_info '.Swarm | [.LocalNodeState, .NodeID, .RemoteManagers[]?.NodeID] | join(",")')
+  IFS=, read -r node_state node known_managers <<<"${fields}"
+  manager=$(get_recorded_node "${RECOVERY_HOST}")
   if [[ "${node_state}" == 'inactive' ]]; then
     echo none
   elif has_stale_swarm_address; then
     echo foreign
   elif is_one_of "${node_state}" active pending && is_listed "${manager}" "${known_managers}"; then
-    get_docker_info '"member \(.Swarm.NodeID)"'
+    echo "member ${node}"
   elif is_only_manager || has_foreign_swarm_certificate; then
     echo foreign
   else
@@ -2267,8 +2298,7 @@ require_swarm_token() {
     info "You will need the Swarm's join token. To get it, ${how}"
     return
   elif [[ "${file}" == '-' ]] || [[ -z "${file}" && -t 0 ]]; then
-    info "Paste the line with the Swarm's join token (${how}):"
-    read_typed_line -s SWARM_TOKEN
+    SWARM_TOKEN=$(ask_for_secret "Paste the line with the Swarm's join token (${how})" SWMTKN-)
   elif [[ -r "${file}" ]]; then
     SWARM_TOKEN=$(<"${file}")
   fi
@@ -2347,7 +2377,8 @@ resign_as_manager() {
   if [[ "${state}" != 'ready' ]]; then return 0; fi
   # Change: docker node demote <this node>
   run docker_retry node demote "${node}"
-  wait_for "${DEADLINE_SWARM}" 'this machine to stop being a manager' other probe_manager_role
+  wait_for "${DEADLINE_SWARM}" 'this machine to stop being a manager' \
+    "run on ${RECOVERY_HOST}: docker node demote ${node}" other probe_manager_role
 }
 
 probe_manager_role() {
@@ -2358,12 +2389,13 @@ probe_manager_role() {
 # Succeeds if this machine is, or is about to become, another Swarm node than the cluster has on record.
 is_new_node() {
   local recorded
-  recorded=$(get_host_field "${HOST}" .cohort.member_id)
+  recorded=$(get_recorded_node "${HOST}")
   [[ "${SWARM_MEMBERSHIP}" != 'member' || "${SWARM_NODE:-${recorded}}" != "${recorded}" ]]
 }
 
 wait_to_become_manager() {
-  wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" ready probe_recovery_node
+  wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" \
+    "restart Docker here, and check that ${RECOVERY_HOST} can reach its port 2377" ready probe_recovery_node
 }
 
 pin_service_here() {
@@ -2371,16 +2403,15 @@ pin_service_here() {
   wait_to_become_manager
   load_docker_info
   node=$(get_docker_info .Swarm.NodeID)
-  # The Swarm can accept no change for minutes after a second manager has joined from another region.
-  retry_seconds="${DEADLINE_JOIN}" pin_service "${SERVICE}" "${node}"
+  pin_service "${SERVICE}" "${node}"
 }
 
 # Old managers may have elected a leader of their own. In their Swarm, the recovery host is down.
 probe_recovery_node() {
   local node
-  node=$(get_host_field "${RECOVERY_HOST}" .cohort.member_id)
-  docker_once node inspect "${node}" | jq -ner 'input[0].Status.State | strings' || echo unknown
-} 2>/dev/null
+  node=$(get_recorded_node "${RECOVERY_HOST}")
+  probe_node "${node}"
+}
 
 # == revival.sh
 
@@ -2571,7 +2602,7 @@ list_local_instances() {
 # A replica that was added after the backup cannot log in to etcd, so its node goes on without asking it.
 note_unknown_instances() {
   local instances unknown scope instance note
-  instances=$(get_instances)
+  instances=$(read_records | jq -c .instances)
   unknown=$(list_local_instances | jq -Rr --slurpfile known <(printf '%s' "${instances}") '
     (. / " ") as [$scope, $id] | select(IN($scope; $known[0][].scope) and (IN($id; $known[0][].id) | not))')
   if [[ -z "${unknown}" ]]; then return 0; fi
@@ -2616,32 +2647,31 @@ Verification will show the remedy"
   fi
 }
 
-# == patroni.sh
-# Reads what etcd stores about Postgres instances. Each node of a database is one Patroni cluster, or scope.
+# == records.sh
+# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, or scope.
 
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
 die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
-get_instances() {
-  local root values value
-  root="${KEY_ROOT-$(retry_once get_key_root)}" || die_etcd_unreadable
-  values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
-  for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
-    host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
+# Prints one revision of these scripts' keys, Patroni's keys and the instances, or exits: see jq_decode_records. The
+# arguments are further prefixes. The key root is usually empty, and looking it up would take another login.
+read_records() {
+  local root
+  read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null && return
+  root=$(retry_once get_key_root) && read_records_below "${root}" "$@" || die_etcd_unreadable
 }
 
-# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
-get_keys_below() {
-  local prefix="$1"
-  if [[ -n "${etcd_records:-}" && "${prefix}" == plan-recovery/* ]]; then
-    echo "${etcd_records}"
-  else
-    read_etcd get -w json --prefix "${prefix}"
-  fi | jq -c --arg prefix "${prefix}" '.kvs // [] | map((.key | @base64d | select(startswith($prefix))) as $key
-    | {key: ($key | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))}) | from_entries'
+read_records_below() {
+  local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
+  local requests response value
+  printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
+    plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
+  response=$(printf '\n%s\n\n' "${requests}" | etcdctl_timed txn -w json) || return
+  for value in $(grep -o '"H4sI[^"]*' <<<"${response}" | tr -d '"' || true); do # gzip's signature in base64
+    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}'
+  done | jq_decode_records -nce --arg root "${root}" <(echo "${response}") -
 }
 
 # == relocation.sh
@@ -2783,6 +2813,25 @@ create_swarm_object() {
   esac
 }
 
+# == decode-records.jq
+
+# Reads etcd's response, and the contents of its compressed values. Prints nothing if $root is wrong, or else an object
+# with each folder of plan-recovery/. An instance that was added again has its old id, but is not in quarantine.
+jq_decode_records() {
+  jq '
+    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
+    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
+    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
+      select(below("\($root)/hosts/") != {})
+    | {patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
+        scope: "\(.database_id):\(.node_name)", created_at}]}
+      + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]
+        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
+      | select($record.created_at == .created_at) | . + $record]' "$@"
+}
+
 # == list-stopped-instances.jq
 
 # Reads a database's tasks, oldest first, and prints the instances that were stopped and not started again. A crashed
@@ -2826,7 +2875,7 @@ jq_build_swarm_requests() {
 # itself has shown which one has the most commits.
 #
 # Sets: EXIT_HOOKS
-# State in plan-recovery/, on disk or in etcd: holds, promotions, quarantine, stopped
+# State in plan-recovery/, on disk or in etcd: holds, promotions, stopped
 
 # == consequences.sh
 # What the promote script may do, for its own screen and for those of the scripts that start it.
@@ -2853,12 +2902,13 @@ announce_unfinished_promotions() {
 }
 
 announce_promotion_work() {
+  local records="$1"
   local holds rejoining
-  holds=$(list_recorded_holds)
+  holds=$(list_recorded_holds "${records}")
   announce_held_nodes "${holds}"
   announce_unfinished_promotions
-  rejoining=$(get_quarantined_instances | jq -r --arg host "${HOST}" 'select(.host == $host) | .scope
-    | "\(sub(":"; "/")) gets its replica on \($host) back. If that has commits of its own, its data is set aside"')
+  rejoining=$(jq -r --arg host "${HOST}" '.quarantine[] | select(.host == $host) | .scope
+    | "\(sub(":"; "/")) gets its replica on \($host) back. If that has commits of its own, its data is set aside"' <<<"${records}")
   announce_consequences "${rejoining}"
 }
 
@@ -2896,35 +2946,18 @@ run_promote_script() {
 
 # Prints the scopes that etcd or this host's disk lists as held.
 list_recorded_holds() {
-  local file
-  {
-    get_keys_below plan-recovery/holds/ | jq -r 'keys[]' || return
-    for file in plan-recovery/holds/*:*; do
-      if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
-    done
-  } | sort -u
+  local records="$1"
+  { list_local_holds && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u
 }
 
-# == quarantine.sh
-# Keeps an instance that missed a promotion from being rewound before its WAL has been checked.
-#
-# A quarantined instance has lost its etcd role. Patroni does not start Postgres until it can read etcd, so the data
-# stays as it is, however the host comes back. A script on that host then checks it, and gives the role back.
-
-# Prints each quarantined instance with its record. One that was removed and added again has the same id, but is new.
-get_quarantined_instances() {
-  local records
-  records=$(get_keys_below plan-recovery/quarantine/) || return
-  if [[ "${records}" == '{}' ]]; then return 0; fi
-  { echo "${records}" && get_instances; } | jq -c '. as $records | input[] | $records[.id] as $record
-    | select($record and $record.created_at == .created_at) | . + $record'
-}
+list_local_holds() { compgen -G 'plan-recovery/holds/*:*' | sed 's|.*/||' || true; }
 
 # ==== 13. Hosts =======================================================================================================
 # Lets a new or emptied machine join the cluster as a host, with what was left of its old instances set aside. That also works in a
 # cluster that has kept its quorum.
 #
-# State in plan-recovery/, on disk or in etcd: cleared, removed, restore
+# Sets: CLEARING_WORK
+# State in plan-recovery/, on disk or in etcd: cleared
 
 # == cleared-hosts.sh
 # The recovery host cannot see another host's disk. So a host that has lost instances gets none back until it has
@@ -2936,31 +2969,21 @@ record_cleared_host() {
   run etcdctl_timed put "plan-recovery/cleared/${host}" <<<yes
 }
 
-# Prints the databases that are waiting to put an instance on this host again, unless it has been cleared.
-list_databases_to_clear() {
-  local removals cleared
-  removals=$(get_keys_below plan-recovery/removed/) || return
-  if [[ "${removals}" == '{}' ]]; then return 0; fi
-  cleared=$(get_keys_below plan-recovery/cleared/ | jq -r 'keys[]') || return
-  if is_listed "${HOST}" "${cleared}"; then return 0; fi
-  { echo "${removals}" && get_keys_below plan-recovery/restore/; } | jq_list_waiting_databases -nr --arg host "${HOST}"
-}
-
 # The recovery host needs no record, because the re-add script looks at its disk.
 list_clearing_work() {
-  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then list_dropped_directories; else list_databases_to_clear; fi
-}
-
-must_clear_host() {
-  local work
-  work=$(list_clearing_work) || exit 75
-  [[ -n "${work}" ]]
+  local records="$1"
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
+    list_dropped_directories "${records}"
+  else
+    jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}"
+  fi
 }
 
 # A removal is recorded before it is sent, so only the current spec tells whether an instance was really dropped.
 list_dropped_directories() {
+  local records="$1"
   local databases database directories spec
-  databases=$(list_databases_to_clear) || return
+  databases=$(jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}") || return
   for database in ${databases}; do
     directories=$(list_instance_directories)
     spec=$(get_stored_value "/database_specs/${database}") || die_unreadable "${database}"
@@ -2970,22 +2993,32 @@ list_dropped_directories() {
 }
 
 announce_dropped_instances() {
-  local directories
-  if ! must_clear_host; then return 0; fi
-  directories=$(list_dropped_directories)
+  local records="$1"
+  local work directories
+  work=$(list_clearing_work "${records}")
+  if [[ -z "${work}" ]]; then return 0; fi
+  directories=$(list_dropped_directories "${records}")
   announce_old_instances "${directories}"
   announce_consequence "${HOST}" 'is recorded as ready for new copies of its dropped instances, which is a later step'
 }
 
 clear_dropped_instances() {
-  local directories RECOVERY_ID RUN_DIR
+  local records directories RECOVERY_ID RUN_DIR
   RECOVERY_ID=$(read_etcd get --print-value-only plan-recovery)
   RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
-  directories=$(list_dropped_directories)
+  records=$(read_records)
+  directories=$(list_dropped_directories "${records}")
   exit_at_mount_point 1 "${directories}"
   if [[ -n "${directories}" ]]; then run mkdir -p -- "${RUN_DIR}"; fi
   set_instances_aside "${directories}"
   record_cleared_host "${HOST}"
+}
+
+# Sets CLEARING_WORK, which is empty unless this host has dropped instances to set aside.
+assess_dropped_instances() {
+  local records
+  records=$(read_records)
+  CLEARING_WORK=$(list_clearing_work "${records}")
 }
 
 # == join.sh
@@ -2993,17 +3026,19 @@ clear_dropped_instances() {
 # Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
 has_joined() {
   local host="$1" api_url="$2"
-  local state api_state
-  state=$(get_host_field "${host}" .status.state)
-  if [[ "${state}" != 'healthy' ]]; then return 1; fi
+  local api_state
+  grep -q "^${host} healthy " <<<"${HOST_STATES}" || return
   api_state=$(probe_api "${api_url}")
   [[ "${api_state}" == 'serving' ]]
 }
 
 verify_rejoined_server() {
-  wait_for "${DEADLINE_JOIN}" "${HOST} to become a voting member" voter probe_membership "${HOST}"
+  local count
+  wait_for "${DEADLINE_JOIN}" "${HOST} to become a voting member" \
+    "check the log of ${SERVICE}, and that every server can reach ${PEER_URL}" voter probe_membership "${HOST}"
   wait_for_healthy_hosts "${HOST}"
-  report_fault_tolerance
+  count=$(get_voters | wc -l)
+  report_fault_tolerance "${count}"
 }
 
 report_split_brain() {
@@ -3057,13 +3092,14 @@ set_instances_aside() {
 # == returning-instances.sh
 
 announce_returning_instances() {
-  local consequences
-  consequences=$(get_instances | jq -r --arg host "${HOST}" \
-    '.[] | select(.host == $host).scope | "\(sub(":"; "/")) keeps its instance on \($host)"')
+  local records consequences
+  records=$(read_records)
+  consequences=$(jq -r --arg host "${HOST}" \
+    '.instances[] | select(.host == $host).scope | "\(sub(":"; "/")) keeps its instance on \($host)"' <<<"${records}")
   announce_consequences "${consequences}"
   announce_repointing
-  announce_dropped_instances
-  announce_promotion_work
+  announce_dropped_instances "${records}"
+  announce_promotion_work "${records}"
 }
 
 announce_repointing() {
@@ -3112,11 +3148,11 @@ jq_list_dropped_directories() {
 
 # == list-waiting-databases.jq
 
-# Reads the removal records and the orders to restore, and prints the databases that have lost an instance on $host.
+# Reads the result of read_records, and prints the databases that have lost an instance on $host, unless it is cleared.
 jq_list_waiting_databases() {
   jq '
-    input as $removed | input as $restored
-    | ($removed | map_values(.hosts[$host])) + ($restored | map_values(.request.spec))
+    select(.cleared[$host] == null and .removed != {})
+    | (.removed | map_values(.hosts[$host])) + (.restore | map_values(.request.spec))
     | to_entries[] | select(.value | IN(.nodes[]?.host_ids[]; $host) and (.is_rebuilt | not)).key' "$@"
 }
 
@@ -3156,7 +3192,7 @@ announce_part() {
 
 # Logs and runs a command that changes something. Its output is shown only if it fails.
 run() {
-  local running_command # read by report_failure
+  local running_command # for the ERR trap
   printf -v running_command '%q ' "$@"
   debug "run: ${running_command% }"
   "$@" >"${SCRATCH}/output" 2>&1
@@ -3166,14 +3202,14 @@ is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
 # Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
 report_failure() {
-  local status="$1" line="$2"
-  local failed_command="${running_command:-}" output retry="run this script again: bash ${COMMAND_LINE}"
+  local status="$1" line="$2" failed_command="$3" etcd_request="$4"
+  local output retry="run this script again: bash ${COMMAND_LINE}"
   if ((status >= 64 && status <= 78)); then exit "${status}"; fi
   if is_guided; then retry='run recover.sh again'; fi
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output")
     if [[ -n "${output}" ]]; then info "${output}"; fi
-  elif [[ -n "${etcd_request:-}" ]]; then
+  elif [[ -n "${etcd_request}" ]]; then
     die 75 "etcdctl ${etcd_request} failed" "wait a minute, then ${retry}"
   else
     failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
@@ -3254,7 +3290,7 @@ main() {
   SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) # in memory, because it holds secrets
   LOG_FILE="${SCRATCH}/log"
   trap 'clean_up "$?"' EXIT
-  trap 'report_failure "$?" "${LINENO}"' ERR
+  trap 'report_failure "$?" "${LINENO}" "${running_command:-}" "${etcd_request:-}"' ERR
   trap 'report_interrupt 130' INT
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery

@@ -3,6 +3,7 @@
 #
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-1 (192.168.104.1), after 06-reattach-on-host-3.sh.
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
+# It runs in strict mode (set -Eeuo pipefail, at the end of this file). To read it, start at "---- main".
 #
 # Run it again at any time: it verifies again, and reports what is left to do. To prove replication and archiving,
 # it makes each primary send a Spock sync event and close a WAL segment, even in a dry run. It compares the nodes' schemas,
@@ -32,31 +33,36 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
+#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @ask_round:14
+#       psql SELECT pg_switch_wal()  (even in a dry run)  @ask_round:18
+#       psql SELECT pg_log_standby_snapshot()  (a record in the WAL, even in a dry run)  [if a replica is still copying a slot]  @ask_round:23
 #       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @disconnect_database:6
-#       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_client_service:15
-#       docker exec --interactive <container> sh -c ...  (puts the superuser's certificates into that service's memory)  [if the database has no instance on this host]  @install_certificates:7
-#       docker service rm plan-recovery-query-<database>  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:13
-#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:15
-#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @add_primary_questions:8
-#       psql SELECT pg_switch_wal()  (even in a dry run)  @add_primary_questions:10
+#       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_client_service:16
+#       docker exec --interactive <container> sh -c ...  (puts the superuser's certificates into that service's memory)  [if the database has no instance on this host]  @install_certificates:6
 #   restart_hosts:
 #       docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its gate)  @restart_hosts:13
 #   finish_recovery:
 #       docker node update --label-rm plan.recovery <node>  @clear_recovery_mark:5
+#   verify_databases:
+#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @ask_round:14
+#       psql SELECT pg_switch_wal()  (even in a dry run)  @ask_round:18
+#       psql SELECT pg_log_standby_snapshot()  (a record in the WAL, even in a dry run)  [if a replica is still copying a slot]  @ask_round:23
+#       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @disconnect_database:6
+#       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_client_service:16
+#       docker exec --interactive <container> sh -c ...  (puts the superuser's certificates into that service's memory)  [if the database has no instance on this host]  @install_certificates:6
+#   ONLY ON RARER PATHS
+#   preflight:
+#       docker service rm plan-recovery-query-<database>  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:13
+#       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:15
+#   finish_recovery:
 #       POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]  @create_swarm_object:6
 #       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]  @repin_database_services:10
 #   verify_databases:
-#       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @disconnect_database:6
-#       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_client_service:15
-#       docker exec --interactive <container> sh -c ...  (puts the superuser's certificates into that service's memory)  [if the database has no instance on this host]  @install_certificates:7
 #       docker service rm plan-recovery-query-<database>  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:13
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:15
-#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @add_primary_questions:8
-#       psql SELECT pg_switch_wal()  (even in a dry run)  @add_primary_questions:10
-#       etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]  @save_repair_notes:9
-#       psql SELECT pg_terminate_backend(...)  (a Spock worker whose connection is dead; Spock starts a new one)  [rarely, if a subscription has not noticed that its provider was lost]  @restart_stalled_workers:11
-#       etcdctl del plan-recovery/repairs/<instance>  [rarely, if a subscription has not noticed that its provider was lost]  @save_repair_notes:9
-#       etcdctl put plan-recovery/schemas/<database>  [rarely, if --approve is given]  @save_approved_schemas:6
+#       etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]  @act_on_reports:10
+#       etcdctl put plan-recovery/schemas/<database>  [rarely, if --approve is given]  @act_on_reports:15
+#       psql SELECT pg_terminate_backend(...)  (a Spock worker whose connection is dead; Spock starts a new one)  [rarely, if a subscription has not noticed that its provider was lost]  @restart_worker:9
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -91,6 +97,7 @@ readonly DEADLINE_SWARM='120'
 readonly DEADLINE_ETCD='60'
 readonly DEADLINE_API='180'
 readonly DEADLINE_FRESH='90'
+readonly DEADLINE_JOIN='600'
 readonly -a API_TLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
@@ -137,14 +144,11 @@ declare IRREVERSIBLE='finishing a pending promotion changes where its subscripti
 # ---- main: the preflight checks, then the steps.
 
 preflight() {
-  local etcd_members
   require_own_host
   require_restored_cluster
   load_host_entries
-  learn_client_addresses "${HOST_ENTRIES}"
-  etcd_members=$(get_members)
+  learn_client_addresses "${HOST_STATES}"
   load_voters
-  load_key_root
   require_valid_repair_options
   EXIT_HOOKS+=(stop_child_scripts)
   require_no_old_cluster
@@ -155,18 +159,12 @@ preflight() {
   require_overlay_networking
   select_restarts 'rolling'
   assess_stack_file
-  if ((${#RESTARTS[@]} > 0)) || is_corrected_stack_pending; then return; fi
-  if has_marker "${SELF##*/}.done" && ! is_corrected_inventory_pending; then
+  if has_finished_cluster_steps; then
     require_healthy_hosts
-    DATABASE_ROWS=$(build_database_report)
-    if has_pending_work; then
-      if is_dry_run; then report_databases; fi
-      return
-    fi
-    report_cluster
-    report_databases
-    require_healthy_databases
-    exit_already_done
+    exit_if_verified
+  elif is_dry_run && ! may_read_rows; then # recover.sh --status
+    REPORTS=$(assess_databases)
+    report_databases "${REPORTS}"
   fi
 }
 
@@ -178,12 +176,14 @@ apply() {
   step '8.4 Clear the mark that a recovery is in progress' finish_recovery
   # Rarely: the stack file has replaced nodes or former addresses
   if is_corrected_stack_pending; then step '8.4 Write a corrected copy of the stack file' write_corrected_stack; fi
+  # Rarely: a host has moved
   if is_corrected_inventory_pending; then
     step '8.4 Write the inventory with the new addresses' write_corrected_inventory
   fi
   step '8.4 Check the fault tolerance' report_cluster
   step "8.3 If a promotion is unfinished, start ${PROMOTE_SCRIPT} to finish it" resume_promotions
   step "8.3 Verify every database. If a node may have missed commits, start ${REPAIR_SCRIPT}" verify_databases
+  # Rarely: phase 1 has created a new Swarm
   if [[ -e plan-recovery/new-swarm ]]; then
     step '8.3 Mark the new Swarm as complete' run rm -- plan-recovery/new-swarm
   fi
@@ -195,12 +195,32 @@ describe_consequences() {
     announce_consequence "${host}" 'restarts its Control Plane, one host at a time. Postgres keeps running'
   done
   announce_unfinished_promotions
-  announce_consequence databases 'are verified. If rows need a repair, you see its plan and are asked again'
+  announce_consequence databases 'are verified. No row changes unless you confirm a plan for it'
+}
+
+has_finished_cluster_steps() {
+  if ((${#RESTARTS[@]} > 0)) || is_corrected_stack_pending; then return 1; fi
+  has_marker "${SELF##*/}.done" && ! is_corrected_inventory_pending
+}
+
+# Verifies again, and exits unless there is something to record, to restart or to compare.
+exit_if_verified() {
+  REPORTS=$(assess_databases)
+  if is_dry_run && may_read_rows; then compare_doubtful_rows preview; fi
+  if has_action '' "${REPORTS}"; then
+    if is_dry_run; then report_databases "${REPORTS}"; fi
+    return
+  fi
+  report_cluster
+  report_databases "${REPORTS}"
+  require_healthy_databases "${REPORTS}"
+  exit_already_done
 }
 
 # Requires that no server outside the restored cluster is running the old one.
 require_no_old_cluster() {
   local serving silent
+  if has_same_items "${SERVERS[*]}" "${VOTERS[*]}"; then return 0; fi
   survey_non_members
   serving=$(get_other_servers_in serving)
   silent=$(get_other_servers_in unknown)
@@ -248,7 +268,7 @@ finish_recovery() {
 }
 
 report_cluster() {
-  report_fault_tolerance
+  report_fault_tolerance "${#VOTERS[@]}"
   report_moves
   report_stack_file
 }
@@ -324,10 +344,10 @@ add_irreversible() {
   IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
 }
 
-# Prints a step or a command of a dry run. On a terminal, recover.sh keeps it until the operator types `show`.
+# Prints a step or a command of a dry run. recover.sh keeps it until the operator types `show`, or out of --status.
 print_detail() {
   local text="$1"
-  if is_interviewing; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
 }
 
 # == data-directory.sh
@@ -423,19 +443,29 @@ is_listed() {
   is_one_of "${wanted}" "${items[@]}"
 }
 
-# Calls a function for each item of a list, all at once, and prints one line for each, in order. A call to another
-# region takes several round trips.
-ask_each() (
+# Succeeds if two lists have the same items, in any order.
+has_same_items() {
+  local first="$1" second="$2"
+  local item
+  local -a items
+  read -ra items <<<"${first//,/ } ${second//,/ }"
+  for item in "${items[@]}"; do
+    if ! is_listed "${item}" "${first}" || ! is_listed "${item}" "${second}"; then return 1; fi
+  done
+}
+
+# Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
+ask_each() {
   local list="$1" ask=("${@:2}")
-  local item position=0 answer
-  for item in ${list}; do
-    position=$((position + 1))
-    {
-      answer=$("${ask[@]}" "${item}") || true
-      echo "${position} ${answer}"
-    } &
-  done | sort -n | cut -d ' ' -f 2-
-)
+  local item others answer
+  read -r item others <<<"${list//$'\n'/ }"
+  if [[ -z "${item}" ]]; then return 0; fi
+  ask_each "${others}" "${ask[@]}" | {
+    answer=$("${ask[@]}" "${item}" </dev/null) || true
+    if [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
+    cat
+  }
+}
 
 # == network.sh
 
@@ -495,14 +525,12 @@ is_machine_answering() {
 }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
-get_listening() (
-  local seconds="$1"
-  local endpoint
-  for endpoint in "${@:2}"; do
-    if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi &
-  done
-  wait
-)
+get_listening() { ask_each "${*:2}" name_if_listening "$1"; }
+
+name_if_listening() {
+  local seconds="$1" endpoint="$2"
+  is_listening "${endpoint}" "${seconds}" && printf '%s\n' "${endpoint}"
+}
 
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
 http_request() {
@@ -757,15 +785,11 @@ poll_until() {
   done
 }
 
-# Like poll_until, but exits when the time is up.
+# Like poll_until, but exits when the time is up. The way out is for a wait that would never end.
 wait_for() {
-  local limit="$1" subject="$2"
-  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
-}
-
-die_waiting() {
-  local limit="$1" subject="$2"
-  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+  local limit="$1" subject="$2" way_out="$3"
+  poll_until "${limit}" "${subject}" "${@:4}" || die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
+    "run this script again to keep waiting. If it times out again, ${way_out}"
 }
 
 # Succeeds until the uptime has reached a deadline.
@@ -961,8 +985,8 @@ write_corrected_inventory() {
 
 # Requires that no etcd listens at the former address of a server that has moved.
 # Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
-# It allows for one lost packet, unless the caller lowers connect_seconds.
 require_silent_former_addresses() {
+  local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
   local -A host_at=()
   for host in "${!FORMER_ADDRESS_OF[@]}"; do
@@ -972,7 +996,7 @@ require_silent_former_addresses() {
     host_at["${url}"]="${host}"
   done
   if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening "${connect_seconds:-1.3}" "${!host_at[@]}")
+  listening=$(get_listening "${seconds}" "${!host_at[@]}")
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
     fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
@@ -1054,23 +1078,22 @@ move_host() {
 
 # Takes the other servers' addresses from the API's host entries. The entry of one that is down may predate its move.
 learn_new_addresses() {
-  local host_entries="$1"
-  local entries host state addresses known
-  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${host_entries}")
-  while read -r host state addresses; do
+  local host_states="$1"
+  local host state addresses known
+  while read -r host state _ addresses; do
     if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
     if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
     known="${ADDRESSES_OF["${host}"]}"
     if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
-  done <<<"${entries}"
+  done <<<"${host_states}"
 }
 
 # A client host may always have reported another address than the inventory's, so its API must have moved too.
 learn_client_addresses() {
-  local host_entries="$1"
+  local host_states="$1"
   local host addresses known url
   for host in "${CLIENTS[@]}"; do
-    addresses=$(jq -r --arg host "${host}" '.[] | select(.id == $host) | .peer_addresses // [] | join(" ")' <<<"${host_entries}")
+    addresses=$(grep "^${host} " <<<"${host_states}" | cut -d ' ' -f 4-) || continue
     known="${ADDRESSES_OF["${host}"]}" url="${API_URL_OF["${host}"]}"
     if ! are_new_addresses "${addresses}" "${known}" || is_listening "${url}"; then continue; fi
     if is_listening "${url/"${known%% *}"/${addresses%% *}}"; then move_host "${host}" "${addresses%% *}"; fi
@@ -1169,7 +1192,7 @@ require_hairpin() {
 # Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
 # Credentials reach a client through its environment or a file, never as an argument.
 #
-# Sets: HOST_ENTRIES, KEY_ROOT, REGISTERED_HOSTS, REVISION_OF, STATE_OF, VOTERS, VOTERS_OF
+# Sets: HOST_ENTRIES, HOST_STATES, REGISTERED_HOSTS, REVISION_OF, STATE_OF, VOTERS, VOTERS_OF
 
 # == api.sh
 
@@ -1209,21 +1232,23 @@ probe_api() {
   esac
 }
 
-# Prints the host entries as a JSON array, or fails.
-get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
+# Sets HOST_ENTRIES to a JSON array, HOST_STATES to lines of ID STATE SWARM_NODE ADDRESS..., and REGISTERED_HOSTS, or fails.
+read_host_entries() {
+  local answer
+  answer=$(api_query /v1/hosts -rc '.hosts | arrays
+    | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
+  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}")
+  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}")
+  learn_new_addresses "${HOST_STATES}"
+}
 
-# Sets HOST_ENTRIES, for is_registered and get_host_field.
 load_host_entries() {
-  if ! HOST_ENTRIES=$(get_host_entries); then
+  if ! read_host_entries; then
     die 75 "the API at ${RECOVERY_API} does not list the hosts" \
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
-  REGISTERED_HOSTS=$(list_registered_hosts)
-  learn_new_addresses "${HOST_ENTRIES}"
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
 }
-
-list_registered_hosts() { jq -r '.[].id' <<<"${HOST_ENTRIES}"; }
 
 is_registered() {
   local host="$1"
@@ -1244,7 +1269,7 @@ wait_for_healthy_hosts() {
 probe_hosts() {
   local since="$1"
   local statuses
-  statuses=$(get_host_entries | jq -r '.[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
+  statuses=$(api_query /v1/hosts -r '.hosts[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
   ask_each "${*:2}" probe_host_health "${since}" "${statuses}" | find_unhealthy "$(($# - 1))"
 }
 
@@ -1283,20 +1308,17 @@ etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
   local seconds="$1"
-  # shellcheck disable=SC2034  # read by report_failure
+  # shellcheck disable=SC2034  # for the ERR trap
   local etcd_request="${*:2}"
   with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
 }
 
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs. A preflight may keep the list in a local etcd_members.
+# This reads the text format, because jq rounds 64-bit IDs.
 get_members() {
-  if [[ -n "${etcd_members:-}" ]]; then echo "${etcd_members}" && return; fi
   etcdctl_timed member list \
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
-
-get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 
 # Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
 probe_etcd_health() { ask_each "$*" probe_member_health | find_unhealthy "$#"; }
@@ -1325,9 +1347,11 @@ get_client_url() {
 }
 
 report_fault_tolerance() {
-  local count state
-  count=$(get_voters | wc -l)
-  state="${count} of ${#SERVERS[@]} servers are voting members; the cluster tolerates the loss of $(((count - 1) / 2))"
+  local count="$1"
+  local state
+  state="${count} of ${#SERVERS[@]} servers are voting members"
+  if ((count == 1)); then state="1 of ${#SERVERS[@]} servers is a voting member"; fi
+  state+="; the cluster tolerates the loss of $(((count - 1) / 2))"
   advise "${state}"
   add_to_summary "Cluster: ${state}"
   if ((count == 2)); then
@@ -1344,11 +1368,6 @@ get_key_root() {
     key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
   fi
   printf '%s\n' "${key%"${suffix}"}"
-}
-
-# Sets KEY_ROOT, which saves a login for each later read.
-load_key_root() {
-  KEY_ROOT=$(retry_once get_key_root) || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
 }
 
 # Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
@@ -1414,9 +1433,9 @@ get_revision_from_peer() {
 #   uninitialized             it has no data
 #   unreachable               no port accepts a connection, which does not prove that it is off
 #   unknown                   a port is open, but there is no usable answer
-# It allows for one lost packet, unless the caller lowers connect_seconds.
+# The usual time for a connection allows for one lost packet.
 probe_server() {
-  local host="$1"
+  local host="$1" seconds="${2:-1.3}"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
   # Its certificate may not cover its new address yet.
   if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
@@ -1424,7 +1443,7 @@ probe_server() {
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
     client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
     peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening "${connect_seconds:-1.3}" "${api_url}" "${client_url}" "${peer_url}")
+    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}")
     if [[ -n "${listening}" ]]; then
       probe_server_at "${api_url}" "${client_url}" "${peer_url}"
       return
@@ -1453,24 +1472,22 @@ probe_server_at() {
 
 # Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
 survey_servers() {
-  local answers answer host state revision voters
+  local hosts="$1" seconds="${2:-}"
+  local answers host state revision voters
   declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
-  if (($# == 0)); then return; fi
-  answers=$(
-    for host in "$@"; do
-      {
-        answer=$(probe_server "${host}") || answer='unknown'
-        echo "${host} ${answer}"
-      } &
-    done
-    wait
-  )
+  if [[ -z "${hosts}" ]]; then return; fi
+  answers=$(ask_each "${hosts}" describe_server "${seconds}")
   while read -r host state revision voters; do
     STATE_OF["${host}"]="${state}"
     REVISION_OF["${host}"]="${revision:-unknown}"
     VOTERS_OF["${host}"]="${voters}"
     debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
   done <<<"${answers}"
+}
+
+describe_server() {
+  local seconds="$1" host="$2"
+  echo "${host} $(probe_server "${host}" "${seconds}" || echo unknown)"
 }
 
 # Prints the surveyed servers that are in a state, apart from this host.
@@ -1490,15 +1507,22 @@ survey_non_members() {
   for host in "${SERVERS[@]}"; do
     if ! is_listed "${host}" "${names}"; then outsiders+=("${host}"); fi
   done
-  survey_servers "${outsiders[@]}"
+  survey_servers "${outsiders[*]}"
 }
 
 # == voters.sh
 
+# Prints NAME CLIENT_URLS for each voting member. The peer port needs no login, but a client host may not reach it.
+list_voting_members() {
+  etcd_http_request 5 --http1.1 "${PEER_URL_OF["${RECOVERY_HOST}"]}/members" \
+    | jq -ner '[input[] | select(.name and (.isLearner | not)) | "\(.name) \(.clientURLs | join(","))"][]' 2>/dev/null \
+    || etcdctl_timed member list | awk -F ', ' '$2 == "started" && $NF == "false" { print $3, $5 }'
+}
+
 # Sets VOTERS to the voting members.
 load_voters() {
   local listing
-  listing=$(get_voters)
+  listing=$(list_voting_members | cut -d ' ' -f 1 | sort)
   mapfile -t VOTERS <<<"${listing}"
 }
 
@@ -1605,11 +1629,13 @@ is_old_machine_up() {
 # == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect. A caller may raise retry_seconds.
+# unless the command has taken effect.
 # Docker's exit status does not tell a permanent error from a temporary one; only its message does.
 docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${retry_seconds:-${DEADLINE_SWARM}}"
+  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
+  # A service is pinned to a manager that has just joined. From another region, that can block changes for minutes.
+  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
   spec_before=$(get_spec_before_update "$@")
   deadline=$(($(get_uptime) + limit))
   until output=$(docker_once "$@" 2>"${error_file}"); do
@@ -1624,7 +1650,7 @@ docker_retry() {
     fi
     reported='yes'
     sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
       'done|repeatable' probe_docker_result "${spec_before}" "$@"
     if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done
@@ -1709,7 +1735,12 @@ probe_service_node() {
   if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
     node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
   fi
-  docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
+  probe_node "${node}"
+} 2>/dev/null
+
+probe_node() {
+  local node="$1"
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep . || echo unknown
 } 2>/dev/null
 
 # Fails unless the Swarm hears from the old machine of a host.
@@ -1798,7 +1829,8 @@ wait_for_service() {
   local service="$1" limit="$2" subject="$3"
   if ! poll_until "${@:2}"; then
     require_no_service_error "${service}"
-    die_waiting "${limit}" "${subject}"
+    die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
+      "run this script again to keep waiting. If it times out again, the log of ${service} says why"
   fi
 }
 
@@ -1991,7 +2023,7 @@ probe_new_task() {
   if [[ -z "${task}" || "${task}" == "${old_task}" ]]; then
     echo stopping
   else
-    docker_once inspect "${task}" | jq -ner 'input[0].Status.State | strings' 2>/dev/null || echo unknown
+    docker_once inspect --format '{{.Status.State}}' "${task}" 2>/dev/null | grep . || echo unknown
   fi
 }
 
@@ -2142,7 +2174,7 @@ report_stack_file() {
 # Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
 # may be out of date, so evidence about the data itself comes from Postgres.
 #
-# State in plan-recovery/, on disk or in etcd: baselines, inventory.json, removed, restore
+# State in plan-recovery/, on disk or in etcd: inventory.json, restore
 
 # == api.sh
 # Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
@@ -2182,19 +2214,24 @@ get_database_resources() {
     | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
 }
 
-# Prints an instance's address and certificates, or fails. They stay in memory until a task may have changed them, because
-# logging in to etcd takes as long as a query.
+# Prints how to reach an instance, or fails: ID HOST PORT, the superuser's CA, certificate and key in base64, and their
+# paths. That stays in memory until a task may have changed it, because logging in to etcd takes as long as a query.
 get_instance_access() (
   local database="$1" instance="$2"
-  local access_file="${SCRATCH}/access.${database}" lock
-  exec {lock}>>"${access_file}"
+  local lock records
+  exec {lock}>>"${SCRATCH}/access"
   flock "${lock}" # instances are queried side by side
-  if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}" 2>/dev/null; then return 0; fi
-  get_database_resources "${database}" | jq_list_instance_access -c >"${access_file}" || return
-  if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}"; then return 0; fi
-  get_keys_below "/patroni/${database}:" 3>/dev/null | jq_list_new_instance_access -nc "${access_file}" - \
-    | jq -ce --arg id "${instance}" '.[$id]'
+  if ! grep -q "^${instance} " "${SCRATCH}/access"; then
+    records=$(read_records "/resource_state/${database}" 3>&2) || return 1
+    jq_list_instance_access -r <<<"${records}" >>"${SCRATCH}/access"
+  fi
+  grep -m 1 "^${instance} " "${SCRATCH}/access"
 )
+
+remember_instance_access() {
+  local records="$1"
+  jq_list_instance_access -r <<<"${records}" >"${SCRATCH}/access"
+}
 
 # Prints the database's instances that belong on this host but have no data directory here.
 list_lost_instances() {
@@ -2220,47 +2257,9 @@ list_stopped_instances() {
   get_database_tasks "${database}" | jq_list_stopped_instances -nr
 }
 
-# Prints what earlier scripts recorded about a database, or an empty record:
-#   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor.
-#                   One that is_postponed is back, and gets the rest of what it had when the new nodes are opened
-#   size            the bytes of the largest surviving instance at the removal
-#   copied          the nodes that these scripts have added, and not yet completed and verified
-#   closed          the nodes that reject clients, until the update that opens them has succeeded
-#   voters          the etcd members at the last update, which are the only ones in patroni.yaml
-#   moved           the hosts whose new addresses that update has put into patroni.yaml
-#   update          the update that these scripts have sent, until it has succeeded
-#   first_backups   the nodes that have a new backup repository, and no backup in it yet
-#   backup_tasks    for each of them, the backup that these scripts have started
-#   deleted         the complete spec of a database that had no node left, from the moment its deletion began
-# The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
-get_removal_record() {
-  local database="$1" database_file="$2"
-  get_record "plan-recovery/removed/${database}" \
-    | jq -sc --slurpfile database "${database_file}" '$database[0].created_at as $created_at
-      | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
-}
-
 die_unreadable() {
   local database="$1"
   die 75 "could not read what etcd stores about database ${database}" 'run this script again'
-}
-
-# == baseline.sh
-# Compares the nodes of a database with what they were. Replication sets and sequences belong to each node, and are lost
-# with its disk, so every backup records them in etcd as the database's baseline.
-
-# Prints {NODE: PROFILE} as of the last backup, or {}.
-get_baseline() {
-  local database="$1"
-  get_record "plan-recovery/baselines/${database}" | base64 -d | gzip -cdf | jq -sc 'add // {}'
-}
-
-# Reads profiles, and prints them with the baseline as {profiles, baseline, rebuilt}. A node that was restored from its
-# own backups looks like an original one, so it has to be named as rebuilt.
-add_baseline() {
-  local database="$1" rebuilt="${2:-}"
-  { cat && get_baseline "${database}" </dev/null; } \
-    | jq -nc --arg rebuilt "${rebuilt}" '{profiles: input, baseline: input, $rebuilt}'
 }
 
 # == drift.sh
@@ -2296,66 +2295,69 @@ describe_created_database() {
 its original id and spec to ${RECOVERY_API}/v1/databases"
 }
 
-print_deletion_commands() {
-  local database="$1"
-  info "Only if database ${database} was deleted after the backup, run: bash recover.sh --delete-database ${database}"
+# == postgres.sh
+# Asks a Postgres instance what it holds.
+
+# Runs statements on an instance, and prints their results. A change goes through `run`.
+query_instance() { query_within 30 "$@"; }
+
+# Takes a time limit, a database, its name in Postgres, and INSTANCES SUBJECT SQL for each question. Prints
+# {INSTANCE: {SUBJECT: ANSWER}}, without the answers that have failed. A connection costs more than a query, so each
+# instance gets its questions in one session, side by side with the others.
+ask_instances() {
+  local index instances answers
+  instances=$(for ((index = 4; index <= $#; index += 3)); do echo "${!index}"; done | tr ' ' '\n' | sort -u)
+  answers=$(ask_each "${instances}" ask_in_session "$@" | paste -sd ,)
+  echo "{${answers}}"
 }
 
-# == patroni.sh
-# Reads what etcd stores about Postgres instances. Each node of a database is one Patroni cluster, or scope.
+# In psql's output, "answer SUBJECT HAS_FAILED" follows each result. As raw input, jq would garble long lines.
+ask_in_session() {
+  local seconds="$1" database="$2" database_name="$3" instance="${*: -1}"
+  local error_file="${SCRATCH}/error.${BASHPID}"
+  local -a queries=()
+  while shift 3 && (($# > 1)); do
+    if is_listed "${instance}" "$1"; then queries+=("$3" "\\echo answer $2 :ERROR"); fi
+  done
+  query_within "${seconds}" "${database}" "${instance}" "${database_name}" "${queries[@]}" 2>"${error_file}" \
+    | awk -v instance="${instance}" '
+      /^answer .* false$/ && result ~ /^([[{"0-9]|true$|false$)/ { answers = answers ",\"" $2 "\":" result }
+      { result = $0 }
+      END { print "\"" instance "\":{" substr(answers, 2) "}" }' || echo "exit status $?" >>"${error_file}"
+  if [[ -s "${error_file}" ]]; then debug "could not query ${instance}: $(<"${error_file}")"; fi
+}
+
+# == records.sh
+# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, or scope.
 
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
 die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
-get_instances() {
-  local root values value
-  root="${KEY_ROOT-$(retry_once get_key_root)}" || die_etcd_unreadable
-  values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
-  for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
-    host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
+# Prints one revision of these scripts' keys, Patroni's keys and the instances, or exits: see jq_decode_records. The
+# arguments are further prefixes. The key root is usually empty, and looking it up would take another login.
+read_records() {
+  local root
+  read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null && return
+  root=$(retry_once get_key_root) && read_records_below "${root}" "$@" || die_etcd_unreadable
 }
 
-# Prints all keys of these scripts. Every etcdctl logs in, which takes longer than any read. So a function that only reads
-# may keep this in a local etcd_records, from which get_keys_below and get_record then answer.
-read_records() { read_etcd get -w json --prefix plan-recovery/; }
-
-# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
-get_keys_below() {
-  local prefix="$1"
-  if [[ -n "${etcd_records:-}" && "${prefix}" == plan-recovery/* ]]; then
-    echo "${etcd_records}"
-  else
-    read_etcd get -w json --prefix "${prefix}"
-  fi | jq -c --arg prefix "${prefix}" '.kvs // [] | map((.key | @base64d | select(startswith($prefix))) as $key
-    | {key: ($key | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))}) | from_entries'
+read_records_below() {
+  local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
+  local requests response value
+  printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
+    plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
+  response=$(printf '\n%s\n\n' "${requests}" | etcdctl_timed txn -w json) || return
+  for value in $(grep -o '"H4sI[^"]*' <<<"${response}" | tr -d '"' || true); do # gzip's signature in base64
+    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}'
+  done | jq_decode_records -nce --arg root "${root}" <(echo "${response}") -
 }
 
-# Prints the value of one of these scripts' keys, or nothing. Fails if etcd does not answer.
+# Prints the value of a key, or nothing. Fails if etcd does not answer.
 get_record() {
   local key="$1"
-  if [[ -n "${etcd_records:-}" ]]; then
-    jq -r --arg key "${key}" '.kvs[]? | select(.key == ($key | @base64)).value // "" | @base64d' <<<"${etcd_records}"
-  else
-    etcdctl_timed get --print-value-only "${key}"
-  fi
-}
-
-# == postgres.sh
-# Asks a Postgres instance what it holds.
-
-# Prints the result of the last statement as JSON, or null if the instance does not answer. The log then says why.
-ask_instance() {
-  local database="$1" instance="$2" database_name="$3" sql="$4"
-  local answer error_file="${SCRATCH}/error.${BASHPID}"
-  if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
-    && tail -n 1 <<<"${answer:-null}" | jq -nc input 2>/dev/null; then
-    return 0
-  fi
-  debug "could not query ${instance}: $(<"${error_file}")"
-  echo null
+  etcdctl_timed get --print-value-only "${key}"
 }
 
 # == relocation.sh
@@ -2382,24 +2384,14 @@ get_client_container() (
   exec {lock}>>"${file}"
   flock "${lock}" # instances are queried side by side
   if ! read -r expiry container <"${file}" || ! is_before "${expiry}"; then
-    container=$(find_client_container "${database}" "${instance}") || return
+    container=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
+      --filter "label=pgedge.database.id=${database}" | sed -n 1p) || return
+    # When: the database has no instance on this host
+    if [[ -z "${container}" ]]; then container=$(open_client_service "${database}" "${instance}") || return; fi
     echo "$(($(get_uptime) + 5)) ${container}" >"${file}"
   fi
   echo "${container}"
 )
-
-find_client_container() {
-  local database="$1" instance="$2"
-  local containers
-  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
-    --filter "label=pgedge.database.id=${database}") || return
-  if [[ -n "${containers}" ]]; then
-    echo "${containers%%$'\n'*}"
-  else
-    # When: the database has no instance on this host
-    open_client_service "${database}" "${instance}"
-  fi
-}
 
 # Prints the container of an idle service, which lasts until this script exits. After one failure, it prints nothing.
 open_client_service() {
@@ -2455,26 +2447,26 @@ probe_client_service() {
 install_certificates() {
   local database="$1" instance="$2" container="$3"
   local files
-  files=$(get_instance_access "${database}" "${instance}" | jq -r '"\(.PeerSSLRootCert) \(.ca_cert)",
-    "\(.PeerSSLCert) \(.superuser_cert)", "\(.PeerSSLKey) \(.superuser_key)"') || return
+  files=$(get_instance_access "${database}" "${instance}" | awk '{ print $7, $4; print $8, $5; print $9, $6 }') || return
   # shellcheck disable=SC2016  # for the container's shell
   # Change: docker exec --interactive <container> sh -c ... (puts the superuser's certificates into that service's memory)
   docker_once exec --interactive "${container}" sh -c 'umask 077; while read -r to data; do
     mkdir -p "${to%/*}" && echo "$data" | base64 -d >"$to" || exit; done' <<<"${files}"
 }
 
-# It does not wait for a download, because applications may be waiting.
+# Applications may be waiting, so it names the image by its ID. Swarm would ask the registry about a tag.
 create_client_service() {
   local database="$1" service="$2"
-  local option_lines node
+  local option_lines image node
   local -a options
   option_lines=$(inspect_postgres_service "pgedge.database.id=${database}" \
     | jq -r '.[0].Spec.TaskTemplate | "--network=\(.Networks[].Target)", .ContainerSpec.Image') || return
   mapfile -t options <<<"${option_lines}"
-  if ! docker_once image inspect "${options[-1]}" >/dev/null; then
+  if ! image=$(docker_once image inspect --format '{{.Id}}' "${options[-1]}"); then
     warn "queries of database ${database} are slow, because ${HOST} lacks its image. Run here: docker pull ${options[-1]}"
     return 1
   fi
+  options[-1]="${image}"
   node=$(docker_retry info --format '{{json .}}' | jq -r .Swarm.NodeID) || return
   disconnect_database "${database}" # a killed script may have left the service, without a container
   # Change: docker service create --name plan-recovery-query-<id> ... (for psql, until this script exits; even in a dry run)
@@ -2509,7 +2501,7 @@ close_client_services() {
 # Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
 # and certificates but not its data.
 run_beside_instance() (
-  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
+  local seconds="$1" database="$2" instance="$3" program="$4" arguments=("${@:5}")
   local service="plan-recovery-query-${database}" ended='Complete|Failed|Rejected'
   local option_lines lock status=0
   local -a options
@@ -2524,7 +2516,7 @@ run_beside_instance() (
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
   poll_until "${DEADLINE_SWARM}" "a container beside ${instance}" "Running|${ended}" probe_service_task "${service}" \
-    && poll_until "${query_seconds:-30}" "the query on ${instance}" "${ended}" probe_service_task "${service}" \
+    && poll_until "${seconds}" "the query on ${instance}" "${ended}" probe_service_task "${service}" \
     && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"
@@ -2566,21 +2558,21 @@ describe_stopping_instances() {
 can_query_database() { true; }
 
 # Prints the results of queries on any host's instance, in one session. The superuser may only connect from the database's
-# own network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
-query_instance() {
-  local database="$1" instance="$2" database_name="$3"
+# own network, so psql runs there with an instance's certificate, as Spock does.
+query_within() {
+  local seconds="$1" database="$2" instance="$3" database_name="$4"
   local container connection settings sql status=0
   local -a psql_command
   connection=$(get_connection "${database}" "${instance}") || return
   container=$(get_client_container "${database}" "${instance}") || return
   settings=$(sql_configure_session)
   psql_command=(env "PGDATABASE=${database_name}" psql -XAtwq -d "${connection}")
-  for sql in "${settings}" "${@:4}"; do psql_command+=(-c "${sql}"); done
+  for sql in "${settings}" "${@:5}"; do psql_command+=(-c "${sql}"); done
   if [[ -n "${container}" ]]; then
-    with_timeout "${query_seconds:-30}" 'docker' exec "${container}" "${psql_command[@]}" || status=$?
+    with_timeout "${seconds}" 'docker' exec "${container}" "${psql_command[@]}" || status=$?
   else
     # Rarely: this host has neither an instance of the database nor its image
-    run_beside_instance "${database}" "${instance}" "${psql_command[@]}" || status=$?
+    run_beside_instance "${seconds}" "${database}" "${instance}" "${psql_command[@]}" || status=$?
   fi
   if ((status != 0)); then : >"${SCRATCH}/client.${database}"; fi
   return "${status}"
@@ -2588,8 +2580,10 @@ query_instance() {
 
 get_connection() {
   local database="$1" instance="$2"
-  get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
-    + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert) user=pgedge connect_timeout=10"'
+  local access host port ca certificate key
+  access=$(get_instance_access "${database}" "${instance}") || return
+  read -r _ host port _ _ _ ca certificate key <<<"${access}"
+  echo "host=${host} port=${port} sslcert=${certificate} sslkey=${key} sslrootcert=${ca} user=pgedge connect_timeout=10"
 }
 
 # == swarm/database-services.sh
@@ -2690,6 +2684,25 @@ sql_configure_session() {
         ('spock.enable_ddl_replication', 'off'), ('event_triggers', 'off')) AS wanted (name, value) USING (name);
     END $$;
 SQL
+}
+
+# == decode-records.jq
+
+# Reads etcd's response, and the contents of its compressed values. Prints nothing if $root is wrong, or else an object
+# with each folder of plan-recovery/. An instance that was added again has its old id, but is not in quarantine.
+jq_decode_records() {
+  jq '
+    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
+    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
+    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
+      select(below("\($root)/hosts/") != {})
+    | {patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
+        scope: "\(.database_id):\(.node_name)", created_at}]}
+      + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]
+        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
+      | select($record.created_at == .created_at) | . + $record]' "$@"
 }
 
 # == find-gaps.jq
@@ -2850,7 +2863,7 @@ SQL
 # The state of an instance:
 #   is_primary, timeline, position   where it is in its WAL
 #   history      a checksum of its timeline's history, because two instances can give one number to different timelines
-#   is_replaying it has WAL left to apply, so it may hold more than it shows
+#   is_replaying it has WAL left to apply, so it may hold more than it shows. `replay_wait` is what that waits for
 #   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
 #   replicas     the instances that stream from it
 #   slots        the number of its logical replication slots
@@ -2883,6 +2896,7 @@ sql_instance_state() {
         format('pg_wal/%s.history', lpad(upper(to_hex(timeline)), 8, '0')), 0, 1000000, true)), 'hex'),
       'is_replaying', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
         AND coalesce(wait_event, '') NOT IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
+      'replay_wait', (SELECT wait_event FROM pg_stat_activity WHERE backend_type = 'startup'),
       'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
       'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
       'slots', (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'logical'),
@@ -2902,24 +2916,35 @@ SQL
 
 # == list-instance-access.jq
 
-# Reads a database's resources, and prints the address and the certificates of each instance that has been started.
+# Reads the result of read_records, and prints a line for each instance: see get_instance_access. Only Patroni knows those
+# that a running update has created. Any instance's certificate admits the superuser there.
 jq_list_instance_access() {
   jq '
-    .["common.postgres_certs"] as $certificates
-    | .["database.instance"] // {}
-    | with_entries(select(.value.connection_info) | .value = .value.connection_info + $certificates[.key])' "$@"
+    .patroni as $keys | .resources | to_entries[] | .key as $database | .value.state.resources
+    | .["common.postgres_certs"] as $certificates
+    | [.["database.instance"] // {} | to_entries[]
+      | {id: .key} + (.value.attributes.connection_info | values) + $certificates[.key].attributes]
+    | .[], first(.[]) + ($keys | to_entries[] | select(.key | startswith("\($database):"))
+      | {id: (.key | sub(".*/"; ""))} + (.value | objects.conn_url | strings
+        | capture("//\\[?(?<PeerHost>[^]/]+?)\\]?:(?<PeerPort>[0-9]+)/")))
+    | "\(.id) \(.PeerHost) \(.PeerPort) \(.ca_cert) \(.superuser_cert) \(.superuser_key) "
+      + "\(.PeerSSLRootCert) \(.PeerSSLCert) \(.PeerSSLKey)"' "$@"
 }
 
-# == list-new-instance-access.jq
+# == list-open-transactions.sql
 
-# Reads the result of jq_list_instance_access and the Patroni keys of the database, and adds the instances that a running
-# update has created. Any instance's certificate admits the superuser there.
-jq_list_new_instance_access() {
-  jq '
-    input as $known | input | to_entries
-    | map((.value.conn_url? | strings | capture("//\\[?(?<PeerHost>[^]/]+?)\\]?:(?<PeerPort>[0-9]+)/")) as $address
-      | {(.key | sub(".*/"; "")): (first($known[]) + $address)})
-    | add + $known' "$@"
+# Names the transactions that keep a replication slot from being created or from moving on, oldest first.
+sql_list_open_transactions() {
+  cat <<'SQL'
+    SELECT to_jsonb(ARRAY(SELECT format('%s, open since %s', name, date_trunc('second', began)) FROM (
+      SELECT format('the transaction of session %s (user %s, application "%s")', pid, usename, application_name), xact_start
+      FROM pg_stat_activity WHERE backend_xid IS NOT NULL AND backend_type = 'client backend'
+        AND application_name NOT LIKE '%\_copy' -- Spock's own
+        AND (xact_start < now() - interval '30 s'
+          OR pid IN (SELECT unnest(pg_blocking_pids(active_pid)) FROM pg_replication_slots))
+      UNION ALL SELECT format('the prepared transaction %L', gid), prepared FROM pg_prepared_xacts) AS open (name, began)
+      ORDER BY began LIMIT 3))
+SQL
 }
 
 # == list-stopped-instances.jq
@@ -3048,6 +3073,8 @@ sql_progress() {
       'slot', s.sub_slot_name, 'lsn', coalesce(o.remote_lsn, '0/0') - '0/0',
       'is_listening', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = format('spock apply %s:%s', datid, s.sub_id)
         AND wait_event_type = 'Extension' AND backend_start < now() - interval '30 s'),
+      'is_stopped_by_exception', NOT s.sub_enabled AND current_setting('spock.exception_behaviour', true) = 'sub_disable'
+        AND EXISTS (SELECT FROM spock.exception_log WHERE operation = 'SUB_DISABLE' AND strpos(error_message, s.sub_name) > 0),
       'replayed_lsn', (SELECT remote_lsn - '0/0' FROM pg_replication_origin_status WHERE local_id = n.node_id),
       'recorded_lsn', coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn - '0/0',
       'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text,
@@ -3115,7 +3142,7 @@ SQL
 # reads or writes an application's rows. Without approval, it only gives a row that a node has missed the version of a complete node.
 #
 # State in $RUN_DIR: id
-# State in plan-recovery/, on disk or in etcd: began, losses, repairs, verdicts
+# State in plan-recovery/, on disk or in etcd: began, repairs, verdicts
 
 # == incident.sh
 # A crash matters for the rows only if it belongs to this incident. The recovery host knows when that began.
@@ -3154,11 +3181,6 @@ get_published_incident_start() {
 #   {node, origin, after, before}    those of the origin between two times
 #   {node, origin, after, reached}   those after a time, up to the furthest that any node has reached
 
-get_losses() {
-  local database="$1"
-  get_keys_below "plan-recovery/losses/${database}/" | jq -c '[.[]]'
-}
-
 # For what no comparison can show. Verification repeats the note until the operator deletes its file.
 add_repair_note() {
   local database="$1" note="$2"
@@ -3179,12 +3201,6 @@ require_valid_repair_options() {
   done
 }
 
-# Succeeds if the operator asks for all of a database's rows to be compared.
-is_comparison_requested() {
-  local database="$1"
-  is_listed "${database}" "${OPTIONS[--compare]:-}" || [[ ",${OPTIONS['--source-of-truth']:-}" == *",${database}="* ]]
-}
-
 may_read_rows() { [[ -z "${OPTIONS['--skip-rows']:-}" ]]; }
 
 # Runs the repair script for a database with this script's options, and returns its exit status.
@@ -3198,28 +3214,6 @@ run_repair_script() {
   run_child_script "repair.${database}" "${script}" --database "${database}" "${arguments[@]}" "${options[@]}"
 }
 
-# == schemas.sh
-# A schema change can be missed like any other commit. Rows do not show that, but replication stops at the next write.
-
-confirm_schema_differences() {
-  sleep 2 # a migration may be on its way
-  read_schema_differences "$@"
-}
-
-read_schema_differences() (
-  local database="$1" database_name="$2" primaries="$3"
-  local sql pairs node instance
-  sql=$(sql_describe_schema)
-  pairs=$(jq -r 'to_entries[] | "\(.key) \(.value)"' <<<"${primaries}")
-  while read -r node instance; do
-    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" >"${SCRATCH}/schema.${instance}" &
-  done <<<"${pairs}"
-  wait
-  while read -r node instance; do
-    jq -ce --arg node "${node}" 'values | {$node} + .' "${SCRATCH}/schema.${instance}" || exit
-  done <<<"${pairs}" | jq_compare_schemas -sr
-)
-
 # == verdicts.sh
 # The repair script leaves its verdict on a database in etcd, so that verification need not read any row.
 
@@ -3229,32 +3223,16 @@ get_verdict() {
   retry_once get_record "plan-recovery/verdicts/${database}" | jq -sc 'add // {}' || die_etcd_unreadable
 }
 
-build_observation() {
-  local database="$1" verdict="$2" nodes="$3"
-  local losses
-  losses=$(get_losses "${database}") || return
-  jq -nc '{verdict: input, losses: input, nodes: [inputs]}' <<<"${verdict} ${losses} ${nodes}" \
-    | attach_repair_notes "${database}"
-}
-
-# Reads an observation, and prints it with the database's current repair notes.
-attach_repair_notes() {
-  local database="$1"
-  local notes=''
-  if [[ -e "plan-recovery/repairs/${database}" ]]; then notes=$(sort -u -- "plan-recovery/repairs/${database}"); fi
-  jq -c --arg notes "${notes}" '.notes = $notes'
-}
-
 # == compare-schemas.jq
 
-# Reads an array of {node, schema, local}, and prints a sentence for each difference. A table that is local on some node
+# Reads `schemas`, each {node, schema, local}, and prints a sentence for each difference. A table that is local on some node
 # is a matter of replication sets, which find-gaps.jq judges.
 jq_compare_schemas() {
   jq '
     def describe($subject): group_by(.value) | select(length > 1)
       | "\($subject) is " + (map("\(.[0].value // "missing") on \(map(.node) | join(" and "))") | join(", but "));
 
-    INDEX(.[].local[]; .) as $local
+    .schemas | INDEX(.[].local[]; .) as $local
     | select(.[0].schema as $first | any(.schema != $first))
     | ([.[].schema | keys[]] | unique[] | select($local[.] | not)) as $object
     | map({node, value: .schema[$object]})
@@ -3407,28 +3385,12 @@ sql_find_irregularities() {
 SQL
 }
 
-# == list-reasons.jq
-
-# Reads an observation (see observe_rows), and prints each reason why the rows of the nodes may differ.
-jq_list_reasons() {
-  jq '
-    def describe_loss:
-      if .node == .origin then "\(.node) may have lost commits of its old primary"
-      else "\(.node) may have missed commits of \(.origin)" end;
-
-    (.losses | map(select(.before == null or .after < .before) | describe_loss) | unique[]),
-    (.nodes[] | select(.has_discards) | "\(.node) has discarded transactions"),
-    (.nodes[] | select(.replayed) | "\(.node) may have applied transactions twice"),
-    (select(.notes != "" and .notes != .verdict.notes) | "a repair note says that rows may be missing"),
-    (select(.verdict.is_unfinished) | "the last comparison is unfinished")' "$@"
-}
-
 # ==== 12. Promotion ===================================================================================================
 # A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
 # itself has shown which one has the most commits.
 #
 # Sets: EXIT_HOOKS
-# State in plan-recovery/, on disk or in etcd: promotions, quarantine
+# State in plan-recovery/, on disk or in etcd: promotions
 
 # == consequences.sh
 # What the promote script may do, for its own screen and for those of the scripts that start it.
@@ -3464,558 +3426,156 @@ run_promote_script() {
   if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`
 }
 
-# == quarantine.sh
-# Keeps an instance that missed a promotion from being rewound before its WAL has been checked.
-#
-# A quarantined instance has lost its etcd role. Patroni does not start Postgres until it can read etcd, so the data
-# stays as it is, however the host comes back. A script on that host then checks it, and gives the role back.
-
-# Prints each quarantined instance with its record. One that was removed and added again has the same id, but is new.
-get_quarantined_instances() {
-  local records
-  records=$(get_keys_below plan-recovery/quarantine/) || return
-  if [[ "${records}" == '{}' ]]; then return 0; fi
-  { echo "${records}" && get_instances; } | jq -c '. as $records | input[] | $records[.id] as $record
-    | select($record and $record.created_at == .created_at) | . + $record'
-}
-
-# ==== 14. Database updates ============================================================================================
-# What the removal, the addition and the restoration share. An update replaces a database's whole spec and can outlast the script, so
-# it is noted in the database's removal record first. One check says whether a node could be rebuilt.
-
-# == jobs.sh
-# Works on several databases at a time.
-
-wait_for_job_slot() {
-  while (($(jobs -pr | wc -l) >= ${OPTIONS[--parallel]:-4})); do wait -n || true; done
-}
-
 # ==== 16. Verification ================================================================================================
 # Asks every instance for evidence that its database is whole, and prints the final table.
 #
-# Sets: DATABASE_REPORT, DATABASE_ROWS
+# Sets: REPORTS
 # State in $RUN_DIR: failed-before, from-backup, started
-# State in plan-recovery/, on disk or in etcd: holds, log, promotions, repairs, retired, schemas
-
-# == divergence.sh
-# Adds to the final table whether the nodes of a database have diverged, in their schemas or in their rows. Only a database
-# that replicates as it should can be judged.
-
-list_comparable_databases() { jq -r 'select(.replicating and .problems + .unknowns == []).id'; }
-
-# These come last in each primary's session, when the others' sync events have been seen to arrive.
-add_divergence_questions() {
-  local database="$1" evidence="$2"
-  local verdict age schema instance checked sql
-  verdict=$(get_verdict "${database}") && age=$(get_incident_age) || return
-  schema=$(sql_describe_schema)
-  jq -nr 'input.checked as $checked | input | to_entries[] | select(.value | .state.is_primary and .spock)
-    | "\(.key) \($checked[.value.spock.node] // "")"' <<<"${verdict} ${evidence}" | while read -r instance checked; do
-    sql=$(sql_find_irregularities checked="${checked}" incident_age="${age}")
-    add_question "${database}" "${instance}" irregularities "${sql}"
-    add_question "${database}" "${instance}" schema "${schema}"
-  done
-}
-
-# Prints each primary's answer on a subject, with its `node` and `instance`. Fails if one has given none.
-list_primary_answers() {
-  local database="$1" subject="$2"
-  get_evidence "${database}" | jq -nc --arg subject "${subject}" 'input as $evidence | input.replicating | to_entries[]
-    | {node: .key, instance: .value} + ($evidence[.value][$subject] // error("no answer"))' - "${SCRATCH}/row-${database}"
-}
-
-describe_rows() {
-  local database="$1"
-  local verdict nodes
-  verdict=$(get_verdict "${database}") && nodes=$(list_primary_answers "${database}" irregularities) || return
-  build_observation "${database}" "${verdict}" "${nodes}"
-}
-
-# Prepares all that judge_schemas and judge_rows need.
-observe_divergence() (
-  local rows="$1"
-  local databases
-  databases=$(list_comparable_databases <<<"${rows}")
-  ask_databases "${databases}" schema describe_schema_differences &
-  ask_databases "${databases}" observation describe_rows
-  wait
-)
-
-# Prints the rows of the table with the verdicts on their schemas.
-judge_schemas() {
-  local rows="$1"
-  local databases database row
-  databases=$(list_comparable_databases <<<"${rows}")
-  while read -r row; do
-    database=$(jq -r .id <<<"${row}")
-    if is_listed "${database}" "${databases}"; then
-      jq_add_schema_differences -c --slurpfile comparison "${SCRATCH}/schema-${database}" \
-        --arg approved "${OPTIONS[--approve]:-}" <<<"${row}"
-    else
-      echo "${row}"
-    fi
-  done <<<"${rows}"
-}
-
-# Prints {differences, accepted, id}, or fails. The id depends on the text of the differences.
-describe_schema_differences() {
-  local database="$1"
-  local differences name primaries id accepted=''
-  info "Database ${database} replicates. Comparing the schemas of its nodes"
-  differences=$(list_primary_answers "${database}" schema | jq_compare_schemas -sr) || return
-  if [[ -n "${differences}" ]]; then
-    name=$(jq -r .spec.database_name "${SCRATCH}/sampled-${database}.json")
-    primaries=$(jq -c .replicating "${SCRATCH}/row-${database}")
-    differences=$(confirm_schema_differences "${database}" "${name}" "${primaries}") || return
-    accepted=$(read_etcd get --print-value-only "plan-recovery/schemas/${database}") || return
-  fi
-  id=$(sha256sum <<<"${database} ${differences}")
-  jq -nc --rawfile differences <(printf '%s' "${differences}") --rawfile accepted <(printf '%s' "${accepted}") \
-    --arg id "${id:0:8}" '{$differences, $accepted, $id}'
-}
-
-save_approved_schemas() {
-  local databases database differences
-  databases=$(jq -r 'select(.approved_schema).id' <<<"${DATABASE_ROWS}")
-  for database in ${databases}; do
-    differences=$(jq -r --arg id "${database}" 'select(.id == $id).approved_schema' <<<"${DATABASE_ROWS}")
-    # Change: etcdctl put plan-recovery/schemas/<database>
-    run etcdctl_timed put "plan-recovery/schemas/${database}" <<<"${differences}"
-  done
-}
-
-# Adds the verdict on the rows to DATABASE_ROWS. Where there is something to compare, the mode says whether to `apply` the
-# repair script first, to `preview` it, or to `skip` it.
-judge_rows() {
-  local mode="$1"
-  local databases database row judged=''
-  if [[ -z "${DATABASE_ROWS}" ]]; then return 0; fi
-  databases=$(list_comparable_databases <<<"${DATABASE_ROWS}")
-  while read -r row; do
-    DATABASE_REPORT="${row}"
-    database=$(jq -r .id <<<"${row}")
-    if is_listed "${database}" "${databases}"; then check_or_repair_rows "${database}" "${mode}" </dev/null; fi
-    judged+="${judged:+$'\n'}${DATABASE_REPORT}"
-  done <<<"${DATABASE_ROWS}"
-  DATABASE_ROWS="${judged}"
-}
-
-# Adds the verdict on its application rows to DATABASE_REPORT, which is one line of the final table.
-check_or_repair_rows() {
-  local database="$1" mode="$2"
-  local observation reasons verdict status='null'
-  local -a arguments=()
-  observation=$(<"${SCRATCH}/observation-${database}")
-  if [[ -z "${observation}" ]]; then
-    DATABASE_REPORT=$(jq -c '.unknowns += ["could not tell whether its nodes have missed anything"]' <<<"${DATABASE_REPORT}")
-    return
-  fi
-  reasons=$(attach_repair_notes "${database}" <<<"${observation}" | jq_list_reasons -r) # some may be new
-  if is_comparison_requested "${database}"; then reasons+="${reasons:+$'\n'}you have asked for a comparison"; fi
-  if [[ "${mode}" != 'skip' ]] && { [[ -n "${reasons}" ]] || jq -e '.verdict.findings[0]' <<<"${observation}" >/dev/null; }; then
-    if [[ "${mode}" == 'apply' ]]; then arguments=(--apply); fi
-    status=0
-    # When: a node may have missed something
-    run_repair_script "${database}" "${arguments[@]}" || status=$?
-    if ((status == 64)); then exit "${status}"; fi
-    verdict=$(get_verdict "${database}") || die_etcd_unreadable
-  else
-    verdict=$(jq -c .verdict <<<"${observation}")
-  fi
-  DATABASE_REPORT=$(jq_add_verdict -nc --arg reasons "${reasons}" --arg mode "${mode}" --argjson status "${status}" \
-    --argjson may_compare "$(may_read_rows && echo true || echo false)" <<<"${DATABASE_REPORT} ${verdict}")
-}
-
-# == evidence.sh
-# Collects the answers of a database's instances. A connection costs more than a query, so each instance gets all the
-# questions of a round in one session.
-
-# Adds a question to the next round. The answer is filed under the instance that it is about, and is null until it arrives.
-# Without SQL, it stays null.
-add_question() {
-  local database="$1" instance="$2" subject="$3" sql="$4" about="${5:-$2}"
-  local label="answer ${about} ${subject}"
-  printf '{"%s": {"%s": null}}\n' "${about}" "${subject}" >>"${SCRATCH}/evidence-${database}/answers"
-  if [[ -z "${sql}" ]]; then return 0; fi
-  printf '%s\0' "${sql}" "\\echo ${label} :ERROR" >>"${SCRATCH}/evidence-${database}/${instance}.questions"
-}
-
-# Asks the instances side by side, and prints all the evidence so far.
-ask_questions() (
-  local database="$1" database_name="$2"
-  local directory="${SCRATCH}/evidence-${database}" file
-  shopt -s nullglob
-  for file in "${directory}"/*.questions; do
-    ask_in_session "${database}" "${database_name}" "${file}" >"${file%.*}.answers" &
-  done
-  wait
-  read_answers /dev/null "${directory}"/*.answers >>"${directory}/answers"
-  rm -f -- "${directory}"/*.*
-  get_evidence "${database}"
-)
-
-get_evidence() {
-  local database="$1"
-  jq_merge_evidence -sc "${SCRATCH}/evidence-${database}/answers"
-}
-
-ask_in_session() {
-  local database="$1" database_name="$2" file="$3"
-  local instance="${file##*/}" error_file="${file%.*}.error"
-  local -a session_queries
-  instance="${instance%.*}"
-  mapfile -d '' session_queries <"${file}"
-  query_seconds=60 query_instance "${database}" "${instance}" "${database_name}" "${session_queries[@]}" \
-    2>"${error_file}" </dev/null || echo "exit status $?" >>"${error_file}"
-  if [[ -s "${error_file}" ]]; then debug "could not query ${instance}: $(<"${error_file}")"; fi
-}
-
-# In psql's output, "answer INSTANCE SUBJECT HAS_FAILED" follows each result. Prints {INSTANCE: {SUBJECT: RESULT}} for each.
-# As raw input, jq would garble characters in long lines.
-read_answers() {
-  awk 'FNR == 1 { result = "" }
-    /^answer .* false$/ && result ~ /^([[{"0-9]|true$|false$)/ { print "{\"" $2 "\": {\"" $3 "\": " result "}}" }
-    { result = $0 }' "$@"
-}
+# State in plan-recovery/, on disk or in etcd: baselines, log, repairs, schemas
 
 # == leases.sh
 # Postgres looks healthy for a while after its Patroni has lost etcd, and in failsafe mode for good. The sign is that
 # Patroni's member key expires with its lease.
 
-# Prints the instances of a database whose Patroni has a member key.
-list_registered_instances() {
-  local database="$1"
-  read_etcd get --prefix --keys-only "/patroni/${database}:" | sed -n 's|.*/members/||p'
-}
-
-list_member_keys() { read_etcd get --prefix --keys-only /patroni/ | sed -n '\|/members/|p'; }
-
-# Prints the output of a function that relies on the member keys. It runs while stale leases expire, and again if one has.
-with_proven_leases() {
-  local remaining keys result current
-  remaining=$(get_lease_wait)
-  if ((remaining == 0)); then
-    "$@"
-    return
-  fi
-  keys=$(list_member_keys)
-  result=$("$@")
-  wait_for_stale_leases
-  current=$(list_member_keys)
-  if [[ "${current}" != "${keys}" ]]; then result=$("$@"); fi
-  if [[ -n "${result}" ]]; then echo "${result}"; fi
-}
-
-wait_for_stale_leases() {
-  local remaining
-  remaining=$(get_lease_wait)
-  if ((remaining == 0)); then return 0; fi
-  info "Waiting ${remaining} s to see that every Patroni has reconnected to etcd"
-  sleep "${remaining}"
-}
-
 # A Patroni can lose etcd when that restarts, and a new etcd leader extends every lease. So a member key proves nothing
 # until one TTL after the last restart. Prints the seconds until then.
 get_lease_wait() {
-  local ttl age margin=2
-  ttl=$(get_keys_below /patroni/ | jq '[to_entries[] | select(.key | endswith("/config")).value.ttl // 30] | max // 0')
-  age=$(get_seconds_since_restart)
-  echo "$((ttl > 0 && age < ttl + margin ? ttl + margin - age : 0))"
-}
-
-# Prints how long ago this recovery last started a server, or 0 if the clock has been set back since.
-get_seconds_since_restart() {
-  local marker modified now latest=0
+  local records="$1"
+  local ttl marker modified now age restarted=0 margin=2
+  ttl=$(jq '[.patroni | to_entries[] | select(.key | endswith("/config")).value.ttl // 30] | max // 0' <<<"${records}")
   for marker in "${RUN_DIR}/started" "${RUN_DIR}"/restarted.*; do
     if [[ ! -e "${marker}" ]]; then continue; fi
     modified=$(date -r "${marker}" +%s)
-    if ((modified > latest)); then latest="${modified}"; fi
+    if ((modified > restarted)); then restarted="${modified}"; fi
   done
   now=$(date +%s)
-  echo "$((now > latest ? now - latest : 0))"
+  age=$((now > restarted ? now - restarted : 0)) # the clock may have been set back
+  echo "$((ttl > 0 && age < ttl + margin ? ttl + margin - age : 0))"
 }
 
-# == proof.sh
-# Asks the instances of a database for proof that it is whole. An answer is null if the instance gave none.
+# == observation.sh
+# Gathers the facts about a database, and judges nothing. The API only says which instances there should be.
 
-# Prints the evidence about a database, given the API's description of it, as {ID: {SUBJECT: ANSWER}}:
-#   state          see sql_instance_state
-#   spock          of a primary: see sql_node_profile
-#   progress       of a primary: see sql_progress
-#   sync_event     of a primary: the WAL position of a message that it has just sent to its subscribers
-#   received       of a primary: how far it has got in the WAL of each other node since
-#   segment        of a primary with backups: the WAL segment that it has just closed
-#   archived       whether that is in the repository
-#   has_caught_up  of a replica: whether it has the primary's commits
-#   is_contained   of a replica: whether the primary has its latest commits
-# The function `add_more` may add questions to the last round.
-collect_evidence() {
-  local database="$1" database_file="$2" add_more="$3"
-  local name evidence
-  name=$(jq -r .spec.database_name "${database_file}")
-  mkdir -p -- "${SCRATCH}/evidence-${database}"
-  add_state_questions "${database}" "${database_file}"
-  evidence=$(ask_questions "${database}" "${name}") || return
-  add_primary_questions "${database}" "${evidence}"
-  add_replica_questions "${database}" "${database_file}" "${evidence}"
-  evidence=$(ask_questions "${database}" "${name}") || return
-  add_arrival_questions "${database}" "${evidence}"
-  "${add_more}" "${database}" "${evidence}" || return
-  evidence=$(ask_questions "${database}" "${name}") || return
-  wait_for_archivers "${database}" "${name}" "${evidence}"
-}
+# Prints the facts as several objects, which jq_assess_database adds up. `context` is what all databases share: see
+# inspect_databases. Fails if the API could not be read.
+observe_database() {
+  local database="$1" context="$2"
+  local description selection name baseline facts round answers='' bulk notes=''
+  description=$(get_database "${database}") || return
+  if [[ -e "plan-recovery/repairs/${database}" ]]; then notes=$(sort -u -- "plan-recovery/repairs/${database}"); fi
+  selection=$(jq_select_facts -nrc --arg notes "${notes}" <<<"${description} ${context}") || return
+  { read -r name && read -r baseline && read -r facts; } <<<"${selection}"
+  if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
+    echo "${facts}" '{"obstacle": "skipped"}'
+    return
+  elif ! can_query_database - <<<"${description}"; then
+    echo "${facts}" '{"obstacle": "elsewhere"}'
+    return
+  fi
 
-# The positions are read before any sync event is sent, because a node that is ahead of its provider would get past the
-# event without receiving anything.
-add_state_questions() {
-  local database="$1" database_file="$2"
-  local state profile progress instance nodes
-  state=$(sql_instance_state) profile=$(sql_node_profile) progress=$(sql_progress)
-  jq -r '"\(.instances[]?.id) \(.spec.nodes | length)"' "${database_file}" | while read -r instance nodes; do
-    add_question "${database}" "${instance}" state "${state}"
-    if ((nodes == 1)); then continue; fi
-    add_question "${database}" "${instance}" spock "${profile}"
-    add_question "${database}" "${instance}" progress "${progress}"
+  for round in states probes arrivals; do
+    answers+=$(ask_round "${database}" "${name}" "${round}" "${facts} ${answers}") || return
   done
+  baseline=$(base64 -d <<<"${baseline}" | gzip -cdf) || return
+  selection=$(jq_merge_answers -nc <<<"${baseline:-null} ${facts} ${answers}") || return
+  { read -r facts && read -r bulk; } <<<"${selection}"
+  echo "${facts}"
+  compare_nodes "${database}" "${bulk}" || return
+  if jq -e 'any(.instances[]; .state | not)' <<<"${facts}" >/dev/null; then observe_silence "${database}"; fi
 }
 
-# Each node sends a sync event, which writes no user data, and every other node must get past it. The archiver's counters
-# say nothing on an idle database, so each primary also closes a WAL segment.
-add_primary_questions() {
-  local database="$1" evidence="$2"
-  local sync_event segment instance has_peers is_archiving
-  sync_event=$(sql_sync_event) segment=$(sql_close_wal_segment)
-  list_primaries <<<"${evidence}" | while read -r instance has_peers is_archiving _; do
-    # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data, even in a dry run)
-    if [[ "${has_peers}" == 'true' ]]; then add_question "${database}" "${instance}" sync_event "${sync_event}"; fi
-    # Change: psql SELECT pg_switch_wal() (even in a dry run)
-    if [[ "${is_archiving}" == 'true' ]]; then add_question "${database}" "${instance}" segment "${segment}"; fi
-  done
+# Prints the answers to the questions that follow from the facts and the answers so far.
+ask_round() {
+  local database="$1" database_name="$2" round="$3" known="$4"
+  local listing instances subject argument checked sql
+  local -a questions=()
+  listing=$(jq_list_questions -nr --arg round "${round}" <<<"${known}") || return
+  while read -r instances subject argument checked; do
+    case "${subject}" in
+      state) sql=$(sql_instance_state) ;;
+      readiness) sql=$(sql_instance_readiness) ;;
+      spock) sql=$(sql_node_profile) ;;
+      progress | received) sql=$(sql_progress) ;;
+      sync_event)
+        # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data, even in a dry run)
+        sql=$(sql_sync_event)
+        ;;
+      segment)
+        # Change: psql SELECT pg_switch_wal() (even in a dry run)
+        sql=$(sql_close_wal_segment)
+        ;;
+      snapshot)
+        # When: a replica is still copying a slot
+        # Change: psql SELECT pg_log_standby_snapshot() (a record in the WAL, even in a dry run)
+        sql=$(sql_log_standby_snapshot)
+        ;;
+      open_transactions) sql=$(sql_list_open_transactions) ;;
+      contains:*) sql=$(sql_has_commits commits="${argument}") ;;
+      archived) sql=$(sql_is_archived segment="${argument}") ;;
+      irregularities) sql=$(sql_find_irregularities incident_age="${argument}" checked="${checked}") ;;
+      schema) sql=$(sql_describe_schema) ;;
+      *) continue ;;
+    esac
+    questions+=("${instances}" "${subject}" "${sql}")
+  done <<<"${listing}"
+  ask_instances 60 "${database}" "${database_name}" "${questions[@]}"
 }
 
-# A replica can stream from a primary whose history is not its own, so their commits are compared both ways.
-add_replica_questions() {
-  local database="$1" database_file="$2" evidence="$3"
-  local primary replica primary_commits replica_commits
-  jq_pair_replicas -r --slurpfile database "${database_file}" <<<"${evidence}" \
-    | while read -r primary replica primary_commits replica_commits; do
-      add_commit_question "${database}" "${replica}" has_caught_up "${primary_commits}" "${replica}"
-      add_commit_question "${database}" "${primary}" is_contained "${replica_commits}" "${replica}"
-    done
+# Profiles and schemas can take megabytes, so the facts have only how they differ. The ID is for --approve.
+compare_nodes() {
+  local database="$1" bulk="$2"
+  local gaps differences id
+  gaps=$(jq_find_gaps -c <<<"${bulk}") && differences=$(jq_compare_schemas -r <<<"${bulk}") || return
+  echo "{\"gaps\": ${gaps}}"
+  if [[ -z "${differences}" ]]; then return 0; fi
+  id=$(sha256sum <<<"${database} ${differences}")
+  jq -nc --rawfile text <(printf '%s' "${differences}") --arg id "${id:0:8}" \
+    '{schema_differences: ($text / "\n"), schema_id: $id}'
 }
 
-add_commit_question() {
-  local database="$1" instance="$2" subject="$3" commits="$4" replica="$5"
-  local sql=''
-  if [[ "${commits}" != 'null' ]]; then sql=$(sql_has_commits commits="${commits}"); fi
-  add_question "${database}" "${instance}" "${subject}" "${sql}" "${replica}"
-}
-
-add_arrival_questions() {
-  local database="$1" evidence="$2"
-  local progress instance has_peers is_archiving segment
-  progress=$(sql_progress)
-  list_primaries <<<"${evidence}" | while read -r instance has_peers is_archiving segment; do
-    if [[ "${has_peers}" == 'true' ]]; then add_question "${database}" "${instance}" received "${progress}"; fi
-    if [[ "${is_archiving}" == 'true' ]]; then add_archive_question "${database}" "${instance}" "${segment}"; fi
-  done
-}
-
-add_archive_question() {
-  local database="$1" instance="$2" segment="$3"
-  local sql=''
-  if [[ "${segment}" != 'null' ]]; then sql=$(sql_is_archived segment="${segment}"); fi
-  add_question "${database}" "${instance}" archived "${sql}"
-}
-
-list_primaries() {
-  jq -r 'to_entries[] | select(.value.state.is_primary)
-    | "\(.key) " + (.value | "\(has("spock")) \(.state.is_archiving) \(.segment)")'
-}
-
-# Prints the evidence once every segment has been archived, or the time is up.
-wait_for_archivers() {
-  local database="$1" database_name="$2" evidence="$3"
-  local deadline waiting instance segment
-  deadline=$(($(get_uptime) + DEADLINE_ETCD))
-  while is_before "${deadline}"; do
-    waiting=$(jq -r 'to_entries[] | select(.value | .state.is_primary and .archived == false)
-      | "\(.key) \(.value.segment)"' <<<"${evidence}")
-    if [[ -z "${waiting}" ]]; then break; fi
-    sleep 0.5
-    while read -r instance segment; do
-      add_archive_question "${database}" "${instance}" "${segment}"
-    done <<<"${waiting}"
-    evidence=$(ask_questions "${database}" "${database_name}") || return
-  done
-  echo "${evidence}"
+# Prints what may explain why an instance has not answered.
+observe_silence() {
+  local database="$1"
+  local stopped lost
+  stopped=$(list_stopped_instances "${database}") && lost=$(list_lost_instances "${database}") || return
+  jq -nc --arg stopped "${stopped}" --arg lost "${lost}" '{stopped: ($stopped / "\n"), without_data: ($lost / "\n")}'
 }
 
 # == report.sh
 # Prints the final table of the databases, and fails if one is broken.
 
-# Prints the repair notes of a database: those in its file, and the new ones in its row.
-list_repairs() {
-  local database="$1" row="$2"
-  local file="${DATA_DIR}/plan-recovery/repairs/${database}"
-  {
-    if [[ -e "${file}" ]]; then cat -- "${file}"; fi
-    jq -r '.new_repairs[]?' <<<"${row}"
-  } | sort -u | awk -v file="${file}" '{ print }
-    END { if (NR) print "when you have dealt with that (see Repairing a node in databases.md), delete " file }'
-}
-
-# This is separate from get_database_row, which a node must pass while it is still closed.
-add_notes() {
-  local row="$1" voters="$2" retired="$3" remote_notes="$4"
-  local database file work repairs
-  database=$(jq -r .id <<<"${row}")
-  file="${SCRATCH}/sampled-${database}.json"
-  work=$(get_removal_record "${database}" "${file}" \
-    | jq_list_unfinished_work -c --slurpfile database "${file}" --arg voters "${voters}" --argjson retired "${retired}")
-  row=$(jq -c '.id as $id | .new_repairs += [input | to_entries[] | select(.key | startswith("\($id)/")).value]' \
-    <<<"${row} ${remote_notes}")
-  repairs=$(list_repairs "${database}" "${row}")
-  jq -c --argjson work "${work}" --arg repairs "${repairs}" '.problems += $work.problems
-    | .notes = .excuses + .chores + $work.follow_ups + $repairs / "\n" | .needs_repair = ($repairs != "")' <<<"${row}"
-}
-
-# Prints the rows of prove_databases with what the scripts have recorded about each database.
-add_records() {
-  local rows="$1"
-  local row voters retired remote_notes
-  voters=$(get_voters)
-  retired=$(get_keys_below plan-recovery/retired/)
-  remote_notes=$(get_keys_below plan-recovery/repairs/)
-  { get_keys_below plan-recovery/promotions/ && echo "${rows}"; } | jq_add_unfinished_promotions -nc \
-    | while read -r row; do add_notes "${row}" "${voters}" "${retired}" "${remote_notes}"; done
-}
-
-assess_databases() {
-  local rows etcd_records
-  rows=$(prove_databases)
-  if [[ -z "${rows}" ]]; then return 0; fi
-  etcd_records=$(read_records)
-  rows=$(add_records "${rows}")
-  observe_divergence "${rows}"
-  judge_schemas "${rows}"
-}
-
-# Prints the rows of the final table.
-build_database_report() {
-  local database unknown advice
-  with_proven_leases assess_databases
-  has_marker from-backup || return 0
-  unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
-  for database in ${unknown}; do
-    advice=$(describe_created_database "${database}")
-    jq -nc --arg id "${database}" --arg advice "${advice}" '{$id, problems: [$advice]}'
-  done
-}
-
-# Prints the final table from DATABASE_ROWS.
 report_databases() {
-  local table line down database undecided
-  if [[ -z "${DATABASE_ROWS}" ]]; then
+  local reports="$1"
+  local table line summary
+  if [[ -z "${reports}" ]]; then
     advise 'The cluster has no databases'
     add_to_summary 'Databases: none'
     return 0
   fi
-  if has_marker from-backup; then
-    down=$(jq -r 'select(.down).id' <<<"${DATABASE_ROWS}")
-    for database in ${down}; do print_deletion_commands "${database}"; done
-    DATABASE_ROWS=$(jq -c 'if .down then
-      .problems |= ["no instance is running: if it was deleted after the backup, use the commands above"] + .
-      else . end' <<<"${DATABASE_ROWS}")
-  fi
-  table=$(jq_format_database_table -sr <<<"${DATABASE_ROWS}")
+  table=$(jq_format_database_table -sr <<<"${reports}")
   while IFS= read -r line; do info "${line}"; done <<<"${table}"
-  jq_list_remarks -sr <<<"${DATABASE_ROWS}" | while read -r line; do info "${line}"; done
-  line=$(jq_summarize_databases -sr <<<"${DATABASE_ROWS}")
-  add_to_summary "Databases: ${line}"
-  undecided=$(jq -sr 'map(select(.needs_repair).id) | join(", ")' <<<"${DATABASE_ROWS}")
-  if [[ -n "${undecided}" ]]; then add_to_summary "Decision: ${undecided}"; fi
-}
-
-# A database looks healthy again once the cause is fixed, but the rows that were written meanwhile stay missing.
-# Prints a database and a note for each such finding, unless it has been noted.
-list_new_repair_notes() {
-  local notes database note
-  notes=$(jq -r '"\(.id) \(.new_repairs[]?)"' <<<"${DATABASE_ROWS}")
-  if [[ -z "${notes}" ]]; then return 0; fi
-  while read -r database note; do
-    if ! grep -qsxF -- "${note}" "plan-recovery/repairs/${database}"; then echo "${database} ${note}"; fi
-  done <<<"${notes}"
-}
-
-save_repair_notes() {
-  local notes database note keys key
-  notes=$(list_new_repair_notes)
-  if [[ -z "${notes}" ]]; then return 0; fi
-  while read -r database note; do add_repair_note "${database}" "${note}"; done <<<"${notes}"
-  # Notes from other hosts have now moved to the file, which the operator can delete.
-  keys=$(get_keys_below plan-recovery/repairs/ | jq -r --rawfile saved <(printf '%s' "${notes}") \
-    'to_entries[] | select(.value | inside($saved)).key')
-  # Change: etcdctl del plan-recovery/repairs/<instance>
-  for key in ${keys}; do run etcdctl_timed del "plan-recovery/repairs/${key}"; done
+  summary=$(jq_summarize_databases -sr <<<"${reports}")
+  add_to_summary "${summary}"
 }
 
 # Requires that every database has been verified as healthy.
 require_healthy_databases() {
-  local broken unverified unfinished
-  broken=$(jq -sr 'map(select(.problems != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
+  local reports="$1"
+  local lists broken unverified unfinished
+  lists=$(jq -sr 'def having(finding): map(select(any(.findings[]; finding)).id) | sort | join(",");
+    [having(.status == "broken"), having(.status == "unknown"), having(true)] | join(";")' <<<"${reports}")
+  IFS=';' read -r broken unverified unfinished <<<"${lists}"
+  if [[ -n "${broken}${unverified}" ]]; then log "The facts behind that table: ${reports//$'\n'/ }"; fi
   if [[ -n "${broken}" ]]; then
-    die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken}" \
+    die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken//,/, }" \
       'follow the table above, then run this script again'
-  fi
-  unverified=$(jq -sr 'map(select(any(.unknowns[]?; .)).id) | join(",")' <<<"${DATABASE_ROWS}")
-  if [[ -n "${unverified}" ]]; then
-    report_remote_verifications
+  elif [[ -n "${unverified}" ]]; then
+    report_remote_verifications "${reports}"
     die 75 "the Control Plane has recovered, but these databases could not be verified: ${unverified//,/, }" \
       "run this script again. If they cannot be queried from ${HOST}, check them on their own hosts, then add --skip-verification ${unverified}"
+  elif [[ -n "${unfinished}" ]]; then
+    advise "WARNING: the table above lists work that is left for ${unfinished//,/, }"
   fi
-  unfinished=$(jq -sr 'map(select(.notes != []).id) | join(", ")' <<<"${DATABASE_ROWS}")
-  if [[ -n "${unfinished}" ]]; then advise "WARNING: the table above lists work that is left for ${unfinished}"; fi
-}
-
-# Succeeds if --apply would record something, or start the repair script. A dry run starts that too, to show its plan.
-has_pending_work() {
-  local notes
-  notes=$(list_new_repair_notes)
-  if is_dry_run && may_read_rows; then judge_rows preview; else judge_rows skip; fi
-  [[ -n "${notes}" ]] || jq -se 'any(.is_pending or .approved_schema or .stalled[0])' <<<"${DATABASE_ROWS}" >/dev/null
-}
-
-# A provider that loses power may come back at another address. Nothing then resets its old connections, and TCP takes a
-# quarter of an hour to give up.
-restart_stalled_workers() {
-  local rows="$1"
-  local stalled database instance slot name sql
-  stalled=$(jq -r '"\(.id) \(.stalled[]?)"' <<<"${rows}")
-  while read -r database instance slot; do
-    info "Restarting the Spock worker for ${slot} on ${instance}, which is waiting on a dead connection"
-    name=$(jq -r .spec.database_name "${SCRATCH}/sampled-${database}.json")
-    sql=$(sql_restart_worker slot="${slot}")
-    # Change: psql SELECT pg_terminate_backend(...) (a Spock worker whose connection is dead; Spock starts a new one)
-    run query_instance "${database}" "${instance}" "${name}" "${sql}" </dev/null
-  done <<<"${stalled}"
-}
-
-verify_databases() {
-  DATABASE_ROWS=$(build_database_report)
-  # Rarely: rows may be missing
-  save_repair_notes
-  # Rarely: a subscription has not noticed that its provider was lost
-  if jq -se 'any(.stalled[0])' <<<"${DATABASE_ROWS}" >/dev/null; then
-    restart_stalled_workers "${DATABASE_ROWS}"
-    DATABASE_ROWS=$(build_database_report)
-    save_repair_notes
-  fi
-  # Rarely: --approve is given
-  save_approved_schemas
-  judge_rows apply
-  report_databases
-  require_healthy_databases
 }
 
 # == swarm/remote.sh
@@ -4024,319 +3584,437 @@ verify_databases() {
 report_remote_verifications() { :; }
 
 # == verification.sh
-# Verifies every database by what its instances answer. The API only says which instances there should be.
+# Observes the databases, judges them, and then acts on their reports.
 
-# Prints the current row of a database. Fails if the API or etcd could not be read. See collect_evidence for `add_more`.
-get_database_row() {
-  local database="$1" add_more="${2:-true}"
-  local file="${SCRATCH}/sampled-${database}.json" job evidence gaps registered restart
-  local stopped='' lost='' quarantined='' held='' paused='' failed_before=''
-  if [[ -e "${RUN_DIR}/failed-before" ]]; then failed_before=$(<"${RUN_DIR}/failed-before"); fi
-  get_database "${database}" >"${file}" || return
-  if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
-    jq -c '{id, problems: [], excuses: ["skipped with --skip-verification"]}' "${file}"
-    return
-  elif ! can_query_database "${file}"; then
-    jq -c --arg host "${HOST}" '{id, problems: [], is_final: true, elsewhere: .spec.nodes[0].host_ids[0],
-      unknowns: ["\($host) has no instance of it, so Postgres accepts no query from there"]}' "${file}"
-    return
+# Verifies these databases, or else all of them.
+verify_databases() {
+  local databases="${1:-}"
+  REPORTS=$(assess_databases "${databases}")
+  act_on_reports "${REPORTS}"
+  if has_action restart "${REPORTS}"; then
+    REPORTS=$(assess_databases "${databases}")
+    act_on_reports "${REPORTS}"
   fi
-  list_registered_instances "${database}" >"${SCRATCH}/registered-${database}" &
-  job="$!"
-  evidence=$(collect_evidence "${database}" "${file}" "${add_more}") || return
-  wait "${job}" || return
-  if jq -e 'any(.[]; .state.is_primary | not)' <<<"${evidence}" >/dev/null; then
-    held=$(get_keys_below plan-recovery/holds/ | jq -r --arg id "${database}" 'keys[] | select(startswith($id))') || return
-  fi
-  if jq -e 'any(.[]; .state | not)' <<<"${evidence}" >/dev/null; then
-    stopped=$(list_stopped_instances "${database}") || return
-    paused=$(get_keys_below "/patroni/${database}:" \
-      | jq -r 'to_entries[] | select(.value.pause? == true).key | select(endswith("/config")) | rtrimstr("/config")') || return
-    lost=$(list_lost_instances "${database}") || return
-    quarantined=$(get_quarantined_instances | jq -r --arg id "${database}" 'select(.database == $id).id') || return
-  fi
-  gaps=$(get_gaps "${database}" <<<"${evidence}") || return
-  registered=$(<"${SCRATCH}/registered-${database}")
-  restart=$(describe_restarting_instance INSTANCE)
-  jq_assess_database -nc --rawfile failed <(printf '%s' "${failed_before}") \
-    --arg stopped "${stopped}" --arg lost "${lost}" --arg registered "${registered}" --arg restart "${restart}" \
-    --arg quarantined "${quarantined}" --arg held "${held}" --arg paused "${paused}" --arg host "${HOST}" \
-    "${file}" - <<<"${evidence} ${gaps}"
+  compare_doubtful_rows apply
+  report_databases "${REPORTS}"
+  require_healthy_databases "${REPORTS}"
 }
 
-# Reads the evidence about a database, and prints what its nodes lack: see jq_find_gaps.
-get_gaps() {
-  local database="$1"
-  local profiles
-  profiles=$(jq -c '[.[] | select(.state.is_primary).spock | values | {(.node): .}] | add // empty') || return
-  if [[ -z "${profiles}" ]]; then
-    echo '[]'
-  else
-    add_baseline "${database}" <<<"${profiles}" | jq_find_gaps -c
-  fi
-}
-
-# Calls a function for each database, several at a time, with its output in the file SCRATCH/NAME-DATABASE. The file is
-# empty if the function has failed.
-ask_databases() (
-  local ids="$1" name="$2" ask=("${@:3}")
-  local database answer
-  for database in ${ids}; do
-    : >"${SCRATCH}/${name}-${database}"
-    wait_for_job_slot
-    {
-      answer=$("${ask[@]}" "${database}" 2>/dev/null) || answer=''
-      echo "${answer}" >"${SCRATCH}/${name}-${database}"
-    } &
+# Prints the report of each database, including any that a restored backup does not know.
+assess_databases() {
+  local databases="${1:-}"
+  local unknown database advice
+  wait_for "${DEADLINE_FRESH}" 'the list of databases' 'check the Control Plane log' '.*' list_databases 2>/dev/null
+  databases="${databases:-${LAST_STATE}}"
+  if [[ -n "${databases}" ]]; then settle_databases "${databases}" verdict "${DEADLINE_FRESH}"; fi
+  has_marker from-backup || return 0
+  unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
+  for database in ${unknown}; do
+    advice=$(describe_created_database "${database}")
+    jq -n --arg id "${database}" --arg advice "${advice}" '{$id, obstacle: "not in backup", $advice}' \
+      | jq_assess_database -sc
   done
-  wait
-)
-
-sample_database() {
-  local database="$1"
-  info "Checking database ${database}"
-  get_database_row "${database}" add_divergence_questions
 }
 
-# Prints the row of every database. One that is not proven is tried again until the deadline, because its instances
-# may still be starting or catching up. A caller may set only_databases.
-prove_databases() {
-  local deadline databases database row pending etcd_records
-  deadline=$(($(get_uptime) + DEADLINE_FRESH))
-  poll_until "${DEADLINE_FRESH}" 'the list of databases' '.*' list_databases 2>/dev/null || die_unreadable_databases
-  databases="${only_databases:-${LAST_STATE}}"
-  while [[ -n "${databases}" ]]; do
-    pending='' etcd_records=$(read_records)
-    ask_databases "${databases}" row sample_database
-    for database in ${databases}; do
-      row=$(<"${SCRATCH}/row-${database}")
-      if [[ -n "${row}" ]] && jq -e '.is_final or .problems + .unknowns == []' <<<"${row}" >/dev/null; then
-        echo "${row}"
-      elif is_before "${deadline}"; then
-        pending+="${pending:+ }${database}"
-      elif [[ -n "${row}" ]]; then
-        echo "${row}"
-      else
-        die_unreadable_databases
-      fi
-    done
-    databases="${pending}"
-    if [[ -z "${pending}" ]]; then break; fi
-    info "Waiting for the instances and subscriptions of ${pending// /, }"
+# Prints each report once it is settled or the time is up: instances may still be starting or catching up. The purpose is
+# the `verdict`, or the `opening` of a closed node.
+settle_databases() {
+  local pending="$1" purpose="$2" limit="$3"
+  local records remaining deadline reports=''
+  local -a bulky=(/resource_state/ plan-recovery/baselines/)
+  if [[ "${pending}" != *[[:space:]]* ]]; then bulky=("${bulky[@]/%/${pending}}"); fi
+  records=$(read_records "${bulky[@]}")
+  remaining=$(get_lease_wait "${records}")
+  if ((remaining > 0)); then
+    info "Waiting ${remaining} s to see that every Patroni has reconnected to etcd"
+    sleep "${remaining}"
+    records=$(read_records "${bulky[@]}")
+  fi
+  info "Checking database ${pending//[[:space:]]/, }"
+  deadline=$(($(get_uptime) + limit))
+  while true; do
+    reports=$(inspect_databases "${pending}" "${purpose}" "${records}" "${reports}")
+    pending=$(jq -r 'select(.is_settled | not).id' <<<"${reports}")
+    if [[ -z "${pending}" ]] || ! is_before "${deadline}"; then break; fi
+    jq -c 'select(.is_settled)' <<<"${reports}"
+    info "Waiting for the instances and subscriptions of ${pending//$'\n'/, }"
     sleep 5
-  done | jq -sc 'sort_by(.id)[]'
+    records=$(read_records "${bulky[@]}")
+  done
+  echo "${reports}"
 }
 
-die_unreadable_databases() {
-  die 75 "could not read the databases from ${RECOVERY_API}" 'check the Control Plane log, then run this script again'
+# Prints a report for each database. They share a context: {etcd, run}, followed by their earlier reports.
+inspect_databases() {
+  local databases="$1" purpose="$2" records="$3" earlier="$4"
+  local voters age restart context batch failed='' source=''
+  voters=$(list_voting_members) && age=$(get_incident_age) || die_etcd_unreadable
+  restart=$(describe_restarting_instance INSTANCE)
+  if has_marker failed-before; then failed=$(<"${RUN_DIR}/failed-before"); fi
+  if has_marker from-backup; then source='backup'; fi
+  remember_instance_access "${records}"
+  context=$(jq_build_context -c --arg purpose "${purpose}" --arg host "${HOST}" --arg data_dir "${DATA_DIR}" \
+    --arg voters "${voters}" --arg incident_age "${age}" --arg restart "${restart}" --arg source "${source}" \
+    --rawfile failed <(printf '%s' "${failed}") --arg approved "${OPTIONS[--approve]:-}" \
+    --arg compared "${OPTIONS[--compare]:-},${OPTIONS['--source-of-truth']:-}" \
+    --arg skips_rows "${OPTIONS['--skip-rows']:-}" <<<"${records}")
+  tr ' ' '\n' <<<"${databases}" | paste -d ' ' - - - - | while read -r batch; do # four at a time
+    ask_each "${batch}" inspect_database "${context} ${earlier}"
+  done
 }
 
-# == add-schema-differences.jq
-
-# Reads a row of the final table, and adds the differences from a $comparison that are neither accepted nor $approved.
-jq_add_schema_differences() {
-  jq '
-    ($comparison[0] // {differences: "", accepted: ""}) as {$differences, $accepted, $id}
-    | ($differences / "\n" - $accepted / "\n") as $new
-    | if $comparison == [] then .unknowns += ["the schemas of its nodes could not be read: plan-recovery/log says why"]
-      elif $new == [] then .
-      elif IN($id; $approved / "," | .[]) then .approved_schema = $differences
-      else .needs_repair = true | .notes += $new[:10] + [$new[10:] | select(. != []) | "and \(length) more differences"]
-        + ["make the schemas equal (see Schemas differ in databases.md). If they differ on purpose, run bash recover.sh --approve \($id)"]
-      end' "$@"
+inspect_database() {
+  local context="$1" database="$2"
+  local facts
+  if facts=$(observe_database "${database}" "${context}") && jq_assess_database -sc <<<"${facts}"; then return; fi
+  jq_assess_database -sc <<<"{\"id\": \"${database}\", \"obstacle\": \"unreadable\"}"
 }
 
-# == add-unfinished-promotions.jq
-
-# Reads the records of unfinished promotions, and then rows of the table. Until then, nobody knows whether rows are missing.
-jq_add_unfinished_promotions() {
-  jq '
-    input as $records | inputs | .id as $id
-    | .unknowns += [$records | keys[] | . / ":" | select(.[0] == $id)
-      | "\(.[1]) has been promoted, and not yet compared with all other nodes: run bash recover.sh when they are up"]' "$@"
+# Succeeds if a report asks for an action that begins with this text.
+has_action() {
+  local action="$1" reports="$2"
+  jq -se --arg action "${action}" 'any(.[].actions[]; startswith($action))' <<<"${reports}" >/dev/null
 }
 
-# == add-verdict.jq
+act_on_reports() {
+  local reports="$1"
+  local actions database action argument
+  actions=$(jq -r '"\(.id) \(.actions[])"' <<<"${reports}")
+  while read -r database action argument; do
+    case "${action}" in
+      note) add_repair_note "${database}" "${argument}" ;;
+      forget) # another host's note is now in the file, which the operator can delete
+        # Rarely: rows may be missing
+        # Change: etcdctl del plan-recovery/repairs/<instance>
+        run etcdctl_timed del "plan-recovery/repairs/${argument}"
+        ;;
+      approve)
+        # Rarely: --approve is given
+        # Change: etcdctl put plan-recovery/schemas/<database>
+        base64 -d <<<"${argument}" | run etcdctl_timed put "plan-recovery/schemas/${database}"
+        ;;
+      restart)
+        # Rarely: a subscription has not noticed that its provider was lost
+        restart_worker "${database}" "${argument}"
+        ;;
+      *) ;; # see compare_doubtful_rows
+    esac </dev/null
+  done <<<"${actions}"
+}
 
-# Reads a row of the final table and the verdict on its rows, and adds that. $reasons say why rows may differ. $status is
-# that of the repair script in this $mode, or null if it has not run. The row `is_pending` if --apply has work to do.
-jq_add_verdict() {
-  jq '
-    input as $row | input as $verdict | $row | ($verdict.findings // []) as $findings
-    | ($mode == "apply" and ($status == 0 or $status == 78)) as $is_fresh
-    | .is_pending = if $status == null then $reasons != "" or ($findings != [] and $may_compare) else $status != 0 end
-    | if $verdict.is_unfinished then .unknowns += $findings
-      elif $mode == "apply" and $status != null and ($is_fresh | not) then
-        .unknowns += ["its rows could not be compared: see the error above"]
-      elif $findings != [] then .needs_repair = true | .notes += $findings
-      elif $reasons != "" and $mode == "preview" then
-        .unknowns += ["a dry run records no verdict on its rows: see the comparison above"]
-      elif $reasons != "" and ($is_fresh | not) then .unknowns += [$reasons / "\n" | .[] | "\(.): run bash recover.sh"]
-      elif $is_fresh then .is_compared = true
-      else .remarks = $verdict.remarks[1:] end' "$@"
+# A provider that loses power may come back at another address. Nothing then resets its old connections, and TCP takes a
+# quarter of an hour to give up.
+restart_worker() {
+  local database="$1" worker="$2"
+  local instance slot name sql
+  read -r instance slot name <<<"${worker}"
+  info "Restarting the Spock worker for ${slot} on ${instance}, which is waiting on a dead connection"
+  sql=$(sql_restart_worker slot="${slot}")
+  # Change: psql SELECT pg_terminate_backend(...) (a Spock worker whose connection is dead; Spock starts a new one)
+  run query_instance "${database}" "${instance}" "${name}" "${sql}"
+}
+
+# Has the repair script `apply` or `preview` each comparison that REPORTS asks for, and judges again with its verdict.
+compare_doubtful_rows() {
+  local mode="$1"
+  local databases database status outcome
+  local -a arguments=()
+  if [[ "${mode}" == 'apply' ]]; then arguments=(--apply); fi
+  databases=$(jq -r 'select(any(.actions[]; . == "compare")).id' <<<"${REPORTS}")
+  for database in ${databases}; do
+    status=0
+    # When: a node may have missed something
+    run_repair_script "${database}" "${arguments[@]}" || status=$?
+    if ((status == 64)); then exit "${status}"; fi
+    outcome=$(get_verdict "${database}" | jq -c --arg mode "${mode}" --argjson status "${status}" \
+      '{verdict: {notes, findings, remarks, is_unfinished}, comparison: {$mode, $status}}')
+    REPORTS=$(
+      jq -c --arg id "${database}" 'select(.id != $id)' <<<"${REPORTS}"
+      jq --arg id "${database}" 'select(.id == $id or .id == null)' <<<"${REPORTS} ${outcome}" | jq_assess_database -sc
+    )
+  done
 }
 
 # == assess-database.jq
 
-# Reads a database, its evidence and its gaps, and prints its row of the final table. $failed, $stopped, $lost,
-# $registered, $quarantined, $held and $paused list ids, one per line. $restart says how to restart INSTANCE.
+# Reads the facts about a database as an array of parts, and asks nothing. Prints its report: the facts with their
+# `findings`, the `status`, the `actions` for --apply, and whether it `is_settled`, or else worth another look.
 jq_assess_database() {
   jq '
-    # Judges one node'\''s instances. Each finding has a text and one of these kinds:
-    #   problem      it is broken
-    #   unknown      it could not be verified
-    #   excused      it could not be verified, for a reason that the operator knows of
-    # A finding with `repair` also means that rows may be missing, even after its cause has been fixed. One that
-    # `is_final` is reported at once, because waiting could only hide it.
-    def problem($text): {kind: "problem", $text};
-    def unknown($text): {kind: "unknown", $text};
-    def excused($text): {kind: "excused", $text};
-    def listed($ids): IN(.id; $ids / "\n" | .[]);
+    # The rules of the verdict. Each is a row: its name, its status, its condition, the cause, and the remedy. Within
+    # first(...), only the first row that applies counts. A row can add:
+    #   is_final   waiting could only hide it, so it is reported at once
+    #   settles    it may end by itself, so it is waited for. That also goes for any fault of its health
+    #   note       rows may be missing even after the remedy, so this becomes a repair note
+    #   action     what the script does about it with --apply
+    # Reads the etcd hosts of a patroni.yaml, and names the voters that it lacks. See list_voting_members.
+    def list_unknown_servers($voters):
+      [values as $hosts | ($voters / "\n")[] / " " | select(IN((.[1] / ",")[] | sub(".*//"; ""); $hosts[]) | not)[0]];
+    # Reads an observation (see observe_rows), and gives each reason why the rows of the nodes may differ.
+    def describe_loss:
+      if .node == .origin then "\(.node) may have lost commits of its old primary"
+      else "\(.node) may have missed commits of \(.origin)" end;
+    def reasons:
+      (.losses | map(select(.before == null or .after < .before) | describe_loss) | unique[]),
+      (.nodes[] | select(.has_discards) | "\(.node) has discarded transactions"),
+      (.nodes[] | select(.replayed) | "\(.node) may have applied transactions twice"),
+      (select(.notes != "" and .notes != .verdict.notes) | "a repair note says that rows may be missing"),
+      (select(.verdict.is_unfinished) | "the last comparison is unfinished");
 
-    def judge_silence($has_primary):
-      if listed($quarantined) then problem("\(.id) is waiting for its data to be checked: run bash recover.sh on \(.host_id)")
-      elif listed($stopped) then excused("\(.id) was stopped on purpose: start it when you need it")
-      elif listed($failed) then excused("\(.id) had failed before the recovery")
-      elif listed($lost) and $has_primary then
-        problem("\(.id) has no data on \($host): mount its disk, or rebuild it with bash recover.sh --database \(.database_id)")
-      elif listed($lost) then problem("\(.id) has no data on \($host): mount its disk, or restore a database backup")
-      elif {id: .node_name} | listed($paused) then
-        problem("\(.id) does not answer, and a paused Patroni does not start Postgres: run patronictl resume on \(.host_id)")
-      elif .status | IN("available", "backing_up") then
-        unknown("could not query \(.id) from \($host): plan-recovery/log says why")
-      else problem("\(.id) is \(.status)\(if .error then " (\(.error))" else "" end): check Patroni on \(.host_id)") end;
+    def rule($rule; $status; condition; cause; remedy):
+      select(condition) | {$rule, $status, text: ([cause, remedy] | join(": "))};
+    def run_on($node; $sql): "run on \($node): \($sql)";
+    def quoted: "\u0027\(.)\u0027";
+    def set($name; $value): "ALTER SYSTEM SET \($name) = \($value | quoted); SELECT pg_reload_conf();";
+    def had_failed: .state == "failed" and (.run.failed_before as $ids | IN(.id; $ids[]));
 
-    def judge_patroni:
-      select(listed($registered) | not) | .id as $id
-      | problem("the Patroni of \($id) on \(.host_id) is not connected to etcd: \($restart | sub("INSTANCE"; $id))");
+    def obstacle_rules:
+      rule("skipped"; "excused"; .obstacle == "skipped"; "skipped with --skip-verification"; empty),
+      rule("elsewhere"; "unknown"; .obstacle == "elsewhere";
+        "\(.run.host) has no instance of it, so Postgres accepts no query from there"; empty) + {is_final: true},
+      rule("unreadable"; "unknown"; .obstacle == "unreadable";
+        "could not read it from the API"; "check the Control Plane log"),
+      rule("not-in-backup"; "broken"; .obstacle == "not in backup"; .advice; empty);
 
-    def judge_replica($primary):
-      if .is_contained == false then
-        problem("\(.id) has commits that its primary \($primary.id) lacks: see Databases in the manual")
-        + {is_final: true, repair: "\(.id) had commits that its primary \($primary.id) lacked"}
-      elif IN(.id; $primary.state.replicas[]) | not then
-        problem("\(.id) does not stream from \($primary.id): check Patroni on \(.host_id)")
-      elif .has_caught_up == false then problem("\(.id) lacks the latest commits of \($primary.id): it may be catching up")
-      elif .is_contained and .has_caught_up then empty
-      else unknown("could not compare the commits of \(.id) and \($primary.id)") end;
+    # Since Control Plane 0.11, a stopped instance makes its database degraded.
+    def database_rules:
+      first(
+        rule("database-had-failed"; "excused"; had_failed; "the database had failed before the recovery"; empty),
+        rule("database-state"; "broken"; .state != "available" and (.state != "degraded" or all(.instances[]; .state));
+          "the database is \(.state)"; "see GET /v1/databases/\(.id)/tasks")),
+      (select(had_failed | not).services[] | rule("service-down"; "broken"; .state != "running";
+        "service \(.id) is \(.state)"; "check its log on \(.host)"));
 
-    def judge_archiving:
-      if .state.is_archiving | not then problem("\(.id) has backups, but its archive_command does not run pgBackRest")
-      elif .archived == false then problem("\(.id) cannot archive its WAL: check its Postgres log and its repository")
-      elif .archived then empty
-      else unknown("could not tell whether \(.id) archives its WAL") end;
-    # Judges the replication between primaries. A statement that the operator has to run ends its line.
-    def advise($node; $sql): "run on \($node): \($sql)";
+    def silent_instance_rules($db): first(
+      rule("quarantined"; "broken"; .is_quarantined;
+        "\(.id) is waiting for its data to be checked"; "run bash recover.sh on \(.host)"),
+      rule("stopped"; "excused"; IN(.id; $db.stopped[]?); "\(.id) was stopped on purpose"; "start it when you need it"),
+      rule("instance-had-failed"; "excused"; IN(.id; $db.run.failed_before[]);
+        "\(.id) had failed before the recovery"; empty),
+      rule("no-data"; "broken"; IN(.id; $db.without_data[]?); "\(.id) has no data on \(.host)";
+        "mount its disk, or " + if any($db.instances[]; .state.is_primary)
+          then "rebuild it with bash recover.sh --database \($db.id)" else "restore a database backup" end),
+      rule("paused"; "broken"; $db.nodes[.node].is_paused;
+        "\(.id) does not answer, and a paused Patroni does not start Postgres"; "run patronictl resume on \(.host)"),
+      rule("no-answer"; "unknown"; .status | IN("available", "backing_up");
+        "could not query \(.id) from \($db.run.host)"; "plan-recovery/log says why"),
+      rule("instance-down"; "broken"; true;
+        "\(.id) is \(.status)\(if .error then " (\(.error))" else "" end)"; "check Patroni on \(.host)"));
 
-    def judge_subscription($provider; $had_failed):
-      $provider.node_name as $from | .node_name as $to | .spock.subscriptions[$from] as $subscription
-      | "replication from \($from) to \($to)" as $subject
-      | if all(., $provider; .state.has_spock) | not then
-          problem("\($subject) is missing, because Spock is not installed: update the database")
-        elif .spock and $subscription == null then
-          if $had_failed then excused("\($subject) is missing") else problem("\($subject) is missing: update the database") end
-        elif .spock and .progress and .received and $provider.spock and $provider.sync_event | not then
-          unknown("could not test \($subject)")
-        elif IN("plan_recovery_\($to)"; $provider.spock.slots[]) then
-          problem("\($subject) is waiting for its position to be checked after a promotion: run bash recover.sh")
-        elif $subscription.is_enabled == false then
-          problem("\($subject) is disabled: " + advise($to; "SELECT spock.sub_enable(\u0027\($subscription.name)\u0027);"))
-        elif .progress[$from].lsn > $provider.sync_event then
-          ((.progress[$from].lsn - $provider.sync_event) / 16777216 + 1 | ceil) as $segments
-          | problem("\($to) is ahead of the WAL of \($from), and skips its changes: " + advise($from;
-            "SELECT pg_create_restore_point(\u0027skip\u0027), pg_switch_wal() FROM generate_series(1, \($segments));"))
-          + {is_final: true, repair: "\($from) has lost commits that \($to) had received, and \($to) may have skipped later ones"}
-        elif IN($subscription.slot; $provider.spock.slots[]) | not then
-          "\u0027\($subscription.slot)\u0027" as $slot
-          | problem("\($subject) is down, because \($from) has no slot \($subscription.slot): " + advise($from;
-            "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = \($slot); "
-            + "SELECT pg_create_logical_replication_slot(\($slot), \u0027spock_output\u0027);"))
-          + {is_final: true, repair: "\($to) may be missing rows of \($from), because its subscription had no slot"}
-        elif .received[$from].lsn < $provider.first_sync_event and all(.progress, .received; .[$from].is_listening)
-          and IN($subscription.slot; $provider.spock.idle_slots[]?) then
-          problem("\($subject) is waiting on a connection that \($from) has lost: run bash recover.sh, which ends it")
-          + {is_final: true, stalled: "\(.id) \($subscription.slot)"}
-        elif .received[$from].lsn < $provider.first_sync_event and $provider.state.awaited_standbys then
-          problem("\($subject) is behind while \($from) has no synchronous standby")
-        elif .received[$from].lsn < $provider.first_sync_event then
-          problem("\($subject) is down or behind: a test message has not arrived. Check the Postgres log of \($to)")
-        else {kind: "proven"} end;
+    def instance_rules($db): .id as $id
+      | rule("disconnected"; "broken"; .is_registered | not;
+        "the Patroni of \($id) on \(.host) is not connected to etcd"; $db.run.restart | sub("INSTANCE"; $id));
 
-    # An interrupted promotion or rebuild leaves this behind.
-    def judge_writability:
-      select(.state.is_read_only)
-      | problem("\(.node_name) refuses writes: run the interrupted command again, or "
-        + advise(.node_name; "ALTER SYSTEM RESET default_transaction_read_only; SELECT pg_reload_conf();"))
-      + {is_final: true};
+    def node_rules($db): .name as $node | [$db.instances[] | select(.node == $node)] as $members
+      | ($members | map(select(.state.is_primary)) | length) as $count
+      | select(.is_held or $members != [] or ($db | had_failed | not)) | first(
+        rule("held"; "broken"; .is_held;
+          "\($node) is held without a primary"; "run bash recover.sh, which says what it is waiting for"),
+        rule("primary-count"; "broken"; $count > 1 or ($count == 0 and all($members[]; .state));
+          "\($node) has \($count) primaries"; "check patronictl list on its hosts"),
+        rule("silent-primary"; "unknown"; $count == 0 and any($members[]; .state);
+          "no instance of \($node) that answers is a primary"; empty));
 
-    def judge_copies:
-      .node_name as $node | .spock.syncing[]? | problem("\($node) has not finished copying \(.): check its Postgres log");
+    def primary_rules($db):
+      rule("read-only"; "broken"; .state.is_read_only; "\(.node) refuses writes"; "run the interrupted command again, or "
+        + run_on(.node; "ALTER SYSTEM RESET default_transaction_read_only; SELECT pg_reload_conf();")) + {is_final: true},
+      rule("copying"; "broken"; .spock.syncing[0];
+        "\(.node) has not finished copying \(.spock.syncing | join(", "))"; "check its Postgres log"),
+      (select($db.nodes[.node].has_backups) | first(
+        rule("no-archive-command"; "broken"; .state.is_archiving | not;
+          "\(.id) has backups, but its archive_command does not run pgBackRest"; "remove any override of that setting"),
+        rule("not-archiving"; "broken"; .archived == false;
+          "\(.id) cannot archive its WAL"; "check its Postgres log and its repository"),
+        rule("archiving-unknown"; "unknown"; .archived == null; "could not tell whether \(.id) archives its WAL"; empty)));
 
-    # Reads the primaries of all nodes. A slot that no subscription names retains WAL until the disk is full.
-    def list_unused_slots:
-      select(all(.spock)) | . as $primaries | .[] | .node_name as $node
-      | ((.spock.idle_slots // []) - [$primaries[].spock.subscriptions[$node].slot])[]
-      | "the slot \(.) has no subscriber, and retains WAL: " + advise($node; "SELECT pg_drop_replication_slot(\u0027\(.)\u0027);");
+    def replica_rules($primary):
+      .["contains:\($primary.id)"] as $has_caught_up | $primary["contains:\(.id)"] as $is_contained | first(
+        rule("replica-diverged"; "broken"; $is_contained == false;
+          "\(.id) has commits that its primary \($primary.id) lacks"; "see Databases in the manual")
+          + {is_final: true, note: "\(.id) had commits that its primary \($primary.id) lacked"},
+        rule("replica-delayed"; "excused"; .state.replay_wait == "RecoveryApplyDelay" and $has_caught_up == false;
+          "\(.id) is delayed by recovery_min_apply_delay"; "it can be verified only without that setting"),
+        rule("replica-paused"; "broken"; .state.replay_wait == "RecoveryPause";
+          "\(.id) has paused its replay"; run_on(.id; "SELECT pg_wal_replay_resume();")),
+        rule("not-streaming"; "broken"; IN(.id; $primary.state.replicas[]) | not;
+          "\(.id) does not stream from \($primary.id)"; "check Patroni on \(.host)"),
+        rule("replica-behind"; "broken"; $has_caught_up == false;
+          "\(.id) lacks the latest commits of \($primary.id)"; "it may be catching up"),
+        rule("replica-unknown"; "unknown"; $is_contained and $has_caught_up | not;
+          "could not compare the commits of \(.id) and \($primary.id)"; empty));
 
-    # See find-gaps.jq. Waiting closes a gap only if a replicated statement was on its way.
-    def judge_gap:
-      problem(if .sql then "\(.text): \(advise(.node; .sql))" else .text end)
-      + {repair, is_final: (.is_of_rebuilt and .kind != "missing table")};
+    def subscription_rules($db; $provider):
+      $provider.node as $from | .node as $to | .spock.subscriptions[$from] as {$name, $slot, $is_enabled}
+      | "replication from \($from) to \($to)" as $it | (.received[$from].lsn < $provider.first.sync_event) as $is_behind
+      | "SELECT spock.sub_enable(\($name | quoted));" as $enable | first(
+        rule("no-spock"; "broken"; all(., $provider; .state.has_spock) | not;
+          "\($it) is missing, because Spock is not installed"; "update the database"),
+        rule("no-subscription"; if $db | had_failed then "excused" else "broken" end; .spock and $name == null;
+          "\($it) is missing"; "update the database"),
+        rule("replication-unknown"; "unknown";
+          .spock and .progress and .received and $provider.spock and $provider.sync_event | not;
+          "could not test \($it)"; empty),
+        rule("slot-parked"; "broken"; IN("plan_recovery_\($to)"; $provider.spock.slots[]);
+          "\($it) is waiting for its position to be checked after a promotion"; "run bash recover.sh"),
+        rule("disabled-by-exception"; "broken"; .received[$from].is_stopped_by_exception;
+          "\($it) has stopped at a transaction that \($to) cannot apply, because spock.exception_behaviour is sub_disable";
+          "to discard it and have its rows compared, "
+          + run_on($to; "\(set("spock.exception_behaviour"; "transdiscard")) \($enable)")) + {is_final: true},
+        rule("disabled"; "broken"; $is_enabled == false; "\($it) is disabled"; run_on($to; $enable)),
+        rule("subscriber-ahead"; "broken"; .progress[$from].lsn > $provider.sync_event;
+          "\($to) is ahead of the WAL of \($from), and skips its changes";
+          ((.progress[$from].lsn - $provider.sync_event) / 16777216 + 1 | ceil) as $segments | run_on($from;
+            "SELECT pg_create_restore_point(\("skip" | quoted)), pg_switch_wal() FROM generate_series(1, \($segments));"))
+          + {is_final: true, note: "\($from) has lost commits that \($to) had received, and \($to) may have skipped later ones"},
+        rule("no-slot"; "broken"; IN($slot; $provider.spock.slots[]) | not;
+          "\($it) is down, because \($from) has no slot \($slot)"; run_on($from;
+            "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = \($slot | quoted); "
+            + "SELECT pg_create_logical_replication_slot(\($slot | quoted), \("spock_output" | quoted));"))
+          + {is_final: true, note: "\($to) may be missing rows of \($from), because its subscription had no slot"},
+        ($provider.readiness.awaited_slots | rule("standby-slot"; "broken"; $is_behind and .;
+          "\($it) waits for the standby of slot \(.absent), which \(.setting) names on \($from)";
+          "bring that standby back. To go on without it until you reset the setting, "
+          + run_on($from; "ALTER SYSTEM SET \(.setting) = \(.others); SELECT pg_reload_conf();"))),
+        rule("dead-connection"; "broken";
+          $is_behind and all(.progress, .received; .[$from].is_listening) and IN($slot; $provider.spock.idle_slots[]?);
+          "\($it) is waiting on a connection that \($from) has lost"; "run bash recover.sh, which ends it")
+          + {is_final: true, action: "restart \(.id) \($slot) \($db.name)"},
+        rule("behind-without-standby"; "broken"; $is_behind and $provider.state.awaited_standbys;
+          "\($it) is behind while \($from) has no synchronous standby"; "bring one back, or see no-primary.md"),
+        rule("behind"; "broken"; $is_behind;
+          "\($it) is down or behind"; "a test message has not arrived. Check the Postgres logs of \($to) and \($from)"));
 
-    def ratio($total): if $total == 0 then "-" else "\(.)/\($total)" end;
-    def texts($kind): map(select(.kind == $kind).text);
+    # See jq_find_gaps. Waiting closes a gap only if a replicated statement was on its way.
+    def gap_rules: rule("gap"; "broken"; true; .text; select(.sql) | run_on(.node; .sql))
+      + {note: .repair, is_final: (.is_of_rebuilt and .kind != "missing table")};
 
-    input | . as $database | input as $evidence | input as $gaps
-    | [.instances[]? | {id, host_id, node_name, error, status: .state, database_id: $database.id}
-      + $evidence[.id]] as $instances
-    | ($instances | map(select(.state.is_primary))) as $primaries
-    | (.state == "failed" and listed($failed)) as $had_failed
-    | [$primaries[] | . as $provider | $primaries[] | select(.node_name != $provider.node_name)
-      | judge_subscription($provider; $had_failed)] as $subscriptions
-    | [$instances[] | select(.state and (.state.is_primary | not)) | .node_name as $node
-      | first($primaries[] | select(.node_name == $node)) as $primary | [judge_replica($primary)]] as $replicas
+    # The next failure must lose nothing.
+    def readiness_rules($db): (.readiness.etcd_hosts | list_unknown_servers($db.run.voters)) as $unknown
+      | rule("readiness-unknown"; "unknown"; .readiness.etcd_hosts == null;
+          "could not read the Patroni configuration of \(.id)"; "plan-recovery/log says why") + {settles: true},
+        rule("etcd-servers"; "at risk"; $unknown != [];
+          "Patroni does not know etcd member \($unknown | join(", "))"; "run bash recover.sh --database \($db.id)"),
+        rule("no-synchronous-standby"; "at risk"; .state.awaited_standbys;
+          "commits on \(.node) wait for a synchronous standby (\(.state.awaited_standbys))"; "see no-primary.md"),
+        rule("unlogged-discards"; "at risk"; .spock and .readiness.hides_discards;
+          "\(.node) does not log what Spock discards"; run_on(.node; set("spock.exception_logging"; "all")))
+          + {note: "\(.node) may have discarded transactions without logging them"};
 
-    | def judge_node:
-        .name as $node | ($instances | map(select(.node_name == $node))) as $members
-        | ($primaries | map(select(.node_name == $node))) as $own
-        | if {id: "\($database.id):\($node)"} | listed($held) then
-            problem("\($node) is held without a primary: run bash recover.sh, which says what it is waiting for")
-          elif $members == [] and $had_failed then empty
-          elif ($own | length) > 1 or ($own == [] and all($members[]; .state)) then
-            problem("\($node) has \($own | length) primaries: check patronictl list on its hosts")
-          elif $own == [] and any($members[]; .state) then unknown("no instance of \($node) that answers is a primary")
-          elif .backup_config // $database.spec.backup_config then $own[] | judge_archiving
-          else empty end;
-      # Since Control Plane 0.11, a stopped instance makes its database degraded.
-      def judge_status:
-        if $had_failed then excused("the database had failed before the recovery")
-        elif .state == "available" or (.state == "degraded" and any($instances[]; .state | not)) then
-          .service_instances[]? | select(.state != "running")
-          | problem("service \(.service_id) is \(.state): check its log on \(.host_id)")
-        else problem("the database is \(.state): see GET /v1/databases/\(.id)/tasks") end;
+    def takeover_rules($db; $primary):
+      ([$db.instances[] | select(.node != $primary.node).spock.subscriptions[$primary.node].slot | values]
+        - (.readiness.ready_slots | values) | unique | select(. != [])) as $slots
+      | "a failover to \(.id) would skip rows, because it lacks the slot \($slots | join(", "))" as $cause | first(
+        rule("replica-without-feedback"; "at risk"; .readiness.has_feedback | not;
+          $cause; run_on(.id; set("hot_standby_feedback"; "on"))),
+        rule("replica-slot-invalid"; "at risk"; $slots - .readiness.invalid_slots != $slots; $cause; run_on(.id;
+          "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE wal_status = \("lost" | quoted);")),
+        rule("replica-slot-blocked"; "at risk"; $primary.open_transactions[0];
+          $cause; "on \($primary.id), end \($primary.open_transactions[0])") + {settles: true},
+        rule("replica-slot-missing"; "at risk"; true;
+          $cause; "look for spock_failover_slots in its Postgres log on \(.host)") + {settles: true});
 
-    [judge_status, ($instances[] | if .state then judge_patroni else judge_silence($primaries != []) end),
-      (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries[] | judge_writability, judge_copies),
-      ($gaps[] | judge_gap)] as $findings
-    | (.spec.nodes | length) as $nodes
-    | {
-      id,
-      primaries: ($primaries | length | ratio($nodes)),
-      replicas: ($replicas | map(select(. == [])) | length | ratio([$database.spec.nodes[].host_ids[1:][]] | length)),
-      replication: ($subscriptions | map(select(.kind == "proven")) | length | ratio($nodes * ($nodes - 1))),
-      replicating: (if $nodes > 1 and ($primaries | length) == $nodes then $primaries | map({(.node_name): .id}) | add
-        else null end),
-      down: ($instances != [] and all($instances[]; .state | not) and any($findings[]; .kind == "problem")),
-      problems: ($findings | texts("problem")),
-      unknowns: ($findings | texts("unknown")),
-      excuses: ($findings | texts("excused")),
-      chores: [($primaries | select(length == $nodes) | list_unused_slots),
-        ($primaries[] | select(.state.awaited_standbys)
-          | "commits on \(.node_name) wait for a synchronous standby (\(.state.awaited_standbys)): see no-primary.md")],
-      is_final: any($findings[]; .is_final),
-      stalled: [$findings[].stalled | values],
-      new_repairs: [$findings[].repair | values]
+    # What the scripts have left unfinished. A node that somebody has closed again with an old spec needs --database.
+    def unfinished_rules: . as $db
+      | (.nodes[] | rule("closed"; "broken"; .is_closed; "\(.name) is closed to clients, because its rebuild is unfinished";
+          "run bash recover.sh" + if $db.is_being_rebuilt then "" else " --database \($db.id)" end),
+        rule("promotion-unfinished"; "unknown"; .is_promoting;
+          "\(.name) has been promoted, and not yet compared with all other nodes"; "run bash recover.sh when they are up"),
+        rule("no-backup"; "to do"; .lacks_backup; "\(.name) has no backup yet"; "run bash recover.sh here")),
+      ((.removed_hosts - .postponed_hosts)[]
+        | rule("host-removed"; "to do"; true; "\(.) was removed"; "once it has joined again, run bash recover.sh here")),
+      (.postponed_hosts[]
+        | rule("host-postponed"; "to do"; true; "\(.) is waiting for its replicas or services"; "run bash recover.sh here"));
+
+    def slot_rules($primaries): .node as $node | .spock.idle_slots[]?
+      | rule("unused-slot"; "to do"; IN($primaries[].spock.subscriptions[$node].slot) | not;
+        "the slot \(.) has no subscriber, and retains WAL"; run_on($node; "SELECT pg_drop_replication_slot(\(quoted));"));
+
+    def note_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != ""; .; empty)),
+      rule("repair-note"; "repair"; $notes != []; "when you have dealt with that (see Repairing a node in databases.md), "
+        + "delete \(.run.data_dir)/plan-recovery/repairs/\(.id)"; empty);
+
+    # A migration may be on its way, so a difference is looked at twice.
+    def schema_rules($primaries):
+      ([.schema_differences[]?] - .accepted_differences) as $new | .run.approved as $approved
+      | if all($primaries[]; .has_schema) | not then
+          rule("schema-unknown"; "unknown"; true; "the schemas of its nodes could not be read"; "plan-recovery/log says why")
+        elif $new == [] then empty
+        elif IN(.schema_id; $approved[]) then {action: "approve \(.schema_differences | join("\n") | @base64)"}
+        else ($new[:10][], ($new[10:] | select(. != []) | "and \(length) more differences"),
+            "make the schemas equal (see Schemas differ in databases.md). If they differ on purpose, run bash recover.sh --approve \(.schema_id)")
+          as $text | rule("schemas-differ"; "repair"; true; $text; empty)
+          + {settles: (.earlier_differences == null)} end;
+
+    # `comparison` is the mode and the exit status of the repair script, once that has run.
+    def is_compared: .comparison | .mode == "apply" and (.status == 0 or .status == 78);
+    def row_rules($primaries; $notes): [.verdict.findings[]?] as $findings | .id as $id
+      | [({verdict, losses, notes: ($notes | join("\n")), nodes: [$primaries[] | {node} + .irregularities]} | reasons),
+        (.run.compared[] | select(. == $id) | "you have asked for a comparison")] as $reasons
+      | rule("losses-unknown"; "unknown"; all($primaries[]; .irregularities) | not;
+          "could not tell whether its nodes have missed anything"; empty)
+      // ((($findings[] as $text | rule("comparison-unfinished"; "unknown"; .verdict.is_unfinished; $text; empty))
+          // rule("comparison-failed"; "unknown"; .comparison.mode == "apply" and (is_compared | not);
+            "its rows could not be compared"; "see the error above")
+          // ($findings[] | rule("rows-differ"; "repair"; true; .; empty))
+          // rule("comparison-previewed"; "unknown"; $reasons != [] and .comparison.mode == "preview";
+            "a dry run records no verdict on its rows"; "see the comparison above")
+          // ($reasons[] as $text | rule("not-compared"; "unknown"; is_compared | not; $text; "run bash recover.sh"))),
+        (select(.comparison.status != 0 and ($reasons != [] or ($findings != [] and .run.may_read_rows)))
+          | {action: "compare"}));
+
+    def ratio($total): if $total == 0 then "-" else "\(length)/\($total)" end;
+    def is_fault: .status == "broken" or .status == "unknown";
+    def statuses: [["broken", "BROKEN"], ["unknown", "NOT VERIFIED"], ["excused", "NOT VERIFIED"], ["repair", "REPAIR"],
+      ["at risk", "AT RISK"], ["to do", "ok"]];
+
+    add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is_primary)] as $primaries
+    | def primary: .node as $node | first($primaries[] | select(.node == $node));
+      [.instances[]? | select(.state.is_primary == false)] as $replicas
+    | [$replicas[] | primary as $primary | [replica_rules($primary)]] as $streams
+    | [$primaries[] as $provider | $primaries[] | select(.node != $provider.node)
+      | [subscription_rules($db; $provider)]] as $subscriptions
+    | [obstacle_rules // (database_rules,
+        (.instances[] | if .state then instance_rules($db) else silent_instance_rules($db) end),
+        (.nodes[] | node_rules($db)), $streams[][], $subscriptions[][], ($primaries[] | primary_rules($db)),
+        (.gaps[] | gap_rules))] as $health
+
+    # A closed node only has to be healthy before it is opened.
+    | (.run.purpose == "verdict") as $is_verdict
+    | ($is_verdict and $nodes > 1 and ($primaries | length) == $nodes and all($primaries[]; .spock)) as $has_all_nodes
+    | [(select($is_verdict) | rule("deleted"; "broken"; .run.is_from_backup and .instances != {}
+          and all(.instances[]; .state | not) and any($health[]; .status == "broken"); "no instance is running";
+        "only if it was deleted after the backup, run bash recover.sh --delete-database \(.id)")),
+      $health[], (select($is_verdict) | unfinished_rules)] as $basics
+    | [select($is_verdict) | ([.instances[] | select(.state) | readiness_rules($db)] | unique[]),
+      ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | takeover_rules($db; $primary)),
+      (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
+    | ([.notes[]?, .remote_notes[]?, ($basics[], $readiness[] | .note | values)] | unique) as $notes
+
+    # Only nodes that replicate can be compared.
+    | ($has_all_nodes and (any($basics[]; is_fault) | not)) as $is_comparable
+    | [select($is_comparable) | schema_rules($primaries)] as $schemas
+    | [select($is_comparable and (any($schemas[]; is_fault) | not)) | row_rules($primaries; $notes)] as $rows
+    | ($basics + $readiness + [note_rules($notes)] + $schemas + $rows) as $all
+    | . + {
+      findings: [statuses[][0] as $status | $all[] | select(.status == $status) | {rule, status, text}],
+      status: first((statuses[] | select(IN(.[0]; $all[].status))[1]), "ok"),
+      counts: (if .obstacle then ["?", "?", "?"] else [($primaries | ratio($nodes)),
+        ($streams | map(select(. == [])) | ratio([$db.nodes[].hosts[1:][]] | length)),
+        ($subscriptions | map(select(. == [])) | ratio($nodes * ($nodes - 1)))] end),
+      actions: ["note \(($notes - [.notes[]?])[])", "forget \(.remote_notes // {} | keys[])", ($all[].action | values)],
+      is_settled: (any($health[]; .is_final) or (any($health[]; is_fault) or any($all[]; .settles) | not)),
+      has_uncompared_rows: ($is_comparable and $rows == [] and (is_compared | not))
     }' "$@"
+}
+
+# == build-context.jq
+
+# Reads the result of read_records, and adds what this run knows. The resources are left out, because of their keys.
+jq_build_context() {
+  jq '
+    {etcd: del(.resources), run: {$purpose, $host, $data_dir, $voters, $incident_age, $restart,
+      is_from_backup: ($source == "backup"), failed_before: ($failed / "\n"), approved: ($approved / ","),
+      compared: ($compared / "," | map(sub("=.*"; "")) | unique), may_read_rows: ($skips_rows == "")}}' "$@"
 }
 
 # == close-wal-segment.sql
@@ -4351,98 +4029,128 @@ SQL
 
 # == format-database-table.jq
 
-# Formats an array of rows, with one line for each thing that is left to do.
+# Formats an array of reports, with one line for each finding. What `ok` does not say follows the table.
 jq_format_database_table() {
   jq '
-    # The status of a row of the final table.
-    def status: if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
-      elif .needs_repair then "REPAIR" else "ok" end;
-
-    [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
-      (.[] | (.problems + .unknowns + .notes) as $items
-        | [.id, status, (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
-          ($items[1:][] | ["", "", "", "", "", .]))]
+    sort_by(.id) | map(select(.has_uncompared_rows)) as $uncompared
+    | [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
+      (.[] | [.id, .status, .counts[], .findings[0].text // "nothing"],
+        (.findings[1:][] | ["", "", "", "", "", .text]))]
     | (transpose | map(map(length) | max + 2)) as $widths
-    | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add' "$@"
+    | (.[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add),
+      ($uncompared[] | "Database \(.id): \(.verdict.remarks[1:][]?)"),
+      ($uncompared | map(select(.status == "ok").id) | select(. != [])
+        | "Nothing shows a missed commit, so no rows were compared in this step. To compare them, run: bash recover.sh --compare \(join(","))")' "$@"
+}
+
+# == instance-readiness.sql
+
+# What the next failure would depend on:
+#   etcd_hosts       those in its patroni.yaml. Nothing else of that file leaves the server
+#   ready_slots      the logical slots that would survive a promotion. An unfinished copy has no position, or is temporary
+#   awaited_slots    the `setting` that holds changes back for `absent` standbys, and its value with only the `others`
+sql_instance_readiness() {
+  cat <<'SQL'
+    WITH slots AS (SELECT * FROM pg_replication_slots WHERE database = current_database()),
+      standbys AS (
+        SELECT name AS setting, string_agg(slot[1], ', ') FILTER (WHERE active IS NOT true) AS absent,
+          coalesce(string_agg(quote_literal(slot[1]), ', ') FILTER (WHERE active), quote_literal('')) AS others
+        FROM pg_settings, regexp_matches(lower(setting), '\w+', 'g') AS slot
+        LEFT JOIN pg_replication_slots ON slot_name = slot[1]
+        WHERE name IN ('spock.pg_standby_slot_names', 'synchronized_standby_slots') GROUP BY name)
+    SELECT jsonb_build_object(
+      'etcd_hosts', (SELECT array_agg(host[1])
+        FROM regexp_replace(current_setting('data_directory'), '/data/pgdata$', '') AS directory,
+          pg_read_file(directory || '/configs/patroni.yaml', 0, 1000000, true) AS config,
+          regexp_matches(substring(config, '(?n)^etcd3:\n(?: .*\n)* +hosts:((?:\n +- .*)+)'), '[][\w.:-]+:\d+', 'g') AS host),
+      'ready_slots', ARRAY(SELECT slot_name FROM slots
+        WHERE confirmed_flush_lsn IS NOT NULL AND NOT temporary AND wal_status <> 'lost'),
+      'invalid_slots', ARRAY(SELECT slot_name FROM slots WHERE wal_status = 'lost'),
+      'has_feedback', current_setting('hot_standby_feedback')::boolean,
+      'hides_discards', current_setting('spock.exception_logging', true) = 'none',
+      'awaited_slots', (SELECT to_jsonb(standbys) FROM standbys WHERE absent IS NOT NULL LIMIT 1))
+SQL
 }
 
 # == is-archived.sql
 
-# Whether the archiver has finished a segment and all earlier ones.
+# Whether the archiver has finished a segment and all earlier ones. It gets 5 s for that.
 sql_is_archived() {
   fill_sql "$@" <<'SQL'
-    SELECT to_jsonb(NOT EXISTS (
-      SELECT FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready' AND name <= :'segment' || '.ready'))
+    DO $$ BEGIN
+      FOR attempt IN 1..50 LOOP
+        PERFORM FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready' AND name <= :'segment' || '.ready';
+        EXIT WHEN set_config('plan.is_archived', (NOT FOUND)::text, false)::boolean;
+        PERFORM pg_sleep(0.1);
+      END LOOP;
+    END $$;
+    SELECT current_setting('plan.is_archived')
 SQL
 }
 
-# == list-remarks.jq
+# == list-questions.jq
 
-# Reads the rows of the final table as an array, and prints what its `ok` does not say.
-jq_list_remarks() {
+# Prints INSTANCE SUBJECT ARGUMENT... for each question of a $round:
+#   states     where each instance is. This comes before any sync event, which a node that is ahead of its provider
+#              would get past without receiving anything
+#   probes     each primary sends a sync event and closes a WAL segment, because counters prove nothing while it is idle.
+#              A replica can stream from a primary whose history is not its own, so commits are compared both ways
+#   arrivals   whether those have arrived, and then whether the nodes have diverged
+jq_list_questions() {
   jq '
-    # The status of a row of the final table.
-    def status: if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
-      elif .needs_repair then "REPAIR" else "ok" end;
+    # Reads the facts and the answers of each round. On a busy database nobody reaches a primary'\''s newest sync event,
+    # commits or segment, so the `first` ones remain the targets of later attempts.
+    def read_answers: reduce (inputs | to_entries[]) as {$key, $value} (input; .instances[$key] += $value)
+      | (.instances[] | select(.state.is_primary)) |=
+        (.first.sync_event //= .sync_event | .first.commits //= .state.commits | .first.segment //= .segment);
 
-    (.[] | "Database \(.id): \(.remarks[]?)"),
-    (map(select(.replicating and status == "ok" and (.is_compared | not)).id) | select(. != [])
-      | "Nothing shows a missed commit, so no rows were compared in this step. To compare them, run: bash recover.sh --compare \(join(","))")' "$@"
+    read_answers | . as $db | (.nodes | length > 1) as $has_peers | .instances[] | . as {$id, $node}
+    | [$db.instances[] | select(.node == $node and .state.is_primary == false)] as $replicas
+    | if $round == "states" then "\($id) \("state", "readiness", (select($has_peers) | "spock", "progress"))"
+      elif .state.is_primary | not then empty
+      elif $round == "probes" then
+        (select($has_peers) | "\($id) sync_event"),
+        (select(.state.is_archiving) | "\($id) segment"),
+        (select(any([.readiness.ready_slots[]?] - ($replicas[] | [.readiness.ready_slots[]?]); . != []))
+          | "\($id) \("snapshot", "open_transactions")"),
+        "\($replicas[].id) contains:\($id) \(.first.commits | values)",
+        ($replicas[] | "\($id) contains:\(.id) \(.state.commits | values)")
+      else
+        "\($id) archived \(.first.segment | values)",
+        (select($has_peers) | "\($id) received"),
+        (select(.spock and $db.run.purpose == "verdict") | "\($id) schema",
+          "\($id) irregularities \($db.run.incident_age) \($db.verdict.checked[$node] // "")")
+      end' "$@"
 }
 
-# == list-unfinished-work.jq
+# == log-standby-snapshot.sql
 
-# Reads the removal record of $database, and prints what is left to do: the follow_ups, and the problems of closed nodes.
-jq_list_unfinished_work() {
-  jq '
-    # The Control Plane puts the rules for its own users, which Spock and Patroni connect as, ahead of this one.
-    def closing_rule: "host all all all reject # closed by plan-recovery until this node is verified";
-    def has_closing_rule: any(.pg_hba_conf[]?; . == closing_rule);
-
-    # The API stores a spec before it applies it, so a node also counts as closed from the moment that its opening
-    # is sent until that has succeeded.
-    def list_closed_nodes($record): [.spec.nodes[] | select(has_closing_rule or IN(.name; $record.closed[]?)).name];
-
-    def list_follow_ups:
-      ((.hosts | keys) - [$database[0].spec | .nodes, .services | .[]?.host_ids[]]) as $removed
-      | (.hosts | with_entries(select(.value.is_postponed)) | keys) as $postponed
-      | (($removed - $postponed - ($retired | keys))[]
-          | "\(.) was removed: once it has joined again, run bash recover.sh here"),
-        ($postponed[] | "\(.) is waiting for its replicas or services: run bash recover.sh here"),
-        (select(.voters) | ($voters / "\n" - .voters - $removed)[]
-          | "Patroni does not know etcd member \(.): run bash recover.sh here"),
-        (.first_backups // [] | unique[] | select(IN($database[0].spec.nodes[].name))
-          | "\(.) has no backup yet: run bash recover.sh here");
-
-    # If somebody has closed a node again by sending an old spec, recover.sh has no record of that and needs --database.
-    def list_problems:
-      . as $record | $database[0] | (if $record.closed[0] then "" else " --database \(.id)" end) as $option
-      | list_closed_nodes($record)[]
-      | "\(.) is closed to clients, because its rebuild is unfinished: run bash recover.sh\($option)";
-
-    {follow_ups: [list_follow_ups], problems: [list_problems]}' "$@"
+# A replica finishes its copy of a slot once the original has moved on, which on an idle primary takes this record.
+# Writes: a record in the WAL
+sql_log_standby_snapshot() {
+  cat <<'SQL'
+    DO $$ BEGIN
+      IF to_regproc('pg_log_standby_snapshot') IS NOT NULL THEN PERFORM pg_log_standby_snapshot(); END IF;
+    END $$
+SQL
 }
 
-# == merge-evidence.jq
+# == merge-answers.jq
 
-# Merges an array of answers. A later answer replaces an earlier one. The first sync event and the first commits of a
-# primary are kept as targets, because on a busy database the others never reach the newest.
-jq_merge_evidence() {
+# Reads a baseline, the facts and the answers. Prints the facts with the answers, and then the input of compare_nodes.
+jq_merge_answers() {
   jq '
-    reduce (.[] | to_entries[]) as {$key, $value} ({}; .[$key] += $value
-      | .[$key].first_sync_event //= $value.sync_event
-      | .[$key].first_commits //= (if $value.state.is_primary then $value.state.commits else null end))' "$@"
-}
+    # Reads the facts and the answers of each round. On a busy database nobody reaches a primary'\''s newest sync event,
+    # commits or segment, so the `first` ones remain the targets of later attempts.
+    def read_answers: reduce (inputs | to_entries[]) as {$key, $value} (input; .instances[$key] += $value)
+      | (.instances[] | select(.state.is_primary)) |=
+        (.first.sync_event //= .sync_event | .first.commits //= .state.commits | .first.segment //= .segment);
 
-# == pair-replicas.jq
-
-# Reads the evidence about $database, and prints a line for each replica: its primary, itself, and the commits of both.
-jq_pair_replicas() {
-  jq '
-    . as $evidence | $database[0].instances // [] | map(. + $evidence[.id] | select(.state | objects))
-    | group_by(.node_name)[]
-    | first(.[] | select(.state.is_primary)) as $primary | .[] | select(.state.is_primary | not)
-    | "\($primary.id) \(.id) \($primary.first_commits | tojson) \(.state.commits | tojson)"' "$@"
+    input as $baseline | read_answers | [.instances[] | select(.state.is_primary)] as $primaries
+    | (.instances[] |= (.has_schema = (.schema != null) | del(.schema)
+        | if .spock then .spock |= {subscriptions, slots, idle_slots, syncing} else . end)),
+      {baseline: ($baseline // {}), profiles: INDEX($primaries[].spock | values; .node),
+        schemas: [$primaries[] | {node} + (.schema | values)]}' "$@"
 }
 
 # == restart-worker.sql
@@ -4457,17 +4165,55 @@ sql_restart_worker() {
 SQL
 }
 
+# == select-facts.jq
+
+# Reads the API's description of a database, and the context: see inspect_databases. Prints its name in Postgres, its
+# encoded baseline, and the facts that need no query. They hold no secret and no row, so that they can be logged.
+jq_select_facts() {
+  jq '
+    # The Control Plane puts the rules for its own users, which Spock and Patroni connect as, ahead of this one.
+    def closing_rule: "host all all all reject # closed by plan-recovery until this node is verified";
+    def has_closing_rule: any(.pg_hba_conf[]?; . == closing_rule);
+
+    # The API stores a spec before it applies it, so a node also counts as closed from the moment that its opening
+    # is sent until that has succeeded.
+    def list_closed_nodes($record): [.spec.nodes[] | select(has_closing_rule or IN(.name; $record.closed[]?)).name];
+
+    input as $database | $database as {$id, $spec} | input as {$etcd, $run}
+    | [inputs | select(.id == $id)][0] as $earlier
+    | (($etcd.removed[$id] | select(.created_at == $database.created_at)) // {hosts: {}}) as $removal
+    | def own: with_entries(select(.key | startswith("\($id)/")));
+      def node: "\($id):\(.name)" as $scope | {name, hosts: .host_ids,
+        has_backups: ((.backup_config // $spec.backup_config) != null),
+        is_held: ($etcd.holds | has($scope)), is_promoting: ($etcd.promotions | has($scope)),
+        is_paused: ($etcd.patroni["\($scope)/config"].pause == true),
+        is_closed: IN(.name; $database | list_closed_nodes($removal)[]),
+        lacks_backup: IN(.name; $removal.first_backups[]?)};
+      def instance: {id, host: .host_id, node: .node_name, status: .state, error, first: $earlier.instances[.id].first,
+        is_registered: ($etcd.patroni["\($id):\(.node_name)/members/\(.id)"] != null),
+        is_quarantined: IN(.id; $etcd.quarantine[].id)};
+    $spec.database_name, ($etcd.baselines[$id] // "" | rtrimstr("\n")),
+    {$id, $run, name: $spec.database_name, state: $database.state,
+      nodes: INDEX($spec.nodes[] | node; .name), instances: INDEX($database.instances[]? | instance; .id),
+      services: [$database.service_instances[]? | {id: .service_id, host: .host_id, state}],
+      removed_hosts: (($removal.hosts | keys) - [$spec | .nodes, .services | .[]?.host_ids[]] - ($etcd.retired | keys)),
+      postponed_hosts: [$removal.hosts | to_entries[] | select(.value.is_postponed).key],
+      is_being_rebuilt: ($removal.closed[0] != null),
+      notes: ($notes / "\n"), remote_notes: ($etcd.repairs | own), losses: [$etcd.losses | own[]],
+      verdict: ($etcd.verdicts[$id] | {checked, notes, findings, remarks, is_unfinished}),
+      accepted_differences: (($etcd.schemas[$id] // "") / "\n"), earlier_differences: $earlier.schema_differences}' "$@"
+}
+
 # == summarize-databases.jq
 
-# Reads the rows of the final table as an array, and prints them in one line.
+# Reads an array of reports, and prints the lines for the summary of recover.sh.
 jq_summarize_databases() {
   jq '
-    # The status of a row of the final table.
-    def status: if .problems != [] then "BROKEN" elif any(.unknowns[]?, .excuses[]?; .) then "NOT VERIFIED"
-      elif .needs_repair then "REPAIR" else "ok" end;
+    def names: map(.id) | sort | join(", ");
 
-    (group_by(status) | map("\(if length > 3 then length else map(.id) | join(", ") end) \(.[0] | status)") | join("; "))
-    + if any(.notes[]?) or any(status != "ok") then ". The table above says what is left" else "" end' "$@"
+    "Databases: " + (group_by(.status) | map("\(if length > 3 then length else names end) \(.[0].status)") | join("; "))
+      + if any(.findings[0]) then ". The table above says what is left" else "" end,
+    (map(select(any(.findings[]; .status == "repair" or .status == "at risk"))) | select(. != []) | "Decision: \(names)")' "$@"
 }
 
 # ---- runtime: the same in every script
@@ -4506,7 +4252,7 @@ announce_part() {
 
 # Logs and runs a command that changes something. Its output is shown only if it fails.
 run() {
-  local running_command # read by report_failure
+  local running_command # for the ERR trap
   printf -v running_command '%q ' "$@"
   debug "run: ${running_command% }"
   "$@" >"${SCRATCH}/output" 2>&1
@@ -4516,14 +4262,14 @@ is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
 # Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
 report_failure() {
-  local status="$1" line="$2"
-  local failed_command="${running_command:-}" output retry="run this script again: bash ${COMMAND_LINE}"
+  local status="$1" line="$2" failed_command="$3" etcd_request="$4"
+  local output retry="run this script again: bash ${COMMAND_LINE}"
   if ((status >= 64 && status <= 78)); then exit "${status}"; fi
   if is_guided; then retry='run recover.sh again'; fi
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output")
     if [[ -n "${output}" ]]; then info "${output}"; fi
-  elif [[ -n "${etcd_request:-}" ]]; then
+  elif [[ -n "${etcd_request}" ]]; then
     die 75 "etcdctl ${etcd_request} failed" "wait a minute, then ${retry}"
   else
     failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
@@ -4604,7 +4350,7 @@ main() {
   SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) # in memory, because it holds secrets
   LOG_FILE="${SCRATCH}/log"
   trap 'clean_up "$?"' EXIT
-  trap 'report_failure "$?" "${LINENO}"' ERR
+  trap 'report_failure "$?" "${LINENO}" "${running_command:-}" "${etcd_request:-}"' ERR
   trap 'report_interrupt 130' INT
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery

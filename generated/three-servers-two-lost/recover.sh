@@ -4,6 +4,7 @@
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on any host, starting with host-1.
 # It dry-runs this host's next script, shows the consequences, applies it once you confirm, and says where to continue.
 # Each part of the review, such as promotion or row repair, is named before it begins.
+# It runs in strict mode (set -euo pipefail, at the end of this file).
 #
 # On a terminal it needs no options: it asks which hosts are off, what will happen to them, and for a backup and its key.
 #
@@ -17,7 +18,7 @@
 #
 # Options for every run:
 #   --yes   apply without asking
-#   --status   only dry-run
+#   --status   say how far the recovery has come, and check the next step and the databases
 #   --json   like --status, and print the result as JSON
 #   --verbose   also print every command
 #   --incident N   act only on recovery number N
@@ -165,7 +166,7 @@ readonly -a SCRIPTS=( # SCRIPT ROLE HOST SUBJECT WHEN FLAG...
   '07-verify-on-host-1.sh verify host-1 host-1 always --approve --source-of-truth --no-repair --compare-for --ask --skip-rows --compare --skip-verification'
 )
 
-# Each round observes the cluster, decides what comes next, and does it. The last one exits through `finish`.
+# Each round decides what comes next, and does it. The cluster is observed again after every change. It exits in `finish`.
 main() {
   start_in_bundle "$@"
   open_summary
@@ -173,16 +174,18 @@ main() {
   require_own_bundle
   trap 'finish_interrupted 130' INT
   trap 'finish_interrupted 143' TERM
-  if is_attended && ! is_status_only; then interview; fi
+  log_in
+  if is_status_only; then PLAN_GUIDED='status'; elif is_attended; then interview; fi
   keep_piped_identity
   require_valid_host_options
   OPTIONS[--all]='yes' OPTIONS['--no-verification']='yes'
   if is_status_only; then OPTIONS['--skip-rows']='yes'; elif [[ -z "${OPTIONS[--yes]:-}" ]]; then OPTIONS[--ask]='yes'; fi
   observe_this_host
+  observe_cluster
+  if is_status_only; then report_progress; fi
   warn_of_late_hold
   if [[ "${NEEDS_REVIVAL}" == 'no' ]]; then run_pending_promotions; fi # otherwise phase 4 does, once it can
   while true; do
-    observe_cluster
     decide
     act
   done
@@ -261,9 +264,8 @@ interview() {
   local host lost reattachable=''
   PLAN_GUIDED='interview'
   if has_host_options; then return; fi
-  if is_api_serving && HOST_ENTRIES=$(get_host_entries); then
-    learn_new_addresses "${HOST_ENTRIES}"
-    lost=$(list_lost_hosts)
+  if is_api_serving && read_host_entries; then
+    lost=$(list_lost_hosts | omit_stopped_hosts)
     ABSENT_VOTERS=$(list_absent_voters "${lost}")
     if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return; fi
     if [[ -n "${ABSENT_VOTERS}" ]]; then info "Quorum is intact without ${ABSENT_VOTERS}, and the API is up."; fi
@@ -272,17 +274,26 @@ interview() {
     done
     ask_about_hosts "${lost}" "${reattachable}" "${ABSENT_VOTERS}"
   elif [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
-    lost=$(list_silent_hosts)
+    lost=$(list_silent_hosts | omit_stopped_hosts)
     ask_about_hosts "${lost}" ''
   fi
+}
+
+# Reads hosts, and leaves out those that are up, and silent only because this recovery has stopped their Control Plane.
+omit_stopped_hosts() {
+  local directory recovery='none' host service=''
+  if directory=$(locate_run select_current_run); then recovery=$(get_recovery_state "${directory}"); fi
+  while read -r host; do
+    if is_one_of "${recovery}" begun restored started; then service=$(probe_remote_service "${host}" </dev/null); fi
+    if [[ "${service}" != 'stopped' ]]; then echo "${host}"; fi
+  done
 }
 
 # Prints those of the lost hosts that are servers, provided that every server is still a voting member.
 list_absent_voters() {
   local lost="$1"
-  local voters host absent='' REGISTERED_HOSTS
-  REGISTERED_HOSTS=$(list_registered_hosts)
-  if [[ -z "${lost}" ]] || ! load_credentials "${DATA_DIR_OF["${HOST}"]}" 2>/dev/null; then return 0; fi
+  local voters host absent=''
+  if [[ -z "${lost}" ]]; then return 0; fi
   voters=$(get_known_voters "${PEER_URL_OF["${RECOVERY_HOST}"]}") || return 0
   for host in "${SERVERS[@]}"; do
     if ! is_registered "${host}"; then continue; fi
@@ -294,8 +305,7 @@ list_absent_voters() {
 
 # Prints the cluster's other hosts that are down. The API takes 30 s to notice, but a server's ports tell at once.
 list_lost_hosts() {
-  local host down silent REGISTERED_HOSTS
-  REGISTERED_HOSTS=$(list_registered_hosts)
+  local host down silent
   down=$(list_down_hosts)
   silent=$(list_silent_hosts)
   for host in "${HOSTS[@]}"; do
@@ -342,11 +352,9 @@ ask_about_silence() {
 # ---- observe: these functions read this host and the cluster, and change nothing.
 
 # Sets FINISHED_PHASES to the roles that need no dry run, because the cluster that they restored is serving.
-# Sets STATUS_RECORDS to our keys in etcd, if this run changes none.
 # Sets --quorum-intact if a host is being replaced in a cluster that needs no phases 1 to 4.
 # Sets NEEDS_REVIVAL if the Swarm has lost its leader since phase 4.
 observe_this_host() {
-  local RUN_DIR
   FINISHED_PHASES='' NEEDS_REVIVAL='no'
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return; fi
   RUN_DIR=$(locate_run select_latest_run) || return 0
@@ -360,7 +368,6 @@ observe_this_host() {
     if needs_revival; then NEEDS_REVIVAL='yes'; fi
     if [[ "${NEEDS_REVIVAL}" == 'no' ]] && has_finished_start; then FINISHED_PHASES+=' start'; fi
     if has_any_file "${RUN_DIR}"/*-start-clients-on-*.done; then FINISHED_PHASES+=' clients'; fi
-    if is_status_only; then STATUS_RECORDS=$(read_recovery_keys plan-recovery/) || STATUS_RECORDS=''; fi
   fi
 }
 
@@ -376,20 +383,19 @@ may_have_kept_quorum() {
   [[ -n "${OPTIONS[--replace]:-}${OPTIONS[--reattach]:-}" ]] && { is_in_state none || is_abandoned; }
 }
 
+# Without quorum the API does not fail but hangs, while the databases are read-only. etcd answers at once.
 is_api_serving() {
   local state
-  if has_no_leader; then return 1; fi
-  state=$(probe_api "${RECOVERY_API}" 2)
+  state=$(probe_leader "${RECOVERY_ETCD}")
+  if [[ "${state}" != 'no' ]]; then state=$(probe_api "${RECOVERY_API}" 2); fi
   [[ "${state}" == 'serving' ]]
 }
 
-# Without quorum the API does not fail but hangs, while the databases are read-only. etcd answers at once.
-has_no_leader() (
-  local has_leader
-  load_credentials "${DATA_DIR_OF["${HOST}"]}" || return
-  has_leader=$(probe_leader "${RECOVERY_ETCD}")
-  [[ "${has_leader}" == 'no' ]]
-)
+# A script may give this machine its credentials, or take them away.
+log_in() {
+  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
+  load_credentials "${DATA_DIR_OF["${HOST}"]}" || true
+}
 
 # Sets all that `decide` knows about the cluster:
 #   REGISTERED_HOSTS   the hosts that have an entry; empty if the cluster does not answer
@@ -399,35 +405,32 @@ has_no_leader() (
 #   RETIRED_HOSTS      the hosts that no machine will replace
 #   UNRESTORED         the databases that are waiting for a restore; `?` if that could not be read
 #   HAS_CREDENTIALS    yes or no, for this machine
-#   LACKS_INSTANCES    no if the re-add script has nothing to do, otherwise maybe
+#   LACKS_INSTANCES    yes, maybe or no: whether the re-add script has work
+#   HELD_SCOPES        the nodes that are held
+#   RECORDS            see read_records; empty on a host that cannot log in
 observe_cluster() {
-  # A dry run changes nothing, so one look at the hosts is enough.
-  if ! is_status_only || [[ -z "${REGISTERED_HOSTS:-}" ]]; then observe_hosts; fi
-  UNRESTORED='?'
-  if is_cluster_up && ((POSITION == ${#SCRIPTS[@]})); then UNRESTORED=$(list_recorded restore) || UNRESTORED='?'; fi
-}
-
-observe_hosts() {
-  REGISTERED_HOSTS='' DOWN_HOSTS='' JOINED_HOSTS='' RETIRED_HOSTS='' WAITING_CLIENTS=''
-  HAS_CREDENTIALS='no' LACKS_INSTANCES='no'
+  local summary
+  REGISTERED_HOSTS='' DOWN_HOSTS='' JOINED_HOSTS='' RETIRED_HOSTS='' WAITING_CLIENTS='' HELD_SCOPES='' RECORDS=''
+  HAS_CREDENTIALS='no' LACKS_INSTANCES='no' UNRESTORED='?'
   if [[ -e "${DATA_DIR_OF["${HOST}"]}/generated.config.json" ]]; then HAS_CREDENTIALS='yes'; fi
-  if is_restoring || ! HOST_ENTRIES=$(get_host_entries); then return 0; fi
-  REGISTERED_HOSTS=$(list_registered_hosts)
+  if is_api_down || ! read_host_entries; then return 0; fi
   DOWN_HOSTS=$(list_down_hosts)
-  learn_new_addresses "${HOST_ENTRIES}"
   JOINED_HOSTS=$(list_joined_hosts)
-  if ((${#HOSTS[@]} > ${#SERVERS[@]})); then WAITING_CLIENTS=$(list_waiting_clients) || WAITING_CLIENTS=''; fi
-  if has_removed_hosts; then RETIRED_HOSTS=$(list_recorded retired) || RETIRED_HOSTS=''; fi
-  if may_lack_instances; then LACKS_INSTANCES='maybe'; fi
+  if [[ -n "${ETCDCTL_USER}" ]] && is_registered "${HOST}" && RECORDS=$(read_records 2>/dev/null 3>&2); then
+    summary=$(jq_summarize_records -r --arg registered "${REGISTERED_HOSTS}" --arg servers "${SERVERS[*]}" \
+      --arg host "${HOST}" --arg recovery_host "${RECOVERY_HOST}" <<<"${RECORDS}")
+    IFS=';' read -r WAITING_CLIENTS RETIRED_HOSTS UNRESTORED HELD_SCOPES LACKS_INSTANCES <<<"${summary}"
+  fi
+  if [[ "${LACKS_INSTANCES}" == 'no' ]] && may_have_unrecorded_work; then LACKS_INSTANCES='maybe'; fi
 }
 
-list_down_hosts() { jq -r '.[] | select(.status.state | IN("unreachable", "unknown")).id' <<<"${HOST_ENTRIES}"; }
+list_down_hosts() { awk '$2 == "unreachable" || $2 == "unknown" { print $1 }' <<<"${HOST_STATES}"; }
 
-# Until phase 4 there is nothing to observe: without quorum the API does not fail, but hangs.
-is_restoring() {
-  local role
-  read -r _ role _ <<<"${SCRIPTS[POSITION]:-}"
-  [[ "${HOST}" == "${RECOVERY_HOST}" && -z "${OPTIONS['--quorum-intact']:-}" ]] && is_restore_phase "${role}"
+# Succeeds if asking the API would only cost time. It gets longer than is_api_serving allows, as long as etcd has a leader.
+is_api_down() {
+  local has_leader
+  has_leader=$(probe_leader "${RECOVERY_ETCD}")
+  [[ "${has_leader}" == 'no' ]] || { [[ "${has_leader}:${HOST}" == "unknown:${RECOVERY_HOST}" ]] && ! is_api_serving; }
 }
 
 list_joined_hosts() {
@@ -441,88 +444,26 @@ list_joined_hosts() {
   done
 }
 
-list_waiting_clients() {
-  local etcd_records
-  etcd_records=$(read_recovery_keys plan-recovery/quarantine/) && load_credentials "${DATA_DIR_OF["${HOST}"]}" || return
-  ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" get_quarantined_instances 2>/dev/null 3>&2 \
-    | jq -rs --arg servers "${SERVERS[*]}" 'map(.host) - $servers / " " | .[]'
+# The records do not show the instances that a recovery host has lost itself, nor what an option asks for.
+may_have_unrecorded_work() {
+  if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return 1; fi
+  [[ -z "${RECORDS}" || -n "${OPTIONS['--writes-paused']:-}${OPTIONS[--database]:-}${OPTIONS[--rebuild]:-}" ]] \
+    || has_moves || has_any_file "${DATA_DIR_OF["${HOST}"]}/plan-recovery/${PLAN}"-*/from-backup
 }
 
-has_removed_hosts() {
-  local host
-  for host in "${HOSTS[@]}"; do
-    if is_removed "${host}"; then return 0; fi
-  done
-  return 1
-}
-
-# Reads the restored etcd, unless --status has done so already. A host that has not joined cannot.
-read_recovery_keys() {
-  local prefix="$1"
-  if [[ -n "${STATUS_RECORDS}" ]]; then echo "${STATUS_RECORDS}" && return; fi
-  load_credentials "${DATA_DIR_OF["${HOST}"]}" \
-    && ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" etcdctl_within 10 get -w json --prefix "${prefix}"
-} 2>/dev/null
-
-# Prints the records in a folder as a JSON object, or fails.
-get_recovery_records() {
-  local prefix="plan-recovery/$1/"
-  local etcd_records
-  etcd_records=$(read_recovery_keys "${prefix}") && get_keys_below "${prefix}"
-}
-
-# Prints the hosts that are `retired`, the databases that are waiting for a `restore`, or the nodes with `holds`.
-list_recorded() {
-  local folder="$1"
-  get_recovery_records "${folder}" | jq -r 'keys[]'
-}
-
-# Fails if the records of the removals show that the re-add script has nothing to do. They do not show the instances
-# that a recovery host has lost itself.
-may_lack_instances() {
-  local records
-  if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then
-    has_nodes_to_add
-    return
-  fi
-  if [[ -n "${OPTIONS['--writes-paused']:-}${OPTIONS[--database]:-}${OPTIONS[--rebuild]:-}" ]] \
-    || ! records=$(get_recovery_records removed) \
-    || compgen -G "${DATA_DIR_OF["${HOST}"]}/plan-recovery/${PLAN}-*/from-backup" >/dev/null; then
-    return 0
-  fi
-  if has_moves; then return 0; fi
-  jq -e --arg registered "${REGISTERED_HOSTS}" --arg servers "${SERVERS[*]}" '
-    def has_registered: any(.[]; IN($registered / "\n" | .[]));
-    any(.[]; .deleted or .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | has_registered)
-      or (.voters and ($servers / " " - .voters | has_registered)))' <<<"${records}" >/dev/null
-}
-
-# Succeeds if a whole node is waiting to be copied to a host that is back.
-has_nodes_to_add() {
-  get_recovery_records removed | jq -e --arg registered "${REGISTERED_HOSTS}" '
-    any(.[].hosts; keys as $removed
-      | any(.[].nodes[]?.host_ids; . - $removed == [] and any(IN($registered / "\n" | .[]))))' >/dev/null
-}
-
-# Fails unless this host is part of a running cluster. It changes the working directory, so call it in a subshell.
-get_promotion_work() {
-  local etcd_records="${STATUS_RECORDS}"
-  cd -- "${DATA_DIR_OF["${HOST}"]}" && load_credentials . || return
-  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
-  if [[ -z "${etcd_records}" ]]; then
-    if has_no_leader; then return 1; fi
-    HOST_ENTRIES=$(get_host_entries) || return
-    has_joined "${HOST}" "${API_URL_OF["${HOST}"]}" && etcd_records=$(read_records) || return
-  fi
-  list_promotion_work && list_clearing_work
-}
+# Fails unless this host is part of a running cluster.
+get_promotion_work() (
+  [[ -n "${RECORDS}" ]] && has_joined "${HOST}" "${API_URL_OF["${HOST}"]}" && cd -- "${DATA_DIR_OF["${HOST}"]}" \
+    && list_promotion_work "${RECORDS}" && list_clearing_work "${RECORDS}"
+)
 
 # Succeeds if the recovery that this host led last is being rolled back, or has been.
 is_rolled_back() {
-  local RUN_DIR leader
-  RUN_DIR=$(get_current_run "${DATA_DIR_OF["${HOST}"]}/plan-recovery")
-  leader=$(get_host_of_recovery "${RUN_DIR##*/}")
-  [[ "${leader}" == "${HOST}" ]] && is_in_state rolling-back rolled-back
+  local directory leader state
+  directory=$(get_current_run "${DATA_DIR_OF["${HOST}"]}/plan-recovery")
+  leader=$(get_host_of_recovery "${directory##*/}")
+  state=$(get_recovery_state "${directory}")
+  [[ "${leader}" == "${HOST}" ]] && is_one_of "${state}" rolling-back rolled-back
 }
 
 # ---- decide: these functions read only variables, so the same observations always lead to the same action.
@@ -530,27 +471,27 @@ is_rolled_back() {
 # The first row whose observation holds is the next step. The stages are in the order of SCRIPTS, and a run never goes
 # back. Every replacement joins before the operator returns to the recovery host, so that each database is updated once.
 #   run ROLE...   this host's next script with one of these roles, if the observation holds for the host that it is about
-#   hand-over     another host has to continue, with the script that the observation has put into ROW
+#   hand-over     another host has to continue, with the row of SCRIPTS that the observation prints
 #   any other     the run ends: see `act`
 readonly TRANSITIONS='
   STAGE      OBSERVATION                NEXT STEP
   outage     is_waiting_for_voters      wait
-  removal    is_ready_to_reattach       hand-over
+  removal    find_reattachment          hand-over
   quorum     needs_quorum               run prepare restore rewrite start
   return     is_returning               run reattach client-restart
-  return     is_earlier_server_down     hand-over
+  return     find_earlier_server        hand-over
   removal    is_given_up                run remove
   join       is_joining                 run join
   clients    is_client_pending          run client-swarm client-clear client-join clients
-  clients    is_next_client_awaited     hand-over
-  clients    is_client_waiting          hand-over
+  clients    find_next_client           hand-over
+  clients    find_waiting_client        hand-over
   databases  needs_instances            run re-add
   verify     true                       run verify
   end        is_cluster_unreadable      inconclusive
-  end        is_other_host_pending      hand-over
+  end        find_other_host            hand-over
   end        is_addition_postponed      postponed
-  end        is_replacement_awaited     hand-over
-  end        is_recovery_host_pending   hand-over
+  end        find_replacement           hand-over
+  end        find_recovery_host         hand-over
   end        has_other_databases        other-databases
   end        has_unrestored_databases   unrestored
   end        true                       finished'
@@ -563,7 +504,7 @@ decide() {
     if is_one_of "${stage}" '' STAGE; then continue; fi
     if [[ "${next_step}" == 'run' ]]; then
       select_script "${observation}" "${roles}"
-    elif "${observation}"; then
+    elif ROW=$("${observation}"); then
       ACTION="${next_step}"
     fi
   done <<<"${TRANSITIONS}"
@@ -603,13 +544,13 @@ is_waiting_for_voters() {
   [[ -n "${ABSENT_VOTERS}" && -z "${requested}" && "${NEEDS_REVIVAL}:${HAS_CREDENTIALS}" == 'no:yes' ]]
 }
 
-# Succeeds if the last script has dropped the membership of a server that --reattach names.
-is_ready_to_reattach() {
+# The last script may have dropped the membership of a server that --reattach names.
+find_reattachment() {
   local role subject
   if ((POSITION == 0)); then return 1; fi
   read -r _ role _ subject _ <<<"${SCRIPTS[POSITION - 1]}"
   [[ "${role}" == 'remove' ]] && is_listed "${subject}" "${OPTIONS[--reattach]:-}" \
-    && ROW=$(find_row "${subject}" reattach)
+    && find_row "${subject}" reattach
 }
 
 # Succeeds if a row reattaches a server that --promote has not waited for.
@@ -635,13 +576,13 @@ is_returning() {
 }
 
 # Servers may return in any order.
-is_earlier_server_down() {
+find_earlier_server() {
   local row role host when
   if [[ "${LAST_APPLIED}" != *reattach-on-* || -n "${ELSEWHERE}" ]]; then return 1; fi
   for row in "${SCRIPTS[@]:0:POSITION-1}"; do
     read -r _ role host _ when _ <<<"${row}"
     if [[ "${role}" == 'reattach' ]] && is_listed "${host}" "${DOWN_HOSTS}" && is_returning "${host}" "${when}"; then
-      ROW="${row}"
+      echo "${row}"
       return 0
     fi
   done
@@ -672,22 +613,22 @@ is_client_pending() {
 }
 
 # A client host joins from the recovery host, so the operator comes back here before the next one has been replaced.
-is_next_client_awaited() {
-  local role
-  [[ -n "${OPTIONS[--join]:-}" && -n "${LAST_APPLIED}" && -z "${ELSEWHERE}" ]] && is_replacement_awaited || return
-  read -r _ role _ <<<"${ROW}"
-  [[ "${role}" == 'client-clear' ]]
+find_next_client() {
+  local row role
+  [[ -n "${OPTIONS[--join]:-}" && -n "${LAST_APPLIED}" && -z "${ELSEWHERE}" ]] && row=$(find_replacement) || return
+  read -r _ role _ <<<"${row}"
+  [[ "${role}" == 'client-clear' ]] && echo "${row}"
 }
 
 # Only its own host can check the WAL of a quarantined instance. One that has to stay out must not hold up verification,
 # so a server hands over only after a change, and a client host only once its own instances have rejoined.
-is_client_waiting() {
+find_waiting_client() {
   local host
-  if [[ -z "${WAITING_CLIENTS}" ]] || is_listed "${HOST}" "${WAITING_CLIENTS}" || is_other_host_pending; then return 1; fi
+  if is_listed "${HOST}" "${WAITING_CLIENTS}" || find_other_host >/dev/null; then return 1; fi
   if [[ -z "${LAST_APPLIED}" ]] && is_one_of "${HOST}" "${SERVERS[@]}"; then return 1; fi
   for host in ${WAITING_CLIENTS}; do
     if is_one_of "${host}" "${HOSTS[@]}" && is_registered "${host}" && ! is_listed "${host}" "${DOWN_HOSTS}"; then
-      ROW="if-needed/promote-on-${host}.sh promote ${host} ${host}"
+      echo "if-needed/promote-on-${host}.sh promote ${host} ${host}"
       return 0
     fi
   done
@@ -698,21 +639,21 @@ needs_instances() { [[ "${LACKS_INSTANCES}" != 'no' ]]; }
 
 is_cluster_unreadable() { [[ -z "${ELSEWHERE}" ]] && { ! is_cluster_up || [[ "${UNRESTORED}" == '?' ]]; }; }
 
-is_other_host_pending() {
+find_other_host() {
   local role
   read -r _ role _ <<<"${ELSEWHERE}"
-  ! is_one_of "${role}" '' re-add verify clients && ROW="${ELSEWHERE}"
+  ! is_one_of "${role}" '' re-add verify clients && echo "${ELSEWHERE}"
 }
 
 is_addition_postponed() { [[ -n "${POSTPONED}" ]]; }
 
-is_replacement_awaited() {
+find_replacement() {
   local hosts
   hosts=$(list_awaited_hosts)
-  [[ -n "${hosts}" ]] && ROW=$(find_row "${hosts%%$'\n'*}" join client-clear)
+  [[ -n "${hosts}" ]] && find_row "${hosts%%$'\n'*}" join client-clear
 }
 
-is_recovery_host_pending() { [[ -n "${ELSEWHERE}" ]] && ROW="${ELSEWHERE}"; }
+find_recovery_host() { [[ -n "${ELSEWHERE}" ]] && echo "${ELSEWHERE}"; }
 
 has_other_databases() { [[ -n "${OPTIONS[--database]:-}" ]]; }
 
@@ -817,6 +758,7 @@ run_row() {
     run_script "${script}" "${role}" "${flags}"
   fi
   if [[ "${script}" != "${POSTPONED}" ]]; then FINISHED+=("${script}"); fi
+  if ! is_cluster_up && ! is_one_of "${role}" prepare restore rewrite; then observe_cluster; fi # it may have been busy
   if [[ "${LAST_APPLIED}" != "${script}" ]]; then return; fi
   # Phase 4 and reattach have started the promote script, but not with these decisions of the operator.
   # The client hosts may have brought back an instance that a node is waiting for.
@@ -872,6 +814,7 @@ run_script() {
   # A script that finds nothing to do writes no log.
   log_before=$(get_log_size)
   start_script "${script}" "${flags}" --apply || status=$?
+  if ! is_one_of "${role}" prepare restore rewrite; then log_in && observe_cluster; fi
   if ((status != 0)) && ! is_tolerated "${role}" "${status}"; then
     handle_failure "${status}" "${script}" "${role}" "${flags}"
   fi
@@ -929,10 +872,7 @@ handle_failure() {
 # A node whose instances are all away stays held despite --promote, until one of their hosts is back.
 hand_over_held_nodes() {
   ACTION='skip'
-  while [[ "${ACTION}" == 'skip' ]]; do
-    observe_cluster
-    decide
-  done
+  while [[ "${ACTION}" == 'skip' ]]; do decide; done
   if [[ "${ACTION}" == 'hand-over' ]] && is_left_out "${ROW}"; then hand_over "${ROW}" 75; fi
 }
 
@@ -955,10 +895,19 @@ confirm_script() {
   if [[ "${role}" != 'remove' ]] || has_new_consequences; then
     if is_one_of "${role}" prepare remove; then show_equivalent_command "${TYPED_OPTIONS[@]}"; fi
     show_consequences false
-    ask_to_apply "${script}" "${role}"
+    if ! is_harmless "${role}"; then ask_to_apply "${script}" "${role}"; fi
   fi
   read_summary Consequence | sed 's/^/Confirmed: /' >&8
   add_to_summary "Confirmed script: ${script##*/}"
+}
+
+# Succeeds if the script interrupts nobody and loses nothing. A question about it would only train a reflex.
+is_harmless() {
+  local role="$1"
+  local irreversible subjects
+  irreversible=$(read_summary Irreversible)
+  subjects=$(read_summary Consequence | cut -d ' ' -f 1)
+  [[ -z "${irreversible}" ]] && [[ "${role}" == 'clients' || "${role} ${subjects}" == 'verify databases' ]]
 }
 
 has_new_consequences() {
@@ -992,10 +941,12 @@ ask_to_apply() {
     elif [[ "${typed}" == 'show' ]]; then
       read_summary Detail >&3
       show_consequences true
-    elif [[ "${typed}" == 'yes' ]]; then
-      echo 'To confirm, type the name of every host.' >&3
-    else
+    elif is_refusal "${typed}"; then
       break
+    elif [[ -n "${hosts}" ]]; then
+      echo 'To confirm, type the name of every host. Otherwise type show or no.' >&3
+    else
+      echo 'Type yes in full, or show, or no.' >&3
     fi
   done
   finish 3 here "${script} was not applied. To continue, or to answer differently, run recover.sh again."
@@ -1004,11 +955,13 @@ ask_to_apply() {
 get_question() {
   local role="$1" hosts="$2"
   case "${role}" in
-    prepare) echo "Restore quorum on ${HOST}" ;;
-    reattach | join) echo "Bring ${HOST} into the cluster" ;;
+    prepare | restore | rewrite | start) echo "Restore quorum on ${HOST}" ;;
+    remove) if [[ -n "${hosts}" ]]; then echo "Remove ${hosts//,/ and }"; else echo 'Go on with the removal'; fi ;;
+    promote) echo 'Bring these database instances back' ;;
     re-add) echo 'Update the databases' ;;
     verify) echo 'Verify the cluster' ;;
-    *) if [[ -n "${hosts}" ]]; then echo "Remove ${hosts//,/ and }"; else echo 'Make these changes'; fi ;;
+    clients | client-join) echo 'Bring the client hosts into the cluster' ;;
+    *) echo "Bring ${HOST} into the cluster" ;;
   esac
 }
 
@@ -1034,7 +987,7 @@ list_restore_phases() {
 # An operator at a terminal is asked on the next host, and needs no options for that.
 hand_over() {
   local row="$1" status="${2:-0}"
-  local script role host subject machine destroyed offer command='bash recover.sh'
+  local script role host subject machine destroyed offer due='' command='bash recover.sh'
   read -r script role host subject _ <<<"${row}"
   destroyed=$(list_pending_removals)
   machine="${ADDRESSES_OF["${host}"]%% *}"
@@ -1058,7 +1011,9 @@ hand_over() {
   elif [[ "${host}" == "${RECOVERY_HOST}" ]]; then
     if is_attended; then destroyed=''; fi
   elif is_attended; then
-    info "Power ${host} on now, if it is off. If ${host} will not return after all, run bash recover.sh on ${RECOVERY_HOST}, and answer replace or retire"
+    if ! is_machine_answering "${API_URL_OF["${host}"]}"; then
+      info "Power ${host} on now, if it is off. If ${host} will not return after all, run bash recover.sh on ${RECOVERY_HOST}, and answer replace or retire"
+    fi
   else
     offer=$(offer_removal "${host}" \
       "Only if the disk of ${host} is lost for good, run on ${RECOVERY_HOST}: bash recover.sh --replace ${destroyed}${destroyed:+,}${host}")
@@ -1076,7 +1031,9 @@ hand_over() {
   if [[ "${host}" != "${RECOVERY_HOST}" ]] && is_ip_address "${ADDRESSES_OF["${host}"]%% *}"; then
     info "If ${host} has a new address, add: --host ${host} --address ADDRESS"
   fi
-  finish "${status}" elsewhere "Next: ${script}. Log in to ${host} (${machine}) and run: ${command}" "${script}" "${host}"
+  # A program may want the script. A person needs only the host and the command.
+  if ! is_attended; then due="${script}. "; fi
+  finish "${status}" elsewhere "Next: ${due}Log in to ${host} (${machine}) and run: ${command}" "${script}" "${host}"
 }
 
 # A client host that returns has no script of its own, so no step would ask for it, while its databases are down.
@@ -1136,6 +1093,7 @@ record_achievement() {
     verify) achievement='verified the cluster' ;;
     clients) achievement='started the client hosts' ;;
     client-clear | client-swarm) achievement="prepared ${subject}" ;;
+    join | client-join) achievement="joined the new ${subject}" ;;
     *) achievement="brought ${subject} back" ;;
   esac
   if ! is_one_of "${achievement}" "${ACHIEVEMENTS[@]}"; then ACHIEVEMENTS+=("${achievement}"); fi
@@ -1153,7 +1111,7 @@ print_summary() {
   if [[ -z "${REGISTERED_HOSTS:-}" ]]; then return; fi
   cluster=$(sed -n 's/^Cluster: //p' /dev/fd/8 | tail -n 1)
   databases=$(sed -n 's/^Databases: //p' /dev/fd/8 | tail -n 1)
-  if [[ -z "${databases}" ]]; then databases=$(describe_unverified_databases); fi
+  if [[ -z "${databases}" ]]; then databases="not verified by this run${HELD_SCOPES:+. Without a primary: ${HELD_SCOPES}}"; fi
   info "Cluster: the API is up${cluster:+; ${cluster}}"
   info "Databases: ${databases}"
   report_closed_nodes
@@ -1178,16 +1136,10 @@ report_closed_nodes() {
   done
 }
 
-describe_unverified_databases() {
-  local held
-  held=$(list_recorded holds | paste -sd ' ') || held=''
-  echo "not verified by this run${held:+. Without a primary: ${held}}"
-}
-
 # Prints what the repair script has left of its last plan for each database.
 get_repair_plans() {
-  get_recovery_records verdicts \
-    | jq -c 'map(select(.findings != []) | {(.database): {changes, questions, findings}}) | add // {}'
+  jq -nc 'input.verdicts | map(select(.findings != []) | {(.database): {changes, questions, findings}}) | add // {}' \
+    <<<"${RECORDS}" 2>/dev/null
 }
 
 # A script's own advice is often to run it again.
@@ -1222,6 +1174,7 @@ finish_outage() {
 finish_with_verdict() {
   local undecided
   undecided=$(sed -n 's/^Decision: //p' /dev/fd/8 | tail -n 1)
+  if is_attended; then forget_answers; fi
   finish 0 finished "The recovery is finished.${undecided:+ But ${undecided} still needs your decision: see the table above.}"
 }
 
@@ -1254,6 +1207,71 @@ finish() {
   exit "${status}"
 }
 
+# ---- status: what --status says at once, before any dry run.
+
+report_progress() {
+  local milestones finished unfinished next
+  milestones=$(list_milestones)
+  finished=$(sed -n 's/^done [^ ]* //p' <<<"${milestones}")
+  unfinished=$(sed -n 's/^open [^ ]* //p' <<<"${milestones}")
+  next=$(awk '$1 == "open" { print "on " $2 ", bash recover.sh"; exit }' <<<"${milestones}")
+  finished="${finished//$'\n'/; }" unfinished="${unfinished//$'\n'/; }"
+  if is_cluster_up; then info "The API on ${RECOVERY_HOST} is up"; else info "The API on ${RECOVERY_HOST} is down"; fi
+  info "Done so far: ${finished:-nothing}"
+  info "Unfinished: ${unfinished:-nothing, unless the checks below find something}"
+  info "Next command: ${next:-none}"
+}
+
+# Prints `done` or `open`, a host and a task for each, in the order of a recovery.
+list_milestones() {
+  local directory='' state='unknown' host scope
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
+    directory=$(locate_run select_current_run) || directory='/nonexistent'
+    state=$(get_recovery_state "${directory}")
+  fi
+  if ! is_cluster_up || { [[ "${state}" == 'started' ]] && ! is_listed start "${FINISHED_PHASES}"; }; then
+    list_phase_milestones "${directory}" "${state}"
+    return
+  fi
+  if is_one_of "${state}" started finished; then echo "done ${HOST} restoring quorum"; fi
+  if [[ "${NEEDS_REVIVAL}" == 'yes' ]]; then echo "open ${HOST} reviving the Swarm"; fi
+  for host in "${HOSTS[@]}"; do
+    if is_removed "${host}"; then
+      echo "done ${host} removing ${host}"
+    elif is_destroyed "${host}"; then
+      echo "open ${RECOVERY_HOST} removing ${host}"
+    elif is_listed "${host}" "${DOWN_HOSTS}"; then
+      echo "open ${host} bringing ${host} back"
+    elif [[ "${state}" == 'started' && "${host}" != "${HOST}" ]] && is_one_of "${host}" "${SERVERS[@]}"; then
+      echo "done ${host} bringing ${host} back"
+    fi
+  done
+  for host in $(list_awaited_hosts); do echo "open ${host} replacing ${host}"; done
+  for host in ${WAITING_CLIENTS}; do echo "open ${host} checking the instances on ${host}"; done
+  for scope in ${HELD_SCOPES}; do echo "open ${RECOVERY_HOST} giving ${scope} a primary"; done
+  if [[ "${LACKS_INSTANCES}" == 'yes' ]]; then echo "open ${RECOVERY_HOST} updating the databases"; fi
+  if [[ "${state}" == 'unknown' ]]; then
+    echo "open ${RECOVERY_HOST} verification, unless ${RECOVERY_HOST} has done that"
+  elif is_one_of "${state}" started finished quorum-intact; then
+    state=$(get_recovery_stage "${directory}")
+    if [[ "${state}" == 'finished' ]]; then echo "done ${HOST} verification"; else echo "open ${HOST} verification"; fi
+  fi
+}
+
+# Only the recovery host knows its phases. A cluster that is down again after phase 4 needs all of them anew.
+list_phase_milestones() {
+  local directory="$1" state="$2"
+  local role phase=1
+  if [[ "${state}" == 'rolling-back' ]]; then echo "open ${HOST} a rollback"; fi
+  if is_one_of "${state}" begun restored started && ! has_any_file "${directory}"/*-start-on-*.done; then
+    for role in prepare restore rewrite; do
+      has_any_file "${directory}"/*-"${role}"-on-*.done || break
+      echo "done ${HOST} phase $((phase++))"
+    done
+  fi
+  echo "open ${RECOVERY_HOST} restoring quorum${directory:+, from phase ${phase} of 4}, and all that follows"
+}
+
 # ---- functions
 
 # ==== 1. Base =========================================================================================================
@@ -1266,10 +1284,10 @@ finish() {
 # On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
 # script observes and announces them again, and stops at the first one that the operator has not confirmed.
 
-# Prints a step or a command of a dry run. On a terminal, recover.sh keeps it until the operator types `show`.
+# Prints a step or a command of a dry run. recover.sh keeps it until the operator types `show`, or out of --status.
 print_detail() {
   local text="$1"
-  if is_interviewing; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
+  if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
 }
 
 # == data-directory.sh
@@ -1290,13 +1308,6 @@ notify_heartbeat() {
   local event="$1"
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
 } 2>/dev/null
-
-# Like `read`, for a line that the operator types. It gives up after an hour.
-read_typed_line() {
-  notify_heartbeat question
-  read -rt 3600 "$@" || true
-  notify_heartbeat output
-}
 
 # == lists.sh
 
@@ -1337,19 +1348,18 @@ has_same_items() {
   done
 }
 
-# Calls a function for each item of a list, all at once, and prints one line for each, in order. A call to another
-# region takes several round trips.
-ask_each() (
+# Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
+ask_each() {
   local list="$1" ask=("${@:2}")
-  local item position=0 answer
-  for item in ${list}; do
-    position=$((position + 1))
-    {
-      answer=$("${ask[@]}" "${item}") || true
-      echo "${position} ${answer}"
-    } &
-  done | sort -n | cut -d ' ' -f 2-
-)
+  local item others answer
+  read -r item others <<<"${list//$'\n'/ }"
+  if [[ -z "${item}" ]]; then return 0; fi
+  ask_each "${others}" "${ask[@]}" | {
+    answer=$("${ask[@]}" "${item}" </dev/null) || true
+    if [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
+    cat
+  }
+}
 
 # == network.sh
 
@@ -1402,14 +1412,12 @@ is_machine_answering() {
 }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
-get_listening() (
-  local seconds="$1"
-  local endpoint
-  for endpoint in "${@:2}"; do
-    if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi &
-  done
-  wait
-)
+get_listening() { ask_each "${*:2}" name_if_listening "$1"; }
+
+name_if_listening() {
+  local seconds="$1" endpoint="$2"
+  is_listening "${endpoint}" "${seconds}" && printf '%s\n' "${endpoint}"
+}
 
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
 http_request() {
@@ -1522,9 +1530,6 @@ add_to_summary() {
   if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
 
-# Succeeds if recover.sh has an operator whom it can ask.
-is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
-
 # Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
 # tell a reported error from a command that failed silently.
 die() {
@@ -1532,6 +1537,45 @@ die() {
   info "ERROR: ${problem//$'\n'/ }"
   info "Fix: ${fix}"
   exit "$((status == 1 ? 70 : status))"
+}
+
+# == prompts.sh
+
+# Like `read`, for a line that the operator types. It fails at the end of the input, and after an hour.
+read_typed_line() {
+  local status=0
+  notify_heartbeat question
+  read -rt 3600 "$@" || status=$?
+  notify_heartbeat output
+  return "${status}"
+}
+
+# Succeeds once the operator has typed this word, and fails if they refuse. On a terminal, a slip is neither.
+ask_to_confirm() {
+  local word="$1" prompt="$2"
+  local typed
+  printf '%s' "${prompt}" >&3
+  while read_typed_line typed && [[ "${typed}" != "${word}" && -t 0 ]] && ! is_refusal "${typed}"; do
+    printf 'That is neither %s nor no.\n%s' "${word}" "${prompt}" >&3
+  done
+  [[ "${typed}" == "${word}" ]]
+}
+
+is_refusal() {
+  local typed="$1"
+  is_one_of "${typed,,}" n no
+}
+
+# Prints the first pasted line that contains the marker, or nothing if the operator refuses.
+ask_for_secret() {
+  local request="$1" marker="$2"
+  local line
+  info "${request}:"
+  while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_refusal "${line}"; do
+    # A key file begins with comments.
+    if [[ -t 0 && "${line}" != '#'* ]]; then info "That line lacks ${marker}. Paste it again, or type no to stop:"; fi
+  done
+  if [[ "${line}" == *"${marker}"* ]]; then printf '%s' "${line}"; fi
 }
 
 # == sudo.sh
@@ -1776,15 +1820,14 @@ move_host() {
 
 # Takes the other servers' addresses from the API's host entries. The entry of one that is down may predate its move.
 learn_new_addresses() {
-  local host_entries="$1"
-  local entries host state addresses known
-  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${host_entries}")
-  while read -r host state addresses; do
+  local host_states="$1"
+  local host state addresses known
+  while read -r host state _ addresses; do
     if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
     if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
     known="${ADDRESSES_OF["${host}"]}"
     if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
-  done <<<"${entries}"
+  done <<<"${host_states}"
 }
 
 # A host name follows its host by itself.
@@ -1857,6 +1900,8 @@ describe_declaring_translation() {
 # ==== 3. Cluster ======================================================================================================
 # Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
 # Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: HOST_ENTRIES, HOST_STATES, REGISTERED_HOSTS
 
 # == api.sh
 
@@ -1896,20 +1941,19 @@ probe_api() {
   esac
 }
 
-# Prints the host entries as a JSON array, or fails.
-get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
-
-list_registered_hosts() { jq -r '.[].id' <<<"${HOST_ENTRIES}"; }
+# Sets HOST_ENTRIES to a JSON array, HOST_STATES to lines of ID STATE SWARM_NODE ADDRESS..., and REGISTERED_HOSTS, or fails.
+read_host_entries() {
+  local answer
+  answer=$(api_query /v1/hosts -rc '.hosts | arrays
+    | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
+  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}")
+  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}")
+  learn_new_addresses "${HOST_STATES}"
+}
 
 is_registered() {
   local host="$1"
   is_listed "${host}" "${REGISTERED_HOSTS}"
-}
-
-# Prints a field of a host entry, given as a jq path, or nothing.
-get_host_field() {
-  local host="$1" path="$2"
-  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
 }
 
 # == etcd-client.sh
@@ -1918,7 +1962,7 @@ etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
   local seconds="$1"
-  # shellcheck disable=SC2034  # read by report_failure
+  # shellcheck disable=SC2034  # for the ERR trap
   local etcd_request="${*:2}"
   with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
 }
@@ -2117,20 +2161,20 @@ get_hosts_by_machine_id() {
 }
 
 # Names are resolved in parallel, because the name server may be down too.
-get_hosts_by_address() (
-  local own host address
+get_hosts_by_address() {
+  local own
   # Debian resolves a machine's own name to 127.0.1.1.
   own=$(
     list_translated_addresses
     ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }'
   )
-  for host in "${HOSTS[@]}"; do
-    for address in ${ADDRESSES_OF["${host}"]}; do
-      if get_ip_addresses "${address}" | grep -xF "${own}" >/dev/null; then echo "${host}"; fi &
-    done
-  done
-  wait
-)
+  ask_each "${HOSTS[*]}" name_if_at "${own}"
+}
+
+name_if_at() {
+  local addresses="$1" host="$2"
+  ask_each "${ADDRESSES_OF["${host}"]}" get_ip_addresses | grep -xF "${addresses}" >/dev/null && echo "${host}"
+}
 
 # Prints advice on removing a host, unless its old machine is known to be up.
 offer_removal() {
@@ -2152,7 +2196,7 @@ is_old_machine_up() {
 # Prints those of the hosts that neither accept a connection nor refuse it.
 list_silent_machines() {
   local hosts="$1"
-  ask_each "${hosts}" name_if_silent | sed '/^$/d'
+  ask_each "${hosts}" name_if_silent
 }
 
 name_if_silent() {
@@ -2170,6 +2214,13 @@ get_docker_info() {
   jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
 }
 
+# Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.
+probe_replicas() {
+  local service="$1"
+  with_timeout 3 'docker' service inspect "${service}" \
+    | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers' || echo unknown
+} 2>/dev/null
+
 probe_swarm_leader() {
   if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
 }
@@ -2185,7 +2236,12 @@ probe_service_node() {
   if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
     node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
   fi
-  docker_once node inspect "${node:-none}" | jq -ner 'input[0].Status.State | strings' || echo unknown
+  probe_node "${node}"
+} 2>/dev/null
+
+probe_node() {
+  local node="$1"
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep . || echo unknown
 } 2>/dev/null
 
 # Fails unless the Swarm hears from the old machine of a host.
@@ -2194,6 +2250,21 @@ describe_ready_node() {
   local state
   state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}")
   [[ "${state}" == 'ready' ]] && echo 'its old node is ready in the Swarm'
+}
+
+# == swarm/service.sh
+
+# Prints `stopped` if this Swarm controls another host and keeps its Control Plane stopped.
+probe_remote_service() {
+  local host="$1"
+  local replicas node_state
+  replicas=$(probe_replicas "${SERVICE_OF["${host}"]}")
+  if [[ "${replicas}" != 0 ]]; then
+    echo "its replica count is ${replicas}"
+    return
+  fi
+  node_state=$(probe_service_node "${SERVICE_OF["${host}"]}")
+  if [[ "${node_state}" == 'ready' ]]; then echo stopped; else echo "its node is ${node_state}"; fi
 }
 
 # ==== 5. State ========================================================================================================
@@ -2309,16 +2380,15 @@ get_host_of_recovery() {
 
 # == quorum.sh
 
-# Has the operator type the name of each of these servers, and exits on any other answer.
+# Has the operator type the name of each of these servers, and exits if they refuse.
 confirm_fencing() {
   local servers="$1" retry="$2"
-  local host machine typed
+  local host machine question
   warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
   for host in ${servers}; do
     machine="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
-    info "Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
-    read_typed_line typed
-    if [[ "${typed}" != "${host}" ]]; then
+    question="Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
+    if ! ask_to_confirm "${host}" "${question}"$'\n'; then
       die 78 "${host} is not confirmed as fenced" "power it off or isolate it, then ${retry}"
     fi
   done
@@ -2334,11 +2404,8 @@ confirm_fencing() {
 
 read_identity() {
   local identity="$1"
-  local key=''
   if [[ "${identity}" == '-' && -t 0 ]]; then
-    info 'Paste the age private key:'
-    while read_typed_line -s key && [[ "${key}" == '#'* ]]; do :; done # a key file begins with comments
-    printf '%s' "${key}"
+    ask_for_secret 'Paste the age private key' AGE-
   elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
     cat -- "${identity}"
   else
@@ -2412,45 +2479,54 @@ die_unreadable() {
   die 75 "could not read what etcd stores about database ${database}" 'run this script again'
 }
 
-# == patroni.sh
-# Reads what etcd stores about Postgres instances. Each node of a database is one Patroni cluster, or scope.
-
-# Prints the output of an etcdctl query, or exits.
-read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+# == records.sh
+# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, or scope.
 
 die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints the Control Plane's instances as a JSON array of {id, host, database, scope, created_at}.
-get_instances() {
-  local root values value
-  root="${KEY_ROOT-$(retry_once get_key_root)}" || die_etcd_unreadable
-  values=$(read_etcd get -w json --prefix "${root}/instances/" | jq -r '.kvs[]?.value') || return
-  for value in ${values}; do base64 -d <<<"${value}" | gzip -cdf; done | jq -sc 'map({id: .instance_id,
-    host: .host_id, database: .database_id, scope: "\(.database_id):\(.node_name)", created_at})'
+# Prints one revision of these scripts' keys, Patroni's keys and the instances, or exits: see jq_decode_records. The
+# arguments are further prefixes. The key root is usually empty, and looking it up would take another login.
+read_records() {
+  local root
+  read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null && return
+  root=$(retry_once get_key_root) && read_records_below "${root}" "$@" || die_etcd_unreadable
 }
 
-# Prints all keys of these scripts. Every etcdctl logs in, which takes longer than any read. So a function that only reads
-# may keep this in a local etcd_records, from which get_keys_below and get_record then answer.
-read_records() { read_etcd get -w json --prefix plan-recovery/; }
-
-# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
-get_keys_below() {
-  local prefix="$1"
-  if [[ -n "${etcd_records:-}" && "${prefix}" == plan-recovery/* ]]; then
-    echo "${etcd_records}"
-  else
-    read_etcd get -w json --prefix "${prefix}"
-  fi | jq -c --arg prefix "${prefix}" '.kvs // [] | map((.key | @base64d | select(startswith($prefix))) as $key
-    | {key: ($key | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))}) | from_entries'
+read_records_below() {
+  local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
+  local requests response value
+  printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
+    plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
+  response=$(printf '\n%s\n\n' "${requests}" | etcdctl_timed txn -w json) || return
+  for value in $(grep -o '"H4sI[^"]*' <<<"${response}" | tr -d '"' || true); do # gzip's signature in base64
+    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}'
+  done | jq_decode_records -nce --arg root "${root}" <(echo "${response}") -
 }
 
-get_hold_name() { echo plan-recovery-hold; }
+# == decode-records.jq
+
+# Reads etcd's response, and the contents of its compressed values. Prints nothing if $root is wrong, or else an object
+# with each folder of plan-recovery/. An instance that was added again has its old id, but is not in quarantine.
+jq_decode_records() {
+  jq '
+    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
+    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
+    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
+      select(below("\($root)/hosts/") != {})
+    | {patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
+        scope: "\(.database_id):\(.node_name)", created_at}]}
+      + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]
+        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
+      | select($record.created_at == .created_at) | . + $record]' "$@"
+}
 
 # ==== 12. Promotion ===================================================================================================
 # A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
 # itself has shown which one has the most commits.
 #
-# State in plan-recovery/, on disk or in etcd: holds, promotions, quarantine
+# State in plan-recovery/, on disk or in etcd: holds
 
 # == promotion-hold.sh
 # Keeps Patroni from promoting an instance on the word of an etcd that may predate a failover.
@@ -2458,96 +2534,54 @@ get_hold_name() { echo plan-recovery-hold; }
 # A node is held while its leader key names a member that does not exist. Every instance then runs as a replica and
 # serves reads, and none is promoted or rewound. The key has no lease, so a hold outlasts reboots.
 
-# Prints the scopes that etcd or this host's disk lists as held.
-list_recorded_holds() {
-  local file
-  {
-    get_keys_below plan-recovery/holds/ | jq -r 'keys[]' || return
-    for file in plan-recovery/holds/*:*; do
-      if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
-    done
-  } | sort -u
-}
+list_local_holds() { compgen -G 'plan-recovery/holds/*:*' | sed 's|.*/||' || true; }
 
 # == promotion.sh
 # Ends a promotion hold by making the most advanced instance the primary.
 
 # Prints the held nodes, the unfinished promotions, and the instances on this host that are waiting to be readmitted.
 list_promotion_work() {
-  list_recorded_holds
-  list_due_promotions
-  get_quarantined_instances | jq -r --arg host "${HOST}" 'select(.host == $host).id'
+  local records="$1"
+  { list_local_holds && jq_list_promotion_work -r --arg host "${HOST}" <<<"${records}"; } | sort -u
 }
 
-# == quarantine.sh
-# Keeps an instance that missed a promotion from being rewound before its WAL has been checked.
-#
-# A quarantined instance has lost its etcd role. Patroni does not start Postgres until it can read etcd, so the data
-# stays as it is, however the host comes back. A script on that host then checks it, and gives the role back.
+# == list-promotion-work.jq
 
-# Prints each quarantined instance with its record. One that was removed and added again has the same id, but is new.
-get_quarantined_instances() {
-  local records
-  records=$(get_keys_below plan-recovery/quarantine/) || return
-  if [[ "${records}" == '{}' ]]; then return 0; fi
-  { echo "${records}" && get_instances; } | jq -c '. as $records | input[] | $records[.id] as $record
-    | select($record and $record.created_at == .created_at) | . + $record'
-}
-
-# == subscribers.sh
-# Compares a promoted node with each of its peers, records the commits that either lacks, and gives the peer its slot back.
-
-# Prints the promotions for which something can be done now.
-list_due_promotions() {
-  local records hold
-  records=$(get_keys_below plan-recovery/promotions/)
-  if [[ "${records}" == '{}' ]]; then return 0; fi
-  hold=$(get_hold_name)
-  { echo "${records}" && get_instances && get_keys_below /patroni/; } | jq_list_due_promotions -nr --arg hold "${hold}"
-}
-
-# == list-due-promotions.jq
-
-# Reads the records of promotions, the instances and Patroni's keys. Prints the nodes that are not held, and that are not
-# open yet or have a peer which has a primary or has been removed.
-jq_list_due_promotions() {
+# Reads the result of read_records. Prints the holds, the quarantined instances on $host, and the promoted nodes that are
+# not open yet, or have a peer which has a primary or has been removed.
+jq_list_promotion_work() {
   jq '
-    input as $records | input as $instances | input as $keys
-    | def has_primary: $keys["\(.)/leader"] | . and . != $hold;
-      $records | to_entries[] | select(.key | has_primary) | (.key / ":")[0] as $database
-    | select((.value.is_promoted | not)
-        or any(.value.peers | keys[] | "\($database):\(.)"; has_primary or (IN($instances[].scope) | not))).key' "$@"
+    . as {$instances, patroni: $keys}
+    | def has_primary: $keys["\(.)/leader"] | . and . != "plan-recovery-hold";
+    (.holds | keys[]), (.quarantine[] | select(.host == $host).id),
+    (.promotions | to_entries[] | select(.key | has_primary) | (.key / ":")[0] as $database
+      | select((.value.is_promoted | not)
+        or any(.value.peers | keys[] | "\($database):\(.)"; has_primary or (IN($instances[].scope) | not))).key)' "$@"
 }
 
 # ==== 13. Hosts =======================================================================================================
 # Lets a new or emptied machine join the cluster as a host, with what was left of its old instances set aside. That also works in a
 # cluster that has kept its quorum.
-#
-# State in plan-recovery/, on disk or in etcd: cleared, removed, restore
 
 # == cleared-hosts.sh
 # The recovery host cannot see another host's disk. So a host that has lost instances gets none back until it has
 # recorded, under plan-recovery/cleared/, that their data is out of the way. Each removal deletes that record.
 
-# Prints the databases that are waiting to put an instance on this host again, unless it has been cleared.
-list_databases_to_clear() {
-  local removals cleared
-  removals=$(get_keys_below plan-recovery/removed/) || return
-  if [[ "${removals}" == '{}' ]]; then return 0; fi
-  cleared=$(get_keys_below plan-recovery/cleared/ | jq -r 'keys[]') || return
-  if is_listed "${HOST}" "${cleared}"; then return 0; fi
-  { echo "${removals}" && get_keys_below plan-recovery/restore/; } | jq_list_waiting_databases -nr --arg host "${HOST}"
-}
-
 # The recovery host needs no record, because the re-add script looks at its disk.
 list_clearing_work() {
-  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then list_dropped_directories; else list_databases_to_clear; fi
+  local records="$1"
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
+    list_dropped_directories "${records}"
+  else
+    jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}"
+  fi
 }
 
 # A removal is recorded before it is sent, so only the current spec tells whether an instance was really dropped.
 list_dropped_directories() {
+  local records="$1"
   local databases database directories spec
-  databases=$(list_databases_to_clear) || return
+  databases=$(jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}") || return
   for database in ${databases}; do
     directories=$(list_instance_directories)
     spec=$(get_stored_value "/database_specs/${database}") || die_unreadable "${database}"
@@ -2561,9 +2595,8 @@ list_dropped_directories() {
 # Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
 has_joined() {
   local host="$1" api_url="$2"
-  local state api_state
-  state=$(get_host_field "${host}" .status.state)
-  if [[ "${state}" != 'healthy' ]]; then return 1; fi
+  local api_state
+  grep -q "^${host} healthy " <<<"${HOST_STATES}" || return
   api_state=$(probe_api "${api_url}")
   [[ "${api_state}" == 'serving' ]]
 }
@@ -2591,28 +2624,44 @@ jq_list_dropped_directories() {
 
 # == list-waiting-databases.jq
 
-# Reads the removal records and the orders to restore, and prints the databases that have lost an instance on $host.
+# Reads the result of read_records, and prints the databases that have lost an instance on $host, unless it is cleared.
 jq_list_waiting_databases() {
   jq '
-    input as $removed | input as $restored
-    | ($removed | map_values(.hosts[$host])) + ($restored | map_values(.request.spec))
+    select(.cleared[$host] == null and .removed != {})
+    | (.removed | map_values(.hosts[$host])) + (.restore | map_values(.request.spec))
     | to_entries[] | select(.value | IN(.nodes[]?.host_ids[]; $host) and (.is_rebuilt | not)).key' "$@"
 }
 
 # ==== 20. Interview ===================================================================================================
 # On a terminal, recover.sh asks what it cannot observe. Each answer stands for an option, so the scripts behave exactly
-# as if it had been typed. Nothing is remembered between runs, so no answer can outlive the situation that it was about.
+# as if it had been typed. Each run asks again. An earlier answer, kept in `/run/PLAN.answers`, is only its default.
 #
 # Sets: ANSWERS, OPTIONS
 
 # == answers.sh
-# An answer sets an option for this run, and is never saved. ANSWERS has the options that were set in this way.
+# An answer sets an option for this run only. ANSWERS has the options that were set in this way.
 
 record_answer() {
   local flag="$1" value="$2"
   set_option "${flag}" "${value}"
   ANSWERS["${flag}"]+="${ANSWERS["${flag}"]:+,}${value}"
 }
+
+# An answer is the default of its question for six hours, or until the recovery has finished or the machine restarts.
+remember_answer() {
+  local question="$1" answer="$2"
+  printf '%(%s)T\t%s\t%s\n' -1 "${question}" "${answer}" >>"/run/${PLAN}.answers" || true
+} 2>/dev/null
+
+recall_answer() {
+  local question="$1"
+  local now
+  printf -v now '%(%s)T' -1
+  awk -F '\t' -v question="${question}" -v since="$((now - 21600))" \
+    '$1 > since && $2 == question { answer = $3 } END { print answer }' "/run/${PLAN}.answers" 2>/dev/null || true
+}
+
+forget_answers() { rm -f -- "/run/${PLAN}.answers"; }
 
 # Says how to give the same answers as options, after those that were typed.
 show_equivalent_command() {
@@ -2648,16 +2697,19 @@ ask() {
   printf '%s\n' "${typed:-${default}}"
 }
 
-# Asks until the answer is one of the choices.
+# Asks until the answer is one of the choices. The answer of an earlier run takes the place of the default.
 ask_to_choose() {
   local question="$1" default="$2" choices=("${@:3}")
   local typed listed
+  typed=$(recall_answer "${question}")
+  if is_one_of "${typed}" "${choices[@]}"; then default="${typed}"; fi
   printf -v listed ', %s' "${choices[@]}"
   while true; do
     typed=$(ask "${question}" "${default}") || return
     if is_one_of "${typed}" "${choices[@]}"; then break; fi
     info "Type one of: ${listed#, }"
   done
+  remember_answer "${question}" "${typed}"
   printf '%s\n' "${typed}"
 }
 
@@ -2731,13 +2783,31 @@ ask_about_partition() {
 jq_format_consequences() {
   jq '
     def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
-    def abridge: if length > 3 then "\(.[:2] | join(", ")) and \(length - 2) more" else join(", ") end;
+    def abridge: if length == 1 then first
+      elif length > 3 then "each of \(.[:2] | join(", ")) and \(length - 2) more" else "each of \(join(", "))" end;
 
     [inputs | capture("^(?<subject>[^ ]+) (?<outcome>.*)")] | in_order_by(.) | map(first) | [in_order_by(.subject)[][]]
     | if $all or length <= 14 then .
       else in_order_by(.outcome) | map({subject: (map(.subject) | abridge), outcome: .[0].outcome}) end
     | (map(.subject | length) | max) as $width
     | .[] | "  \(.subject)\(" " * ($width + 2 - (.subject | length)))\(.outcome)"' "$@"
+}
+
+# == summarize-records.jq
+
+# Reads the result of read_records, and prints five fields for recover.sh: the waiting clients, the retired hosts, the
+# databases to restore, the held nodes, and whether the records of removals leave work for the re-add script. To any other
+# than the recovery host, only whole nodes matter.
+jq_summarize_records() {
+  jq '
+    def has_registered: any(.[]; IN($registered / "\n" | .[]));
+    def has_work: .deleted or .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | has_registered)
+      or (.voters and ($servers / " " - .voters | has_registered));
+    def lacks_node: .hosts | keys as $removed | any(.[].nodes[]?.host_ids; . - $removed == [] and has_registered);
+
+    [([.quarantine[].host] - $servers / " " | unique), (.retired, .restore, .holds | keys),
+      [if any(.removed[]; if $host == $recovery_host then has_work else lacks_node end) then "yes" else "no" end]]
+    | map(join(" ")) | join(";")' "$@"
 }
 
 set -euo pipefail
@@ -2752,7 +2822,6 @@ FINISHED=()
 ACHIEVEMENTS=() # in words, for the summary
 LEFT=() # what keeps the cluster from being as redundant as before
 POSTPONED=''
-STATUS_RECORDS=''
 LAST_APPLIED=''
 SUMMARY_START=0 # how many lines the summary had when the latest script started
 ABSENT_VOTERS='' # the servers that only need to be started

@@ -20,7 +20,7 @@ def server_finding($verdict):
         {remedy: "if its data is intact, start it before you decide to recover"} else {} end;
 
 def clock_finding:
-  select(.clockGap != null and .clockGap > 30)
+  select(.id != $host and .clockGap != null and .clockGap > 30)
   | finding("problem"; "clocks"; "the clocks of \($host) and \(.id) differ by \(.clockGap) s")
     + {expected: "at most 30 s", found: "\(.clockGap) s", remedy: "synchronize them, for example with chronyc makestep"};
 
@@ -86,6 +86,9 @@ def recovery_finding:
 def check_finding:
   (.name | split(".")[0]) as $about
   | if .status == 0 then finding("ok"; $about; .claim)
+    elif $about == "registry" then
+      finding("note"; $about; "if the image registry does not answer, each container here may wait 30 s to start")
+      + {remedy: "in that case, point its name at 127.0.0.1 in /etc/hosts: see no-registry.md"}
     elif .status == 78 then finding("problem"; $about; .error) + {remedy: .fix}
     elif .status == null then finding("unknown"; $about; "timed out verifying that \(.claim)") + {remedy: "add --limit 60"}
     else finding("unknown"; $about; "could not verify that \(.claim): \(.error // .last_line // "status \(.status)")")

@@ -20,15 +20,14 @@ probe_health() {
 
 # Prints the host, health, client URL and peer URL of every server address. Each member is probed directly, because
 # its peers count it as active for minutes after a power cut.
-probe_all_members() (
-  local row host mode client_url peer_url state
-  for row in "${ENDPOINTS[@]}"; do
-    read -r host mode _ _ _ client_url peer_url _ <<<"${row}"
-    if [[ "${mode}" == 'client' ]]; then continue; fi
-    state=$(probe_health "${client_url}") && echo "${host} ${state} ${client_url} ${peer_url}" &
-  done
-  wait
-)
+probe_all_members() { ask_each "${!ENDPOINTS[*]}" probe_endpoint; }
+
+probe_endpoint() {
+  local index="$1"
+  local host mode client_url peer_url state
+  read -r host mode _ _ _ client_url peer_url _ <<<"${ENDPOINTS[index]}"
+  [[ "${mode}" != 'client' ]] && state=$(probe_health "${client_url}") && echo "${host} ${state} ${client_url} ${peer_url}"
+}
 
 # Sets HEALTH for each server, HEALTHY_URL (the local member, if it is healthy), VOTERS and UNKNOWN_MEMBERS.
 load_cluster_state() {

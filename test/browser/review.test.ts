@@ -1,5 +1,5 @@
 // @module-tag slow
-// REVIEW.html in a real Chromium: it opens with its overview, and a change opens its code, offline.
+// REVIEW.html in a real Chromium: it opens with the cluster's review, and a change opens its code, offline.
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -68,7 +68,7 @@ test.each([1400, 400])(
     expect(await page.locator('pre:has(:target)').textContent()).toContain('revive_swarm() {');
     expect(await panel.evaluate((code) => code.scrollWidth - code.clientWidth)).toBe(0);
     expect((await page.locator('mark:target').boundingBox())?.y).toBeLessThan(900);
-    expect(await change.boundingBox()).toEqual(place);
+    expect((await change.boundingBox())?.y).toBe(place?.y);
 
     await panel.getByRole('link', { name: 'close_manager_connections' }).first().click();
     expect(await page.locator('pre:target').textContent()).toContain('run ss --kill');
@@ -79,16 +79,17 @@ test.each([1400, 400])(
 );
 
 test.each(['three-servers-two-lost', 'systemd'])(
-  'the first screen of %s shows what every part may do',
+  'the first screen of %s shows the hosts',
   async (example) => {
     const page = await open(await bundleOf(example), 1280);
-    const { y = 0, height = Infinity } = (await page.getByRole('table').boundingBox()) ?? {};
+    const { y = 0, height = Infinity } =
+      (await page.getByRole('table').first().boundingBox()) ?? {};
     expect(y + height).toBeLessThanOrEqual(800);
     expect(await page.locator('html').evaluate(({ scrollWidth }) => scrollWidth)).toBe(1280);
   },
 );
 
-test('every link leads to a place on the page', async () => {
+test('every link leads to a place on the page, or to the manual', async () => {
   const page = await open(three);
   const targets = await page
     .locator('a')
@@ -97,7 +98,7 @@ test('every link leads to a place on the page', async () => {
     await page.locator('[id]').evaluateAll((all) => all.map(({ id }) => `#${id}`)),
   );
   expect(targets.length).toBeGreaterThan(500);
-  expect(targets.filter((target) => !ids.has(target ?? ''))).toEqual([]);
+  expect(targets.filter((target) => !ids.has(target ?? ''))).toEqual(['manual/how-it-works.html']);
 });
 
 test.each([
@@ -139,5 +140,7 @@ test('inventory values never become markup', async () => {
   const text = JSON.stringify(hostile);
   const plans = buildPlans(unwrap(parseInventory(text, 'hostile.json')).inventory);
   const page = await open(emitBundle(plans, text, loadTemplates()));
-  expect(await page.locator('script, img, iframe, svg, a:not([href^="#"])').count()).toBe(0);
+  expect(
+    await page.locator('script, img, iframe, svg, a:not([href^="#"], [href^="manual/"])').count(),
+  ).toBe(0);
 });

@@ -44,7 +44,7 @@ function expandBraces(text: string): readonly string[] {
 const systemCall = /\b(?:pg_(?!temp\b)\w+|spock\.\w+|lo_\w+|nextval|setval)(?=\((?:'(\w+)')?)/gu;
 const harmlessCalls = [
   /^pg_(?:get|is|ls|read|control|current|last|snapshot|xact|partition|size)_/u,
-  /^pg_(?:(?:database|relation)_size|filenode_relation|relation_filenode|options_to_table|sleep|stat_file|walfile_name)$/u,
+  /^pg_(?:(?:database|relation)_size|filenode_relation|relation_filenode|blocking_pids|options_to_table|sleep|stat_file|walfile_name)$/u,
   /^pg_(?:backend_pid|relation_filepath|stat_clear_snapshot|stat_get_activity|visible_in_snapshot)$/u,
   /^pg_replication_origin_(?:oid|progress|session_\w+|xact_setup)$/u,
   /^spock\.(?:get_\w+|repair_mode|spock_gen_slot_name|sub_show_status)$/u,

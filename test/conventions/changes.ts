@@ -14,7 +14,7 @@ const readOnlyCommands = new Set(
 /** The read-only uses of other commands. */
 const readOnlyUses = [
   /^docker(_once|_retry)? (info|ps|inspect|(node|service|network|volume) (ls|inspect|ps))\b/u,
-  /^etcdctl(_timed|_within (\S+|\$\(\(.*\)\)))? (get|member list|alarm list|user (list|get)|endpoint)\b/u,
+  /^etcdctl(_timed|_within (\S+|\$\(\(.*\)\)))? (get|txn -w json|member list|alarm list|user (list|get)|endpoint)\b/u,
   /^docker(_once)? (image inspect|stack config|\$\{kind\} inspect) /u,
   /^pg_waldump /u,
   /^etcdutl snapshot status\b/u,
@@ -38,7 +38,7 @@ const wrappers =
 
 /** Commands that look like changes but are none, as `FUNCTION: COMMAND`. */
 const harmless = [
-  /^(step|poll_until|retry_once|start_job|clean_up|ask_(each|databases)|with_proven_leases|collect_evidence): \$/u, // the function is judged where it is named
+  /^(step|poll_until|retry_once|start_job|clean_up|ask_each): \$/u, // the function is judged where it is named
   /^assess_consequences: describe_consequences$/u, // it is judged in the scripts that have one
   /^log: > \$\{LOG_FILE/u,
   /^(start|notify)_heartbeat: (>|mkfifo|disown) /u, // a pipe
@@ -48,7 +48,7 @@ const harmless = [
   /^call_rclone: rclone /u, // lists features; transfers go through run
   /^get_repository_info: .* pgbackrest info /u,
   /^stream_snapshot: \$\{extract/u, // tar, to standard output
-  /^(query_instance: docker exec|run_client: \$\{program\}) /u, // a SELECT
+  /^(query_within: docker exec|run_client: \$\{program\}) /u, // a SELECT
   /^read_wal: docker_once run --rm --network none /u, // pg_waldump, on a read-only mount
   // These write below SCRATCH, which is in memory.
   /^main: mktemp -d \/dev\/shm\//u,
@@ -59,12 +59,11 @@ const harmless = [
   /^(write_archive_head|collect_stack_file): (>|truncate .*) (\$\{target\}|manifest\.sha256)$/u,
   /^call_tar: tar /u, // to standard output; its other uses go through run
   /: > \$\{(samples|response|task|error|database|profiles|request|plan|verdict|pid|client)_file\}$/u,
-  /^(get_client_container|get_database_row): > \$\{file\}$/u,
-  /^ask_questions: (> \S+answers|rm -f -- "\$\{directory\}"\/\*\.\*)$/u,
+  /^get_client_container: > \$\{file\}$/u,
   /^write_certificates: > \$\{prefix\}/u,
   /^run_client: rm -f -- "\$\{certificates\}/u,
   /^run_child_script: (bash \$\{script\} |rm -f -- \$\{pid_file\})/u, // it logs for itself, and a dry run passes no --apply
-  /^get_instance_access: > \$\{access_file\}$/u,
+  /^start_job: mkdir -p -- \$\{job_directory\}$/u,
   // The one real exception: a temporary Swarm service is the only way to query a database on another host.
   /^(run_beside_instance|create_client_service|disconnect_database): docker(_once|_retry)? service (create|logs|rm) /u,
   /^install_certificates: docker_once exec --interactive /u,

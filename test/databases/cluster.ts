@@ -180,7 +180,7 @@ function runTool(cluster: Cluster, argv: readonly string[]): string | undefined 
   const command = args.join(' ');
   cluster.commands.push(`${tool} ${command}`);
   if (cluster.failingCommand !== null && command.includes(cluster.failingCommand)) return undefined;
-  if (command.includes('--prefix --keys-only /patroni/')) return listMemberKeys(cluster);
+  if (command.endsWith('txn -w json')) return readRanges(cluster, argv.at(-1) ?? '');
   if (command.endsWith('--keys-only plan-recovery/cleared/')) return listClearedHosts(cluster);
   if (tool === 'etcdctl') return runEtcdctl(cluster, command, args.at(-1) ?? '', argv.at(-1) ?? '');
   const answer = answerQuery(cluster, command);
@@ -221,11 +221,25 @@ function listClearedHosts({ hosts, uncleared }: Cluster): string {
     .join('\n\n');
 }
 
-function listMemberKeys({ database, samples, disconnected }: Cluster): string {
-  return (samples[0] ?? database).instances
+/** Answers a transaction of gets. The Control Plane compresses its large values. */
+function readRanges(cluster: Cluster, requests: string): string | undefined {
+  const { database, samples, disconnected, etcd, keyRoot, failingCommand } = cluster;
+  if (failingCommand !== null && requests.includes(failingCommand)) return undefined;
+  const members = (samples[0] ?? database).instances
     .filter(({ id }) => !disconnected.includes(id))
-    .map(({ id, node_name }) => `/patroni/${database.id}:${node_name}/members/${id}`)
-    .join('\n\n');
+    .map(({ id, node_name }) => `/patroni/${database.id}:${node_name}/members/${id}`);
+  const implied = [`${keyRoot}/hosts/host-1`, ...members].map((key) => [key, '{}'] as const);
+  const encode = ([key, value]: readonly [string, string]) => ({
+    key: btoa(key),
+    value: (key.includes('/resource_state/') ? gzipSync(value) : Buffer.from(value)).toString(
+      'base64',
+    ),
+  });
+  const responses = [...requests.matchAll(/^get --prefix (.*)$/gmu)].map(([, prefix = '']) => {
+    const kvs = [...implied, ...etcd].filter(([key]) => key.startsWith(prefix)).map(encode);
+    return { Response: { response_range: { kvs } } };
+  });
+  return JSON.stringify({ responses });
 }
 
 function runEtcdctl(cluster: Cluster, command: string, key: string, input: string): string {

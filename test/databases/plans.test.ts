@@ -2,7 +2,7 @@
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { $ } from 'zx';
+import { runJq } from './cases.ts';
 
 interface Action {
   readonly action: string;
@@ -30,11 +30,6 @@ const usual = {
   is_closing: true,
   last_transition: 0,
 };
-
-const library = 'templates/functions';
-const modules = readdirSync(library).flatMap((subject) => ['-L', `${library}/${subject}`]);
-const jq = (program: string, input: string) =>
-  $({ input })`jq -r ${modules} -f ${library}/${program}.jq`.text();
 
 /** The copy of the spec that a record keeps for each host is the case's own. */
 function summarizeRecord(record: Action['record']) {
@@ -76,8 +71,8 @@ const cases = Object.entries({ removal: '15-removal', addition: '17-addition' })
 
 test.each(cases)('%s', async (name, planner) => {
   const observed = JSON.parse(readFileSync(`test/databases/plans/${name}.json`, 'utf8'));
-  const plan = await jq(planner, JSON.stringify({ ...usual, ...observed }));
-  const shown = await jq('14-updates/format-actions', plan);
+  const plan = await runJq(planner, JSON.stringify({ ...usual, ...observed }));
+  const shown = await runJq('14-updates/format-actions', plan);
   const { actions, ...fields } = JSON.parse(plan);
   const applied = `plan\n${describeFields(fields)}${actions.map(describeAction).join('')}`;
   await expect(`${shown}\n${applied}`).toMatchFileSnapshot(`plans/${name}.txt`);

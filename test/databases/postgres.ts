@@ -4,6 +4,8 @@ import type { Cluster, Database } from './cluster.ts';
 
 const position = 50_331_648;
 
+export const etcdHosts = [1, 2, 3].map((n) => `host-${n}:2379`);
+
 const equalRows = {
   is_planned: true,
   tables: 1,
@@ -33,6 +35,7 @@ export const heldPlan = {
 /** What an instance answers instead. `null` as a whole or as an answer makes the query fail. */
 export interface Answers {
   readonly state?: object;
+  readonly readiness?: object;
   readonly spock?: object | null;
   /** Its progress before and after the sync events. */
   readonly progress?: object;
@@ -91,6 +94,8 @@ export function answerQuery(
     'ALTER SYSTEM': () => true,
     pg_reload_conf: () => true,
     'df -Pk': () => ({ size: position, free: 2 ** 30, wal_rate: 1000, ...answers.disk }),
+    etcd_hosts: () => ({ etcd_hosts: etcdHosts, ready_slots: ['spk'], ...answers.readiness }),
+    pg_prepared_xacts: () => [],
     is_replaying: () => ({
       is_primary: instance?.postgres?.role === 'primary',
       commits: { 740: '1798260792.631311' },

@@ -76,7 +76,7 @@ test.each([
   write('plan-recovery/run/restarted.host-2');
   utimesSync(`${directory}/plan-recovery/run/started`, 0, 0);
   utimesSync(`${directory}/plan-recovery/run/restarted.host-2`, 0, Date.now() / 1000 - age);
-  expectExit(await call('verify', 'wait_for_stale_leases'), 0, expected);
+  expectExit(await call('verify', 'verify_databases'), 0, expected);
 });
 
 test('a busy node passes once it is past the first sync event', async () => {
@@ -125,7 +125,7 @@ test.each<[string, string, 'primary' | 'replica', Answers | null]>([
   cluster.database.spec.backup_config = { repositories: [] };
   cluster.postgres[findId('n1', role)] = answers;
   // The first query takes as long as the deadline allows.
-  cluster.onRequest = (request) => request.endsWith('/db2') && write('clock', '60');
+  cluster.onRequest = (request) => request.endsWith('/db2') && write('clock', '600');
   expectExit(await verify(), 75, new RegExp(`db2 +${status} `, 'u'), text);
 });
 
@@ -176,7 +176,7 @@ test.each([
 ])('%s answering %i %j never passes', async (path, status, body) => {
   const { cluster, verify } = await startWith('healthy-three-nodes');
   cluster.overrides.set(`GET ${path}`, [status, body]);
-  expectExit(await verify(), 75, 'could not read the databases');
+  expectExit(await verify(), 75, /the list of databases|NOT VERIFIED .* could not read it/u);
 });
 
 test('a stopped instance is not verified, and passes only while the last word in its task history is stop', async () => {
@@ -265,11 +265,11 @@ test('an instance that a paused Patroni has not started is named as that', {
 
 test('the answer for a schema of 5,000 tables is read in seconds', async () => {
   const { call } = await startHost();
-  const answer = `query_instance() { echo; jq -n '"x" * 2250000'; }`;
+  const answer = `query_within() { echo; jq -n '"x" * 2250000'; echo answer a false; }`;
   expectExit(
     await call(
       'verify',
-      `${answer}; ulimit -t 10; info "$(ask_instance db1 n1 app '' | jq length)"`,
+      `${answer}; ulimit -t 10; info "$(ask_instances 1 db1 app i a sql | jq '.i.a | length')"`,
     ),
     0,
     '2250000',
@@ -278,22 +278,19 @@ test('the answer for a schema of 5,000 tables is read in seconds', async () => {
 
 test('a node that cannot be opened holds up no other, and still fails the script', async () => {
   const { call } = await startHost();
-  const steps = `list_promotions() { echo db1:n1 db1:n2; }
+  const promotions = { 'db1:n1': {}, 'db1:n2': {}, 'db2:n1': { is_promoted: true } };
+  const steps = `read_records() { echo '${JSON.stringify({ promotions, holds: {} })}'; }
     open_promoted_node() { if [[ $1 == db1:n1 ]]; then die 75 'n1 is stuck' retry; fi; echo "opened $1"; }
     resume_subscribers() { echo resumed; }
     finish_promotions`;
   expectExit(await call('promote', steps), 75, 'n1 is stuck', /opened db1:n2.*resumed/su);
 });
 
-test('a statement that fails gives no answer, whatever its session has printed or answered before', async () => {
+test('a statement that fails gives no answer, whatever its session has printed', async () => {
   const { call } = await startHost();
-  const steps = `mkdir "$SCRATCH/evidence-db1"
-    ask() { for subject in a b c; do add_question db1 i "$subject" sql; done; ask_questions db1 app; }
-    query_instance() { printf 'true\\nanswer i %s false\\n' a b c; }
-    ask
-    query_instance() { printf 'false\\nanswer i a false\\ntrue\\nanswer i b true\\ntrue'; return 124; }
-    ask`;
-  expectExit(await call('verify', steps), 0, /"b":true,"c":true.*"a":false,.*"b":null,"c":null/su);
+  const steps = `query_within() { printf 'false\\nanswer a false\\ntrue\\nanswer b true\\ntrue'; return 124; }
+    ask_instances 1 db1 app i a sql i b sql i c sql`;
+  expectExit(await call('verify', steps), 0, '{"i":{"a":false}}');
 });
 
 test('on systemd, a node is not rebuilt from a host that cannot dump it', async () => {
@@ -331,8 +328,7 @@ test('a long answer keeps its characters', async () => {
   const { call, useInstalledJq } = await startHost();
   useInstalledJq();
   const name = 'xé'.repeat(5000);
-  const steps = `mkdir "$SCRATCH/evidence-db1"; add_question db1 i spock sql
-    query_instance() { printf '"%s"\\nanswer i spock false\\n' ${name}; }
-    ask_questions db1 app | jq '.i.spock == "xé" * 5000'`;
+  const steps = `query_within() { printf '"%s"\\nanswer spock false\\n' ${name}; }
+    ask_instances 1 db1 app i spock sql | jq '.i.spock == "xé" * 5000'`;
   expectExit(await call('verify', steps), 0, /^true$/mu);
 });

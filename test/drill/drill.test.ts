@@ -55,6 +55,19 @@ test('a person who gives up an intact host, and then stops, is told both', async
   expect(status).toBe(1);
 });
 
+test('a command works, or says that it is not simulated', async () => {
+  const { output } = await typeInDrill(
+    [three],
+    [
+      'sudo -E echo ran-$((6*7))',
+      'sudo -u postgres id',
+      'systemctl is-active docker',
+      'cd /opt/plan/acme-*/ && ls',
+    ],
+  );
+  expect(output).toMatch(/ran-42.*sudo -u is not part.*is-active docker is not part.*RUNBOOK/su);
+});
+
 test('old servers that are powered on together are reported as split brain', async () => {
   const { status, output } = await typeInDrill(
     [getInventory('systemd')],

@@ -1,12 +1,22 @@
 // The whole recoveries that run before every commit.
 
-import { expect, test } from 'vitest';
+import { test } from 'vitest';
 import { expectRecovery } from './play.ts';
+import { renderSampleIncident } from './sample-incident.ts';
 
-test.concurrent.each([
-  ['Swarm', 'three-servers-two-lost'],
-  ['systemd', 'systemd'],
-])('a cluster on %s is recovered, beginning with triage', async (_, example) => {
-  const output = await expectRecovery(example, 'return');
-  expect(output).toMatch(/# bash triage.sh\nQuorum lost.*The recovery is finished/su);
+const fromTriage = /# bash triage.sh\nQuorum lost.*The recovery is finished/su;
+
+// To update the manual's page, run this test with --update.
+test.concurrent("a cluster on Swarm is recovered, as in the manual's sample incident", async ({
+  expect,
+}) => {
+  const output = await expectRecovery('three-servers-two-lost', 'return');
+  expect(output).toMatch(fromTriage);
+  await expect(renderSampleIncident(output)).toMatchFileSnapshot(
+    '../../templates/manual/sample-incident.md',
+  );
+});
+
+test.concurrent('a cluster on systemd is recovered', async ({ expect }) => {
+  expect(await expectRecovery('systemd', 'return')).toMatch(fromTriage);
 });

@@ -12,7 +12,7 @@ answer() {
   type_on host-1 "${bundle}/recover.sh" "$@"
 }
 
-@test "the answers are printed as a command, and the next run asks again" {
+@test "the answers are printed as a command, and the next run offers them as defaults" {
   open_bundle
   fingerprint >"${WORLD}/tmp/before"
   answer destroyed replace retire host-2 host-3 no
@@ -23,25 +23,38 @@ answer() {
   refute_output --partial 'kept running' # no node has a replica
   assert_unchanged "${WORLD}/tmp/before"
 
-  answer '' '' host-2 host-3 no
+  answer return return host-2 host-3 no
+  assert_output --regexp 'host-2 .*\[replace\].*host-3 .*\[retire\]'
   assert_line --regexp 'bash recover.sh --fenced host-2,host-3[[:space:]]*$'
 }
 
 @test "a server that is not confirmed as off stops the recovery, and so does a question without an answer" {
   open_bundle
-  answer return return host-2 yes yes
+  answer return return host-2 yes no
   assert_refuses 78 'host-3 is not confirmed as fenced'
   answer
   assert_refuses 64 'a question was not answered'
   assert_equal "$(changes)" ''
 }
 
-@test "--status asks nothing, and lists the commands" {
+@test "a slip confirms nothing, and the question is asked again" {
+  open_bundle
+  answer return return host2 '' host-2 host-3 y '' no
+  assert_ended 3
+  assert_output --regexp 'That is neither host-2 nor no.*Type yes in full.*Type yes in full'
+  assert_equal "$(changes)" ''
+}
+
+@test "--status asks nothing, says how far the recovery has come, and lists no commands" {
   open_bundle
   type_on host-1 "${bundle}/recover.sh --status"
   assert_ended 3
-  refute_output --regexp 'Not answering|To confirm, type'
-  assert_output --partial 'docker swarm init'
+  refute_output --regexp 'Not answering|To confirm, type|docker swarm init'
+  assert_output --regexp 'API on host-1 is down.*Done so far: nothing.*from phase 1 of 4.*Next command: on host-1'
+
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  type_on host-1 "${bundle}/recover.sh --status"
+  assert_output --regexp 'is up.*Done so far: restoring quorum.*Unfinished: bringing host-2 back.*Next command: on host-2'
 }
 
 # bats test_tags=exhaustive

@@ -60,7 +60,14 @@ export function renderInventoryReference(): string {
 
 An inventory is JSON, with comments and trailing commas allowed. \`plan init\` generates one from a running cluster, and
 \`plan init --example\` writes a template. Editors can check it against the JSON Schema from \`plan schema\`;
-\`plan validate\` also checks the rules between fields. Keys are optional unless marked as required.
+\`plan validate\` also checks the rules between fields. Keys are optional unless marked as required, so this one is complete:
+
+\`\`\`json
+{"cluster": "acme", "orchestrator": "swarm", "hosts": [
+  {"id": "host-1", "addresses": ["10.0.0.1"], "mode": "server"},
+  {"id": "host-2", "addresses": ["10.0.0.2"], "mode": "server"},
+  {"id": "host-3", "addresses": ["10.0.0.3"], "mode": "server"}]}
+\`\`\`
 
 | Key | Default | Values or example | Description |
 | --- | --- | --- | --- |

@@ -5,9 +5,9 @@ import { hasDamagedData, hasLostDisk, type Notes } from './advice.ts';
 
 /** The first that matches the end of the screen counts. */
 const questions = [
-  ['fate', /(\S+) \(\S+\) \[return\]: $/u],
+  ['fate', /(\S+) \(\S+\) \[re\w+\]: $/u],
   ['fencing', /To confirm, type (\S+):\n$/u],
-  ['partition', /kept running\? \[not sure\]: $/u],
+  ['partition', /kept running\? \[[\w ]+\]: $/u],
   ['backup', /The backup to restore( \[.*\])?: $/u],
   ['recoveryHost', /(The recovery host|On which server) .*: $/u],
   ['token', /join-token (\w+)\):\n$/u],

@@ -12,7 +12,7 @@ import {
 interface Destination {
   readonly step: Step;
   /** The script that is due there, if recover.sh has named it. */
-  readonly due?: string;
+  readonly due?: string | undefined;
 }
 
 /** Does whatever a lab needs before a login, such as powering the host on. Returns the steps to take. */
@@ -32,9 +32,9 @@ export const finish: Rule = (situation) => (isFinished(situation) ? 'finished' :
 /** Pastes the command of the closing line on the host that it names. */
 export function logIn(travel: Travel): Rule {
   return (situation) => {
-    const handOver = /Next: (\S+)\. Log in to (\S+) .* and run: bash recover\.sh(.*)$/u;
+    const handOver = /Next: (?:(\S+)\. )?Log in to (\S+) .* and run: bash recover\.sh(.*)$/u;
     const [, due, host, options] = handOver.exec(getClosingLine(situation.output)) ?? [];
-    if (due === undefined || host === undefined) return undefined;
+    if (host === undefined) return undefined;
     return travel({ step: recoverOn(host, options), due }, situation);
   };
 }

@@ -11,20 +11,27 @@ drill() {
   exit 2>/dev/null
 }
 
-ssh() { drill ssh "${@#*@}"; }
+ssh() { if (($# == 1)); then drill ssh "${1#*@}"; else command_not_found_handle 'ssh with options or a command'; fi; }
 
-sudo() { if [[ "${1:--}" != -* ]]; then "$@"; fi; }
-
-# The imitations answer only the forms that the scripts use, and would mislead with these.
-systemctl() { if [[ "${1:-status}" == status ]]; then command_not_found_handle 'systemctl status'; else command systemctl "$@"; fi; }
-
-docker() {
-  if [[ "$*" =~ ^(ps|info|(node|service)\ ls)$ ]]; then
-    command_not_found_handle "docker $*"
-  else
-    command docker "$@"
-  fi
+# This shell is root's already.
+sudo() {
+  while [[ "${1:-}" =~ ^(-[EHins]+|--)$ ]]; do shift; done
+  if [[ "${1:-}" == -* ]]; then command_not_found_handle "sudo $1"; else "$@"; fi
 }
+
+# The imitations know only the forms that the scripts use, and could answer any other wrongly. So a person gets only
+# the forms that the recipes ask for.
+run_if_simulated() {
+  local pattern="$1" words=("${@:2}")
+  if [[ "${words[*]:1}" =~ ^(${pattern})$ ]]; then command "${words[@]}"; else command_not_found_handle "${words[*]}"; fi
+}
+
+systemctl() { run_if_simulated 'daemon-reload|(start|stop) [^ ]*control-plane[^ ]*' systemctl "$@"; }
+docker() { run_if_simulated 'swarm (join-token|leave) .*|service (scale|update) .*' docker "$@"; }
+curl() { run_if_simulated '.*/v1/(hosts|databases|cluster|version)' curl "$@"; }
+etcdctl() { command_not_found_handle etcdctl; }
+psql() { command_not_found_handle psql; }
+ip() { command_not_found_handle ip; }
 
 # Each command takes 15 s, in which applications write.
 pass_time() {

@@ -56,9 +56,13 @@ export function formatChangeList(changes: readonly DeclaredChange[]): string {
   if (steps.size === 0) return '#   none';
   const formatEntry = ({ command, note, isIrreversible, place, conditions }: DeclaredChange) =>
     `#     ${isIrreversible ? '!' : ' '} ${command}${note && `  (${note})`}${formatConditions(conditions)}  @${place}`;
-  return [...steps]
-    .flatMap(([heading, listed]) => [heading, ...listed.map(formatEntry)])
-    .join('\n');
+  const formatSteps = (isWanted: (change: DeclaredChange) => boolean) =>
+    [...steps].flatMap(([heading, listed]) =>
+      listed.some(isWanted) ? [heading, ...listed.filter(isWanted).map(formatEntry)] : [],
+    );
+  const usual = formatSteps((change) => !isRare(change));
+  const rare = formatSteps(isRare);
+  return [...usual, ...(rare.length > 0 ? ['#   ONLY ON RARER PATHS', ...rare] : [])].join('\n');
 }
 
 /** Whether a listed change is the same command, and happens whenever the other one does. */

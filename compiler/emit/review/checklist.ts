@@ -5,12 +5,13 @@ import { render } from '../render.ts';
 import { resolveDependencies } from '../scripts/link.ts';
 import { createScriptEmitter, type EmittedFile } from '../scripts/script.ts';
 import type { Templates } from '../templates.ts';
+import { buildAuditView } from './audit-view.ts';
+import { buildClusterView } from './cluster-view.ts';
 import { emitReviewHtml } from './html.ts';
 import { createReadingList } from './reading-list.ts';
 import { describeParts } from './review-parts.ts';
 import { arrangeByPart } from './subjects.ts';
 import { selectExamples, summarizeChanges } from './summary.ts';
-import { buildReviewView } from './view.ts';
 
 /** Collects files as they are emitted, then generates the review files. */
 export function createReviewEmitter() {
@@ -35,8 +36,11 @@ export function createReviewEmitter() {
     ]);
     const summary = summarizeChanges(examples, (path) => scripts.get(path) ?? null);
     const parts = arrangeByPart(kinds, summary, describeParts(plan));
-    const view = buildReviewView({ plan, folder, summary, examples, scripts, parts });
-    const markdown = render(templates.review, { ...view, title });
+    const review = { plan, folder, summary, examples, scripts, parts };
+    const markdown = [
+      render(templates.review, { ...buildClusterView(review), title }),
+      render(templates.audit, buildAuditView(review)),
+    ].join('\n');
     yield { path: 'REVIEW.md', mode: 0o644, text: markdown };
     const html = emitReviewHtml(title, markdown, scripts, parts, templates);
     yield { path: 'REVIEW.html', mode: 0o644, text: html };

@@ -7,6 +7,7 @@ import { memoize } from '../memoize.ts';
 import { renderHtml } from '../render.ts';
 import { escapeHtml } from '../runbook/inline.ts';
 import { convertMarkdownToHtml } from '../runbook/markdown.ts';
+import { linkToHtmlPages } from '../runbook/page.ts';
 import type { Templates } from '../templates.ts';
 import { locateSections } from './sections.ts';
 import type { CodePart, PartCode, Piece } from './subjects.ts';
@@ -49,7 +50,10 @@ export function emitReviewHtml(
   }
 
   const { intro, rest } = convertMarkdownToHtml(markdown);
-  const body = rest.replace(/<a href="([\w./-]+\.sh)(?:#(\w+)(?:-(\d+))?)?">/gu, linkToCode);
+  const body = linkToHtmlPages(intro + rest).replace(
+    /<a href="([\w./-]+\.sh)(?:#(\w+)(?:-(\d+))?)?">/gu,
+    linkToCode,
+  );
   const mainPanels = [...mainSections].map(([path, piece]) => ({
     title: `Main section of ${path}`,
     introduction: '',
@@ -61,8 +65,7 @@ export function emitReviewHtml(
     style,
     // Allows only this style sheet, so that injected markup could not run or load anything.
     policy: `default-src 'none'; style-src 'sha256-${createHash('sha256').update(style).digest('base64')}'; base-uri 'none'; form-action 'none'`,
-    intro: { html: intro },
-    rest: { html: body },
+    body: { html: body },
     panels: [...mainPanels, ...panels].map(({ title, introduction, pieces }) => ({
       title,
       introduction,

@@ -3,14 +3,16 @@
 
 import type { Plan, Role } from '../../plan/ir.ts';
 import { actions } from '../../plan/names.ts';
-import { type PartName, partOfRole, partTitles } from '../../plan/parts.ts';
+import { getPartTitle, type PartName, partOfRole, partTitles } from '../../plan/parts.ts';
 
 export interface ReviewPart {
   readonly name: PartName;
   readonly title: string;
+  readonly when: string;
   readonly etcd: string;
   readonly hosts: string;
   readonly data: string;
+  /** Empty if everything can be undone. */
   readonly irreversible: string;
 }
 
@@ -41,66 +43,73 @@ export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[
   const swarm = cluster.orchestrator === 'swarm';
   const repairsRows = recovery.repairRows !== false;
   const onSwarm = (words: string) => (swarm ? words : '');
+  const ifRepairing = (words: string) => (repairsRows ? words : '');
   const queries = swarm ? 'Runs short-lived containers for queries.' : 'Nothing.';
   return [
     {
       name: 'quorum',
       title: partTitles.quorum,
+      when: 'always',
       etcd: "Replaces its data with a snapshot, and keeps the old data. Resets the members. Holds Patroni's leader keys, suspends the logins of lost instances, and adds its own keys.",
       hosts: `Kills and restarts the Control Plane, and edits configuration files.${onSwarm(" May revive or rebuild the Swarm, restarting the host's containers and briefly muting its gossip. Runs short-lived containers.")}`,
       data: 'Changes no row. Databases may be down or read-only meanwhile.',
-      irreversible: `${onSwarm('Reviving, creating or leaving a Swarm, and removing its old nodes. ')}Once etcd has started, a rollback loses its writes.`,
+      irreversible: `${onSwarm('Reviving, creating or leaving a Swarm, and removing its old nodes. ')}Once a second server has rejoined, there is no rollback.`,
     },
     {
       name: 'verification',
       title: partTitles.verification,
+      when: 'always',
       etcd: 'Only its own keys.',
       hosts: swarm
         ? 'Restarts the Control Plane, and edits Swarm nodes and services. Runs short-lived containers for queries.'
         : 'Nothing.',
-      data: 'Changes no row, but may start a repair. Writes markers to the WAL, to test replication and archiving. Ends dead replication sessions.',
-      irreversible: 'Nothing.',
+      data: `Changes no row${ifRepairing(', but may start a repair')}. Writes markers to the WAL, even in a dry run. Ends dead replication sessions.`,
+      irreversible: '',
     },
     {
       name: 'promotion',
       title: partTitles.promotion,
+      when: 'a node with replicas has lost an instance',
       etcd: "Hands Patroni's leader key to the most advanced instance. Suspends and restores logins, and adds its own keys.",
       hosts: `May restart Postgres, and set aside the data of an instance that has diverged. ${swarm ? 'Runs short-lived containers.' : 'Edits its configuration if a host has moved.'}`,
       data: 'Changes no row, but may pause writes and skip sequence values. Recreates replication slots, and ends their sessions.',
       irreversible:
-        'The promotion, dropped slots, skipped sequence values, and where a subscription resumes.',
+        'After a promotion, commits that only the old primary had are missing; if it returns, its data is kept for you to read. Sequences skip up to 10,000 values, slots are dropped and recreated, and each subscription resumes at a new position.',
     },
     {
       name: 'repair',
-      title: partTitles.repair,
+      title: getPartTitle('repair', repairsRows),
+      when: 'a node may have missed commits',
       etcd: 'Only its own keys.',
       hosts: queries,
       data: repairsRows
         ? '**Inserts, updates and deletes rows** that a node has missed, or that you approve. Reads whole tables, may lock them, and adds its own schemas.'
         : 'Changes no row, because the inventory forbids it. Reads whole tables, and adds its own schema while it compares them.',
-      irreversible: repairsRows
-        ? 'Nothing: `--undo` restores each row that has not changed since.'
-        : 'Nothing.',
+      irreversible: '',
     },
     {
       name: 'hosts',
       title: partTitles.hosts,
+      when: 'the operator gives a host up',
       etcd: "Removes and adds members, and deletes logins and leader keys. Edits the Control Plane's internal keys, and its own keys.",
       hosts: `Kills and starts the Control Plane, edits configuration files, and sets old data aside. Has Postgres run df.${onSwarm(' Edits Swarm nodes. Runs short-lived containers.')}`,
-      data: "**Drops a destroyed host's database nodes**, with any rows that only they had. **Deletes a database** if you name it. May repair rows, pause writes and rename slots.",
-      irreversible: `Removed hosts, logins${onSwarm(', Swarm nodes')}, database nodes, databases and slots. A cancelled task.`,
+      data: `**Drops a destroyed host's database nodes**, with any rows that only they had. **Deletes a database** if you name it. May ${ifRepairing('repair rows, ')}pause writes and rename slots.`,
+      irreversible: `Removing hosts, with their logins${onSwarm(', Swarm nodes')}, slots and database nodes. Rows that only those nodes had are lost. On request: deleted databases, and a cancelled task.`,
     },
     {
       name: 'nodes',
       title: partTitles.nodes,
+      when: 'after a replacement',
       etcd: "Edits the Control Plane's internal keys, and its own keys. Deletes the logins and leader keys of dropped nodes.",
       hosts: `Has the Control Plane create, restart and delete database instances. Runs shell commands through Postgres.${swarm ? ' Runs short-lived containers.' : ' May restart a new node through Patroni.'}`,
-      data: "Copies or restores a node, with its sequences, grants and slots. Edits Spock's catalogs, and ends its dead sessions. May repair rows and pause writes. **Drops a node** that is lost or named. **Deletes a database** you name.",
-      irreversible: 'Removed logins, database nodes, databases and slots. A cancelled task.',
+      data: `Copies or restores a node, with its sequences, grants and slots. Edits Spock's catalogs, and ends its dead sessions. May ${ifRepairing('repair rows and ')}pause writes. **Drops a node** that is lost or named. **Deletes a database** you name.`,
+      irreversible:
+        'Dropping lost, half-added or named database nodes, with their logins and slots. On request: deleted databases, and a cancelled task.',
     },
     {
       name: 'rollback',
       title: partTitles.rollback,
+      when: 'on request',
       etcd: 'Puts the original data back, and keeps the restored data.',
       hosts: `Kills the Control Plane, puts its configuration back, and leaves it stopped.${onSwarm(" May unmute Docker's gossip.")}`,
       data: 'Changes no row. Stops any Postgres that could be promoted wrongly.',
@@ -109,6 +118,7 @@ export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[
     {
       name: 'backups',
       title: partTitles.backups,
+      when: 'before an incident',
       etcd: 'Saves snapshots, and adds its own keys.',
       hosts: `Installs timers${swarm ? '' : ' and a start guard'}. Writes and copies backups, which hold the CA key.${onSwarm(' Runs short-lived containers.')}`,
       data: 'Changes no row.',

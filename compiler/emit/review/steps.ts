@@ -1,9 +1,11 @@
 // Puts the steps of a script into words. They are read from its code, so they cannot drift.
 
 import type { Word } from 'unbash';
+import type { Plan, Script } from '../../plan/ir.ts';
 import { type Change, readChangeList } from '../changes/list.ts';
 import { evaluateWord, expandText, type Scope } from '../changes/scope.ts';
-import type { Constants } from '../scripts/constants.ts';
+import { getPlanConstants, getScriptConstants } from '../scripts/constants.ts';
+import { createViewBuilder } from '../scripts/view.ts';
 import { type Functions, indexFunctions, listCommands } from './paths.ts';
 import { locateSections } from './sections.ts';
 
@@ -11,13 +13,16 @@ interface Step {
   readonly title: string;
   /** Empty if there is none. */
   readonly condition: string;
+  readonly isRare: boolean;
   readonly changes: readonly Change[];
 }
 
-export function listSteps(script: string, constants: Constants): readonly Step[] {
-  const functions = indexFunctions(locateSections(script));
+export function listSteps(plan: Plan, script: Script, text: string): readonly Step[] {
+  const view = createViewBuilder(plan).viewOf(script);
+  const constants = { ...getScriptConstants(script, view), ...getPlanConstants(plan) };
+  const functions = indexFunctions(locateSections(text));
   const scope = { constants, parameters: [], variables: new Map(), isApply: false };
-  return listStepsOf('apply', functions, scope, readChangeList(script) ?? []);
+  return listStepsOf('apply', functions, scope, readChangeList(text) ?? []);
 }
 
 function listStepsOf(
@@ -35,6 +40,7 @@ function listStepsOf(
       return {
         title: toText(title, scope).replace(/^(?:\d\.\d[a-f]?,? )+/u, ''),
         condition: conditions.map(({ text }) => expandText(text, scope) ?? text).join(', and '),
+        isRare: conditions.some(({ isRare }) => isRare),
         changes: listed.filter(({ step }) => command.some(({ text }) => text === step.name)),
       };
     },
@@ -49,11 +55,20 @@ function toText(word: Word | undefined, scope: Scope): string {
     .replace('<host>', 'each server in turn')
     .replace('<restarts>', 'every host')
     .replace('<title>', 'Update each database')
+    .replace(/\$RUN_DIR\S*/u, 'plan-recovery')
     .replace('$BACKUP_FILE', 'the backup');
 }
 
+export function describeStep({ title, condition, changes }: Step) {
+  const warning = describeIrreversibleStep(changes);
+  return {
+    title: [condition === '' ? title : `If ${condition}: ${title}`],
+    warning: warning === '' ? null : [warning],
+  };
+}
+
 /** Warns that a step with these changes cannot be undone. Empty if it can. */
-export function describeIrreversibleStep(changes: readonly Change[]): string {
+function describeIrreversibleStep(changes: readonly Change[]): string {
   const conditions = changes
     .filter(({ isIrreversible }) => isIrreversible)
     .map((change) => change.conditions.map(({ text }) => text).join(', and '));

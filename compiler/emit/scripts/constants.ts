@@ -4,7 +4,7 @@ import { posix } from 'node:path';
 import type { Host } from '../../cluster/hosts.ts';
 import { apiTls, apiUrl, clientUrl, peerUrl, runName, swarmAddress } from '../../plan/addresses.ts';
 import type { Plan, Script } from '../../plan/ir.ts';
-import { partOfRole, partTitles } from '../../plan/parts.ts';
+import { getPartTitle, partOfRole } from '../../plan/parts.ts';
 import { hasDisk } from '../../plan/scripts.ts';
 import { sh } from '../templates.ts';
 import type { ScriptView } from './view.ts';
@@ -73,7 +73,7 @@ export function getScriptConstants(script: Script, view: ScriptView): Constants 
   const { host, subject, recovery } = view;
   const locate = (path: string) => posix.relative(posix.dirname(`/${script.path}`), `/${path}`);
   return {
-    PART: partTitles[partOfRole[script.role]],
+    PART: getPartTitle(partOfRole[script.role], view.repairsRows),
     HOST: host.id,
     ADDRESS: host.address,
     MACHINE_ID: host.machineId ?? '',

@@ -100,6 +100,19 @@ is_one_of() {
   return 1
 }
 
+# Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
+ask_each() {
+  local list="$1" ask=("${@:2}")
+  local item others answer
+  read -r item others <<<"${list//$'\n'/ }"
+  if [[ -z "${item}" ]]; then return 0; fi
+  ask_each "${others}" "${ask[@]}" | {
+    answer=$("${ask[@]}" "${item}" </dev/null) || true
+    if [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
+    cat
+  }
+}
+
 # ==== 5. State ========================================================================================================
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
 # own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
@@ -214,15 +227,14 @@ probe_health() {
 
 # Prints the host, health, client URL and peer URL of every server address. Each member is probed directly, because
 # its peers count it as active for minutes after a power cut.
-probe_all_members() (
-  local row host mode client_url peer_url state
-  for row in "${ENDPOINTS[@]}"; do
-    read -r host mode _ _ _ client_url peer_url _ <<<"${row}"
-    if [[ "${mode}" == 'client' ]]; then continue; fi
-    state=$(probe_health "${client_url}") && echo "${host} ${state} ${client_url} ${peer_url}" &
-  done
-  wait
-)
+probe_all_members() { ask_each "${!ENDPOINTS[*]}" probe_endpoint; }
+
+probe_endpoint() {
+  local index="$1"
+  local host mode client_url peer_url state
+  read -r host mode _ _ _ client_url peer_url _ <<<"${ENDPOINTS[index]}"
+  [[ "${mode}" != 'client' ]] && state=$(probe_health "${client_url}") && echo "${host} ${state} ${client_url} ${peer_url}"
+}
 
 # Sets HEALTH for each server, HEALTHY_URL (the local member, if it is healthy), VOTERS and UNKNOWN_MEMBERS.
 load_cluster_state() {

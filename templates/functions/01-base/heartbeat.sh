@@ -43,10 +43,3 @@ notify_heartbeat() {
   local event="$1"
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then echo "${event}" >&"${PLAN_HEARTBEAT_FD}" || true; fi
 } 2>/dev/null
-
-# Like `read`, for a line that the operator types. It gives up after an hour.
-read_typed_line() {
-  notify_heartbeat question
-  read -rt 3600 "$@" || true
-  notify_heartbeat output
-}

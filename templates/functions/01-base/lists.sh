@@ -35,16 +35,15 @@ has_same_items() {
   done
 }
 
-# Calls a function for each item of a list, all at once, and prints one line for each, in order. A call to another
-# region takes several round trips.
-ask_each() (
+# Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
+ask_each() {
   local list="$1" ask=("${@:2}")
-  local item position=0 answer
-  for item in ${list}; do
-    position=$((position + 1))
-    {
-      answer=$("${ask[@]}" "${item}") || true
-      echo "${position} ${answer}"
-    } &
-  done | sort -n | cut -d ' ' -f 2-
-)
+  local item others answer
+  read -r item others <<<"${list//$'\n'/ }"
+  if [[ -z "${item}" ]]; then return 0; fi
+  ask_each "${others}" "${ask[@]}" | {
+    answer=$("${ask[@]}" "${item}" </dev/null) || true
+    if [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
+    cat
+  }
+}

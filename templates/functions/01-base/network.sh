@@ -54,14 +54,12 @@ is_machine_answering() {
 }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
-get_listening() (
-  local seconds="$1"
-  local endpoint
-  for endpoint in "${@:2}"; do
-    if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi &
-  done
-  wait
-)
+get_listening() { ask_each "${*:2}" name_if_listening "$1"; }
+
+name_if_listening() {
+  local seconds="$1" endpoint="$2"
+  is_listening "${endpoint}" "${seconds}" && printf '%s\n' "${endpoint}"
+}
 
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
 http_request() {

@@ -43,15 +43,11 @@ poll_until() {
   done
 }
 
-# Like poll_until, but exits when the time is up.
+# Like poll_until, but exits when the time is up. The way out is for a wait that would never end.
 wait_for() {
-  local limit="$1" subject="$2"
-  if ! poll_until "$@"; then die_waiting "${limit}" "${subject}"; fi
-}
-
-die_waiting() {
-  local limit="$1" subject="$2"
-  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" 'run this script again to keep waiting'
+  local limit="$1" subject="$2" way_out="$3"
+  poll_until "${limit}" "${subject}" "${@:4}" || die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
+    "run this script again to keep waiting. If it times out again, ${way_out}"
 }
 
 # Prints how long ago a Unix time was, such as "3 h 12 min".

@@ -2,8 +2,8 @@
 
 # Requires that no etcd listens at the former address of a server that has moved.
 # Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
-# It allows for one lost packet, unless the caller lowers connect_seconds.
 require_silent_former_addresses() {
+  local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
   local -A host_at=()
   for host in "${!FORMER_ADDRESS_OF[@]}"; do
@@ -13,7 +13,7 @@ require_silent_former_addresses() {
     host_at["${url}"]="${host}"
   done
   if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening "${connect_seconds:-1.3}" "${!host_at[@]}")
+  listening=$(get_listening "${seconds}" "${!host_at[@]}")
   if [[ -n "${listening}" ]]; then
     host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
     fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"

@@ -68,23 +68,22 @@ move_host() {
 
 # Takes the other servers' addresses from the API's host entries. The entry of one that is down may predate its move.
 learn_new_addresses() {
-  local host_entries="$1"
-  local entries host state addresses known
-  entries=$(jq -r '.[] | "\(.id) \(.status.state) \(.peer_addresses // [] | join(" "))"' <<<"${host_entries}")
-  while read -r host state addresses; do
+  local host_states="$1"
+  local host state addresses known
+  while read -r host state _ addresses; do
     if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
     if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
     known="${ADDRESSES_OF["${host}"]}"
     if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
-  done <<<"${entries}"
+  done <<<"${host_states}"
 }
 
 # A client host may always have reported another address than the inventory's, so its API must have moved too.
 learn_client_addresses() {
-  local host_entries="$1"
+  local host_states="$1"
   local host addresses known url
   for host in "${CLIENTS[@]}"; do
-    addresses=$(jq -r --arg host "${host}" '.[] | select(.id == $host) | .peer_addresses // [] | join(" ")' <<<"${host_entries}")
+    addresses=$(grep "^${host} " <<<"${host_states}" | cut -d ' ' -f 4-) || continue
     known="${ADDRESSES_OF["${host}"]}" url="${API_URL_OF["${host}"]}"
     if ! are_new_addresses "${addresses}" "${known}" || is_listening "${url}"; then continue; fi
     if is_listening "${url/"${known%% *}"/${addresses%% *}}"; then move_host "${host}" "${addresses%% *}"; fi

@@ -34,21 +34,29 @@ probe_api() {
   esac
 }
 
-# Prints the host entries as a JSON array, or fails.
-get_host_entries() { api_query /v1/hosts -c '.hosts | arrays'; }
+# Sets HOST_ENTRIES to a JSON array, HOST_STATES to lines of ID STATE SWARM_NODE ADDRESS..., and REGISTERED_HOSTS, or fails.
+read_host_entries() {
+  local answer
+  answer=$(api_query /v1/hosts -rc '.hosts | arrays
+    | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
+  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}")
+  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}")
+  learn_new_addresses "${HOST_STATES}"
+}
 
-# Sets HOST_ENTRIES, for is_registered and get_host_field.
 load_host_entries() {
-  if ! HOST_ENTRIES=$(get_host_entries); then
+  if ! read_host_entries; then
     die 75 "the API at ${RECOVERY_API} does not list the hosts" \
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
-  REGISTERED_HOSTS=$(list_registered_hosts)
-  learn_new_addresses "${HOST_ENTRIES}"
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
-list_registered_hosts() { jq -r '.[].id' <<<"${HOST_ENTRIES}"; }
+# Prints the Swarm node that the cluster has on record for a host, or nothing.
+get_recorded_node() {
+  local host="$1"
+  awk -v host="${host}" '$1 == host "" && $3 != "null" { print $3 }' <<<"${HOST_STATES}"
+}
 
 is_registered() {
   local host="$1"
@@ -75,7 +83,7 @@ wait_for_healthy_hosts() {
 probe_hosts() {
   local since="$1"
   local statuses
-  statuses=$(get_host_entries | jq -r '.[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
+  statuses=$(api_query /v1/hosts -r '.hosts[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
   ask_each "${*:2}" probe_host_health "${since}" "${statuses}" | find_unhealthy "$(($# - 1))"
 }
 

@@ -2,15 +2,14 @@ etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
 etcdctl_within() {
   local seconds="$1"
-  # shellcheck disable=SC2034  # read by report_failure
+  # shellcheck disable=SC2034  # for the ERR trap
   local etcd_request="${*:2}"
   with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
 }
 
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs. A preflight may keep the list in a local etcd_members.
+# This reads the text format, because jq rounds 64-bit IDs.
 get_members() {
-  if [[ -n "${etcd_members:-}" ]]; then echo "${etcd_members}" && return; fi
   etcdctl_timed member list \
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
@@ -82,9 +81,11 @@ get_client_url() {
 }
 
 report_fault_tolerance() {
-  local count state
-  count=$(get_voters | wc -l)
-  state="${count} of ${#SERVERS[@]} servers are voting members; the cluster tolerates the loss of $(((count - 1) / 2))"
+  local count="$1"
+  local state
+  state="${count} of ${#SERVERS[@]} servers are voting members"
+  if ((count == 1)); then state="1 of ${#SERVERS[@]} servers is a voting member"; fi
+  state+="; the cluster tolerates the loss of $(((count - 1) / 2))"
   advise "${state}"
   add_to_summary "Cluster: ${state}"
   if ((count == 2)); then

@@ -43,9 +43,9 @@ get_revision_from_peer() {
 #   uninitialized             it has no data
 #   unreachable               no port accepts a connection, which does not prove that it is off
 #   unknown                   a port is open, but there is no usable answer
-# It allows for one lost packet, unless the caller lowers connect_seconds.
+# The usual time for a connection allows for one lost packet.
 probe_server() {
-  local host="$1"
+  local host="$1" seconds="${2:-1.3}"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
   # Its certificate may not cover its new address yet.
   if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
@@ -53,7 +53,7 @@ probe_server() {
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
     client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
     peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening "${connect_seconds:-1.3}" "${api_url}" "${client_url}" "${peer_url}")
+    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}")
     if [[ -n "${listening}" ]]; then
       probe_server_at "${api_url}" "${client_url}" "${peer_url}"
       return
@@ -82,24 +82,22 @@ probe_server_at() {
 
 # Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
 survey_servers() {
-  local answers answer host state revision voters
+  local hosts="$1" seconds="${2:-}"
+  local answers host state revision voters
   declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
-  if (($# == 0)); then return; fi
-  answers=$(
-    for host in "$@"; do
-      {
-        answer=$(probe_server "${host}") || answer='unknown'
-        echo "${host} ${answer}"
-      } &
-    done
-    wait
-  )
+  if [[ -z "${hosts}" ]]; then return; fi
+  answers=$(ask_each "${hosts}" describe_server "${seconds}")
   while read -r host state revision voters; do
     STATE_OF["${host}"]="${state}"
     REVISION_OF["${host}"]="${revision:-unknown}"
     VOTERS_OF["${host}"]="${voters}"
     debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
   done <<<"${answers}"
+}
+
+describe_server() {
+  local seconds="$1" host="$2"
+  echo "${host} $(probe_server "${host}" "${seconds}" || echo unknown)"
 }
 
 # Prints the surveyed servers that are in a state, apart from this host.
@@ -119,5 +117,5 @@ survey_non_members() {
   for host in "${SERVERS[@]}"; do
     if ! is_listed "${host}" "${names}"; then outsiders+=("${host}"); fi
   done
-  survey_servers "${outsiders[@]}"
+  survey_servers "${outsiders[*]}"
 }

@@ -1,7 +1,14 @@
+# Prints NAME CLIENT_URLS for each voting member. The peer port needs no login, but a client host may not reach it.
+list_voting_members() {
+  etcd_http_request 5 --http1.1 "${PEER_URL_OF["${RECOVERY_HOST}"]}/members" \
+    | jq -ner '[input[] | select(.name and (.isLearner | not)) | "\(.name) \(.clientURLs | join(","))"][]' 2>/dev/null \
+    || etcdctl_timed member list | awk -F ', ' '$2 == "started" && $NF == "false" { print $3, $5 }'
+}
+
 # Sets VOTERS to the voting members.
 load_voters() {
   local listing
-  listing=$(get_voters)
+  listing=$(list_voting_members | cut -d ' ' -f 1 | sort)
   mapfile -t VOTERS <<<"${listing}"
 }
 

@@ -71,20 +71,20 @@ get_hosts_by_machine_id() {
 }
 
 # Names are resolved in parallel, because the name server may be down too.
-get_hosts_by_address() (
-  local own host address
+get_hosts_by_address() {
+  local own
   # Debian resolves a machine's own name to 127.0.1.1.
   own=$(
     list_translated_addresses
     ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }'
   )
-  for host in "${HOSTS[@]}"; do
-    for address in ${ADDRESSES_OF["${host}"]}; do
-      if get_ip_addresses "${address}" | grep -xF "${own}" >/dev/null; then echo "${host}"; fi &
-    done
-  done
-  wait
-)
+  ask_each "${HOSTS[*]}" name_if_at "${own}"
+}
+
+name_if_at() {
+  local addresses="$1" host="$2"
+  ask_each "${ADDRESSES_OF["${host}"]}" get_ip_addresses | grep -xF "${addresses}" >/dev/null && echo "${host}"
+}
 
 # Prints advice on removing a host, unless its old machine is known to be up.
 offer_removal() {
@@ -106,7 +106,7 @@ is_old_machine_up() {
 # Prints those of the hosts that neither accept a connection nor refuse it.
 list_silent_machines() {
   local hosts="$1"
-  ask_each "${hosts}" name_if_silent | sed '/^$/d'
+  ask_each "${hosts}" name_if_silent
 }
 
 name_if_silent() {

@@ -71,7 +71,7 @@ require_restored_cluster_down() {
 find_server_of_recovery() {
   local name="$1"
   local host published
-  survey_servers "${OTHER_SERVERS[@]}"
+  survey_servers "${OTHER_SERVERS[*]}"
   for host in $(get_other_servers_in serving); do
     if published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_published_recovery_id 2>/dev/null) \
       && [[ "${published%.*}" == "${name}" ]]; then
@@ -84,8 +84,7 @@ find_server_of_recovery() {
 # Until the gate is open no other server can have joined, so phase 4 only needs to be run again.
 is_start_interrupted() {
   if ! is_in_state started || ! has_marker id || has_finished_start; then return 1; fi
-  RECOVERY_ID=$(<"${RUN_DIR}/id")
-  ! is_gate_open
+  [[ ! -d "plan-recovery/joined/$(<"${RUN_DIR}/id")" ]]
 }
 
 has_finished_start() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }

@@ -16,7 +16,7 @@ require_quorum_lost() {
   local source="$1"
   local service_state stop_command fix
   require_silent_former_addresses
-  require_no_leader "${SERVERS[@]}"
+  require_no_leader "${SERVERS[*]}"
 
   # With wrong ports in the inventory, a healthy cluster would be silent too.
   if [[ "${STATE_OF["${HOST}"]}" == 'unreachable' ]]; then
@@ -66,9 +66,9 @@ require_no_new_leader() {
 # Requires that the other servers still have no leader and no majority, and that none has newer data. Each of phases 2
 # to 4 repeats this proof, because a fenced host may have come back.
 require_no_other_cluster() {
-  local revision
-  require_silent_former_addresses
-  require_no_leader "${OTHER_SERVERS[@]}"
+  local seconds="${1:-}" revision
+  require_silent_former_addresses "${seconds}"
+  require_no_leader "${OTHER_SERVERS[*]}" "${seconds}"
   require_no_majority "power them off and run this script again, or return to the old cluster with ${UNDO_SCRIPT}"
   if ! has_started; then
     revision=$(<"${RUN_DIR}/revision")
@@ -79,7 +79,7 @@ require_no_other_cluster() {
 # Requires that the other servers still have no leader and no majority, judging by a shorter wait.
 # For a phase that shows the restored data to no other host. Databases are down meanwhile, so this does not wait for a
 # lost packet to be sent again. Phase 4 does, before it starts anything.
-require_no_other_cluster_quickly() { connect_seconds=0.3 require_no_other_cluster; }
+require_no_other_cluster_quickly() { require_no_other_cluster 0.3; }
 
 # Surveys the servers, and exits if one has a leader or might have one.
 require_no_leader() {
@@ -162,16 +162,15 @@ require_fencing() {
   require_fencing "${source}"
 }
 
-# Has the operator type the name of each of these servers, and exits on any other answer.
+# Has the operator type the name of each of these servers, and exits if they refuse.
 confirm_fencing() {
   local servers="$1" retry="$2"
-  local host machine typed
+  local host machine question
   warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
   for host in ${servers}; do
     machine="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
-    info "Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
-    read_typed_line typed
-    if [[ "${typed}" != "${host}" ]]; then
+    question="Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
+    if ! ask_to_confirm "${host}" "${question}"$'\n'; then
       die 78 "${host} is not confirmed as fenced" "power it off or isolate it, then ${retry}"
     fi
   done

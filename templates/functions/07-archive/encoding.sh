@@ -29,11 +29,8 @@ load_identity() {
 
 read_identity() {
   local identity="$1"
-  local key=''
   if [[ "${identity}" == '-' && -t 0 ]]; then
-    info 'Paste the age private key:'
-    while read_typed_line -s key && [[ "${key}" == '#'* ]]; do :; done # a key file begins with comments
-    printf '%s' "${key}"
+    ask_for_secret 'Paste the age private key' AGE-
   elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
     cat -- "${identity}"
   else

@@ -20,18 +20,18 @@ assess_swarm_membership() {
 # Compares node IDs rather than addresses, because the Swarm may use another network than etcd. While Docker
 # reconnects, its list of managers is incomplete, so a missing recovery host does not prove that it is another Swarm.
 probe_swarm_membership() {
-  local node_state manager known_managers
+  local fields node_state node manager known_managers
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || DOCKER_INFO='{}'
   printf '%s\n' "${DOCKER_INFO}" >"${SCRATCH}/docker-info" # for join_swarm, because asking can take 20 s
-  node_state=$(get_docker_info .Swarm.LocalNodeState)
-  manager=$(get_host_field "${RECOVERY_HOST}" .cohort.member_id)
-  known_managers=$(get_docker_info '.Swarm.RemoteManagers[]?.NodeID')
+  fields=$(get_docker_info '.Swarm | [.LocalNodeState, .NodeID, .RemoteManagers[]?.NodeID] | join(",")')
+  IFS=, read -r node_state node known_managers <<<"${fields}"
+  manager=$(get_recorded_node "${RECOVERY_HOST}")
   if [[ "${node_state}" == 'inactive' ]]; then
     echo none
   elif has_stale_swarm_address; then
     echo foreign
   elif is_one_of "${node_state}" active pending && is_listed "${manager}" "${known_managers}"; then
-    get_docker_info '"member \(.Swarm.NodeID)"'
+    echo "member ${node}"
   elif is_only_manager || has_foreign_swarm_certificate; then
     echo foreign
   else
@@ -67,8 +67,7 @@ require_swarm_token() {
     info "You will need the Swarm's join token. To get it, ${how}"
     return
   elif [[ "${file}" == '-' ]] || [[ -z "${file}" && -t 0 ]]; then
-    info "Paste the line with the Swarm's join token (${how}):"
-    read_typed_line -s SWARM_TOKEN
+    SWARM_TOKEN=$(ask_for_secret "Paste the line with the Swarm's join token (${how})" SWMTKN-)
   elif [[ -r "${file}" ]]; then
     SWARM_TOKEN=$(<"${file}")
   fi
@@ -157,7 +156,8 @@ resign_as_manager() {
   if [[ "${state}" != 'ready' ]]; then return 0; fi
   # Change: docker node demote <this node>
   run docker_retry node demote "${node}"
-  wait_for "${DEADLINE_SWARM}" 'this machine to stop being a manager' other probe_manager_role
+  wait_for "${DEADLINE_SWARM}" 'this machine to stop being a manager' \
+    "run on ${RECOVERY_HOST}: docker node demote ${node}" other probe_manager_role
 }
 
 probe_manager_role() {
@@ -168,22 +168,13 @@ probe_manager_role() {
 # Succeeds if this machine is, or is about to become, another Swarm node than the cluster has on record.
 is_new_node() {
   local recorded
-  recorded=$(get_host_field "${HOST}" .cohort.member_id)
+  recorded=$(get_recorded_node "${HOST}")
   [[ "${SWARM_MEMBERSHIP}" != 'member' || "${SWARM_NODE:-${recorded}}" != "${recorded}" ]]
 }
 
-# Only a manager can read the service, so a new machine cannot check this before it has joined the Swarm.
-require_service_image() {
-  local image
-  wait_to_become_manager
-  image=$(get_service_spec "${SERVICE}" .TaskTemplate.ContainerSpec.Image)
-  if has_image "${image}" || has_image "${image%@*}" || is_in_registry "${image}"; then return 0; fi
-  die 75 "the image ${image} is not on this machine, and no registry serves it without a login" \
-    "run docker load -i FILE, or docker login and docker pull ${image}; then run this script again"
-}
-
 wait_to_become_manager() {
-  wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" ready probe_recovery_node
+  wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" \
+    "restart Docker here, and check that ${RECOVERY_HOST} can reach its port 2377" ready probe_recovery_node
 }
 
 # Fails on a node that is not a manager yet, because only a manager can tell.
@@ -197,13 +188,12 @@ pin_service_here() {
   wait_to_become_manager
   load_docker_info
   node=$(get_docker_info .Swarm.NodeID)
-  # The Swarm can accept no change for minutes after a second manager has joined from another region.
-  retry_seconds="${DEADLINE_JOIN}" pin_service "${SERVICE}" "${node}"
+  pin_service "${SERVICE}" "${node}"
 }
 
 # Old managers may have elected a leader of their own. In their Swarm, the recovery host is down.
 probe_recovery_node() {
   local node
-  node=$(get_host_field "${RECOVERY_HOST}" .cohort.member_id)
-  docker_once node inspect "${node}" | jq -ner 'input[0].Status.State | strings' || echo unknown
-} 2>/dev/null
+  node=$(get_recorded_node "${RECOVERY_HOST}")
+  probe_node "${node}"
+}

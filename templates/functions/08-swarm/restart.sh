@@ -89,6 +89,6 @@ probe_new_task() {
   if [[ -z "${task}" || "${task}" == "${old_task}" ]]; then
     echo stopping
   else
-    docker_once inspect "${task}" | jq -ner 'input[0].Status.State | strings' 2>/dev/null || echo unknown
+    docker_once inspect --format '{{.Status.State}}' "${task}" 2>/dev/null | grep . || echo unknown
   fi
 }

@@ -7,6 +7,7 @@ assess_swarm() {
   load_swarm_settings
   node_state=$(get_docker_info .Swarm.LocalNodeState)
   if [[ "${node_state}" == 'inactive' ]]; then
+    require_no_dormant_swarm
     SWARM_ACTION='create'
     # Rarely: this machine has no Swarm or no stack
     require_stack_source 'this machine is not in a Swarm'
@@ -22,12 +23,22 @@ assess_swarm() {
   require_swarm_manager
   SWARM_ACTION=$(get_swarm_action)
   if [[ "${SWARM_ACTION}" == 'revive' ]]; then
-    require_no_autolock
+    require_safe_revival
     if is_interviewing; then return; fi # the operator's screen says so
     warn "reviving the Swarm restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
   else
     require_no_foreign_mark
     require_own_service
+  fi
+}
+
+# After a failed revival, Docker can report no Swarm although its files are intact. Leaving a Swarm deletes them.
+require_no_dormant_swarm() {
+  local docker_root
+  docker_root=$(get_docker_info .DockerRootDir)
+  if [[ -s "${docker_root}/swarm/docker-state.json" ]]; then
+    die 75 "Docker reports no Swarm, but ${docker_root}/swarm holds one" \
+      "systemctl restart docker, then run this script again. Only if that fails, rename that directory, for a new Swarm"
   fi
 }
 
@@ -76,7 +87,7 @@ get_swarm_action() {
     echo revive
   else
     wait_for "${DEADLINE_SWARM}" "a Swarm leader, with ${reachable} of the ${others} other managers up" \
-      elected probe_swarm_leader
+      'restart Docker on each manager, or stop it on the others, so that the Swarm is revived here' elected probe_swarm_leader
     echo keep
   fi
 }
@@ -138,12 +149,15 @@ is_manager_majority() {
   ((2 * (reachable + 1) > others + 1))
 }
 
-# Requires that a Swarm which has to be revived is not autolocked.
+# Requires that a Swarm which has to be revived is not autolocked, and has room for a new Raft log.
 # Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
-require_no_autolock() {
-  local docker_root
+require_safe_revival() {
+  local docker_root free
   docker_root=$(get_docker_info .DockerRootDir)
-  if [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
+  if free=$(df --output=avail --block-size=1M -- "${docker_root}" | tail -n 1) && ((free < 200)); then
+    die 75 "reviving the Swarm needs 200 MB, but ${docker_root} has ${free// /} MB free" \
+      'make room, for example by truncating a container log, then run this script again'
+  elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
     || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
     die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
       'revive the Swarm yourself, unless it is autolocked: docker swarm init --force-new-cluster; then run this script again'
@@ -197,7 +211,9 @@ revive_swarm() {
     warn "the revival did not succeed: $(<"${SCRATCH}/output")"
     is_revived='no'
   fi
-  wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
+  poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader \
+    || die 75 "timed out after ${DEADLINE_SWARM} s waiting for a Swarm leader" "make sure that ${docker_root} has room, \
+systemctl restart docker, then run this script again. The last resort is a new Swarm: docker swarm leave --force"
   load_docker_info
   # When: the Swarm has other nodes that may have survived
   unmute_gossip
@@ -241,12 +257,11 @@ probe_overlay_networking() {
 
 # After a revival, Docker gives each container 10 s to stop. Without etcd, Patroni uses them all, and Postgres is
 # usually killed. A clean shutdown spares it crash recovery, and lets Swarm's restart delay pass during phases 2 to 4.
-stop_database_containers() (
-  local containers id
+stop_database_containers() {
+  local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres)
-  for id in ${containers}; do stop_database_container "${id}" & done
-  wait
-)
+  ask_each "${containers}" stop_database_container
+}
 
 # Leaves the container to Docker unless its Postgres is known to have stopped. The wait is short, because the other
 # databases are down meanwhile. A replica can hang while it looks up its lost primary, and a primary while it archives

@@ -115,14 +115,3 @@ require_stack_image() {
       "run docker load -i FILE, or docker login and docker pull ${image}; then run this script again"
   fi
 }
-
-has_image() {
-  local image="$1"
-  docker_once image inspect "${image}" >/dev/null 2>&1
-}
-
-# The daemon asks, because it has the proxy and the registry settings that a pull would use.
-is_in_registry() {
-  local image="$1"
-  http_request 30 -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" "http://docker/distribution/${image}/json"
-}

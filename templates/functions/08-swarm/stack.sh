@@ -50,7 +50,7 @@ create_swarm() {
     # Irreversible: docker swarm init --advertise-addr <address> ... (with the ports and settings of the old Swarm)
     run docker_once swarm init "${options[@]}"
   fi
-  wait_for "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader
+  wait_for "${DEADLINE_SWARM}" 'a Swarm leader' 'run systemctl restart docker here' elected probe_swarm_leader
   load_docker_info
   node=$(get_docker_info .Swarm.NodeID)
   # Change: docker node update --availability drain <node>

@@ -21,7 +21,8 @@ salvage_snapshot() {
 shut_down_temporary_etcd() {
   local status=0 terminated=143
   kill -TERM "${ETCD_PID}" 2>/dev/null || true
-  wait_for "${DEADLINE_TRANSFER}" 'the temporary etcd to shut down' exited probe_process "${ETCD_PID}"
+  wait_for "${DEADLINE_TRANSFER}" 'the temporary etcd to shut down' \
+    'restore a backup instead: bash recover.sh --from FILE' exited probe_process "${ETCD_PID}"
   wait "${ETCD_PID}" 2>/dev/null || status=$?
   ETCD_PID=''
   if ((status != 0 && status != terminated)); then

@@ -220,7 +220,11 @@ announce_source() {
   own_revision=$(get_own_revision) || own_revision=''
   if [[ "${SOURCE}" == 'local' ]] && ((${BACKUP_REVISION:-0} <= ${own_revision:-0})); then
     RESTORED_FILE='etcd/member/snap/db'
-    announce_consequence 'etcd' "is restored from this host's own data, at revision ${own_revision:-unknown}"
+    if [[ -n "${own_revision}" ]]; then
+      announce_consequence 'etcd' "is restored from this host's own data, at revision ${own_revision}"
+    else
+      announce_consequence 'etcd' 'has data here that may be DAMAGED. It is used only if a copy passes the checks'
+    fi
     return
   fi
   RESTORED_FILE="${BACKUP_FILE}"

@@ -35,32 +35,28 @@ get_database_resources() {
     | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
 }
 
-# Prints an instance's address and certificates, or fails. They stay in memory until a task may have changed them, because
-# logging in to etcd takes as long as a query.
+# Prints how to reach an instance, or fails: ID HOST PORT, the superuser's CA, certificate and key in base64, and their
+# paths. That stays in memory until a task may have changed it, because logging in to etcd takes as long as a query.
 get_instance_access() (
   local database="$1" instance="$2"
-  local access_file="${SCRATCH}/access.${database}" lock
-  exec {lock}>>"${access_file}"
+  local lock records
+  exec {lock}>>"${SCRATCH}/access"
   flock "${lock}" # instances are queried side by side
-  if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}" 2>/dev/null; then return 0; fi
-  get_database_resources "${database}" | jq_list_instance_access -c >"${access_file}" || return
-  if jq -nce --arg id "${instance}" 'input[$id] | values' "${access_file}"; then return 0; fi
-  get_keys_below "/patroni/${database}:" 3>/dev/null | jq_list_new_instance_access -nc "${access_file}" - \
-    | jq -ce --arg id "${instance}" '.[$id]'
+  if ! grep -q "^${instance} " "${SCRATCH}/access"; then
+    records=$(read_records "/resource_state/${database}" 3>&2) || return 1
+    jq_list_instance_access -r <<<"${records}" >>"${SCRATCH}/access"
+  fi
+  grep -m 1 "^${instance} " "${SCRATCH}/access"
 )
 
-# Writes the superuser's certificates from get_instance_access to PREFIX.NAME, which has to be in memory.
-write_certificates() {
-  local access="$1" prefix="$2"
-  local name
-  for name in ca_cert superuser_cert superuser_key; do
-    jq -er --arg name "${name}" '.[$name]' <<<"${access}" | base64 -d >"${prefix}.${name}" || return
-  done
+remember_instance_access() {
+  local records="$1"
+  jq_list_instance_access -r <<<"${records}" >"${SCRATCH}/access"
 }
 
 forget_instance_access() {
   local database="$1"
-  : >"${SCRATCH}/access.${database}"
+  : >"${SCRATCH}/access"
   : >"${SCRATCH}/client.${database}"
 }
 

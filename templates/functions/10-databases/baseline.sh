@@ -4,19 +4,12 @@
 # Prints {NODE: PROFILE} for each primary that answers, with its `instance`. See sql_node_profile.
 get_profiles() {
   local database="$1" database_file="$2"
-  local name instances instance sql
+  local name instances sql
   name=$(jq -r .spec.database_name "${database_file}")
   instances=$(jq -r '.instances[]?.id' "${database_file}")
   sql=$(sql_node_profile)
-  ( # so that it waits for no other job
-    for instance in ${instances}; do
-      ask_instance "${database}" "${instance}" "${name}" "${sql}" >"${SCRATCH}/profile.${instance}" &
-    done
-    wait
-  )
-  for instance in ${instances}; do
-    jq -c --arg instance "${instance}" 'values | {(.node): (. + {$instance})}' "${SCRATCH}/profile.${instance}"
-  done | jq -sc 'add // {}'
+  ask_instances 30 "${database}" "${name}" "${instances}" profile "${sql}" \
+    | jq -c 'INDEX(to_entries[] | (.value.profile | values) + {instance: .key}; .node)'
 }
 
 # Prints {NODE: PROFILE} as of the last backup, or {}.

@@ -25,7 +25,7 @@ list_local_instances() {
 # A replica that was added after the backup cannot log in to etcd, so its node goes on without asking it.
 note_unknown_instances() {
   local instances unknown scope instance note
-  instances=$(get_instances)
+  instances=$(read_records | jq -c .instances)
   unknown=$(list_local_instances | jq -Rr --slurpfile known <(printf '%s' "${instances}") '
     (. / " ") as [$scope, $id] | select(IN($scope; $known[0][].scope) and (IN($id; $known[0][].id) | not))')
   if [[ -z "${unknown}" ]]; then return 0; fi
@@ -82,9 +82,4 @@ is_deleted_since_backup() {
   jq -e '.instances // [] | all(.state == "stopped")' "${directory}/database.json" >/dev/null || return 1
   deployed=$(list_deployed_databases) && stopped=$(list_stopped_instances "${database}") || return 1
   [[ -z "${stopped}" ]] && ! is_listed "${database}" "${deployed}"
-}
-
-print_deletion_commands() {
-  local database="$1"
-  info "Only if database ${database} was deleted after the backup, run: bash recover.sh --delete-database ${database}"
 }

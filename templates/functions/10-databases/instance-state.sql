@@ -1,7 +1,7 @@
 -- The state of an instance:
 --   is_primary, timeline, position   where it is in its WAL
 --   history      a checksum of its timeline's history, because two instances can give one number to different timelines
---   is_replaying it has WAL left to apply, so it may hold more than it shows
+--   is_replaying it has WAL left to apply, so it may hold more than it shows. `replay_wait` is what that waits for
 --   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
 --   replicas     the instances that stream from it
 --   slots        the number of its logical replication slots
@@ -32,6 +32,7 @@ SELECT jsonb_build_object(
     format('pg_wal/%s.history', lpad(upper(to_hex(timeline)), 8, '0')), 0, 1000000, true)), 'hex'),
   'is_replaying', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = 'startup'
     AND coalesce(wait_event, '') NOT IN ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
+  'replay_wait', (SELECT wait_event FROM pg_stat_activity WHERE backend_type = 'startup'),
   'commits', (SELECT jsonb_object_agg(id, time::text) FROM latest),
   'replicas', ARRAY(SELECT application_name FROM pg_stat_replication WHERE state = 'streaming'),
   'slots', (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'logical'),

@@ -1,4 +1,11 @@
-# Reads a database's resources, and prints the address and the certificates of each instance that has been started.
-.["common.postgres_certs"] as $certificates
-| .["database.instance"] // {}
-| with_entries(select(.value.connection_info) | .value = .value.connection_info + $certificates[.key])
+# Reads the result of read_records, and prints a line for each instance: see get_instance_access. Only Patroni knows those
+# that a running update has created. Any instance's certificate admits the superuser there.
+.patroni as $keys | .resources | to_entries[] | .key as $database | .value.state.resources
+| .["common.postgres_certs"] as $certificates
+| [.["database.instance"] // {} | to_entries[]
+  | {id: .key} + (.value.attributes.connection_info | values) + $certificates[.key].attributes]
+| .[], first(.[]) + ($keys | to_entries[] | select(.key | startswith("\($database):"))
+  | {id: (.key | sub(".*/"; ""))} + (.value | objects.conn_url | strings
+    | capture("//\\[?(?<PeerHost>[^]/]+?)\\]?:(?<PeerPort>[0-9]+)/")))
+| "\(.id) \(.PeerHost) \(.PeerPort) \(.ca_cert) \(.superuser_cert) \(.superuser_key) "
+  + "\(.PeerSSLRootCert) \(.PeerSSLCert) \(.PeerSSLKey)"

@@ -1,16 +1,21 @@
-# Reads the instances and Patroni's keys, and prints the nodes for get_replicated_nodes.
-input as $instances | input as $keys
+# Reads the result of read_records, and prints each node that has replicas or is held:
+#   leader        the name in Patroni's leader key, or null
+#   timeline      the highest that Patroni knows of
+#   position      the last WAL position that a primary published
+#   synchronous   with synchronous_mode, the instances that have every acknowledged commit. No one standby of a quorum does
+#   instances     each with is_registered: its Patroni has a member key, and so can act on the leader key
+. as {$instances, $holds, patroni: $keys}
 | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")
   | {$scope, $id, timeline: .value.timeline?}] as $members
 | [($instances, $members | group_by(.scope)[] | select(length > 1)[0].scope),
-  ($keys | to_entries[] | select(.value == $hold).key | rtrimstr("/leader"))] | unique[] as $scope
+  ($keys | to_entries[] | select(.value == "plan-recovery-hold").key | rtrimstr("/leader"))] | unique[] as $scope
 | ($members | map(select(.scope == $scope))) as $registered
-| $keys["\($scope)/config"] as $config
+| $keys["\($scope)/config"] as $config | ($config.synchronous_mode | tostring | ascii_downcase) as $mode
 | {$scope, database: ($scope / ":")[0], leader: $keys["\($scope)/leader"],
   timeline: ([1, $registered[].timeline, ($keys["\($scope)/history"] | .[]?[0] + 1)] | max),
   position: ($keys["\($scope)/status"].optime? // null),
-  is_paused: ($config.pause == true),
+  is_paused: ($config.pause == true), fenced: ($holds[$scope].fenced // []), was_paused: $holds[$scope].was_paused,
   is_strictly_synchronous: ($config | .synchronous_mode and .synchronous_mode_strict),
-  synchronous: (if $config.synchronous_mode | IN(null, false, "off") then null
-    else $keys["\($scope)/sync"] | "\(.leader // ""),\(.sync_standby // "")" / "," end),
+  synchronous: ($keys["\($scope)/sync"] | if $mode | IN("null", "false", "off") then null
+    elif $mode == "quorum" and .quorum != 0 then [.leader] else [.leader] + (.sync_standby // "") / "," end),
   instances: [$instances[] | select(.scope == $scope) | .is_registered = IN(.id; $registered[].id)]}

@@ -1,35 +1,39 @@
 # Asks a Postgres instance what it holds.
 
-# Prints the result of the last statement as JSON, or null if the instance does not answer. The log then says why.
+# Runs statements on an instance, and prints their results. A change goes through `run`.
+query_instance() { query_within 30 "$@"; }
+
+# Takes a time limit, a database, its name in Postgres, and INSTANCES SUBJECT SQL for each question. Prints
+# {INSTANCE: {SUBJECT: ANSWER}}, without the answers that have failed. A connection costs more than a query, so each
+# instance gets its questions in one session, side by side with the others.
+ask_instances() {
+  local index instances answers
+  instances=$(for ((index = 4; index <= $#; index += 3)); do echo "${!index}"; done | tr ' ' '\n' | sort -u)
+  answers=$(ask_each "${instances}" ask_in_session "$@" | paste -sd ,)
+  echo "{${answers}}"
+}
+
+# In psql's output, "answer SUBJECT HAS_FAILED" follows each result. As raw input, jq would garble long lines.
+ask_in_session() {
+  local seconds="$1" database="$2" database_name="$3" instance="${*: -1}"
+  local error_file="${SCRATCH}/error.${BASHPID}"
+  local -a queries=()
+  while shift 3 && (($# > 1)); do
+    if is_listed "${instance}" "$1"; then queries+=("$3" "\\echo answer $2 :ERROR"); fi
+  done
+  query_within "${seconds}" "${database}" "${instance}" "${database_name}" "${queries[@]}" 2>"${error_file}" \
+    | awk -v instance="${instance}" '
+      /^answer .* false$/ && result ~ /^([[{"0-9]|true$|false$)/ { answers = answers ",\"" $2 "\":" result }
+      { result = $0 }
+      END { print "\"" instance "\":{" substr(answers, 2) "}" }' || echo "exit status $?" >>"${error_file}"
+  if [[ -s "${error_file}" ]]; then debug "could not query ${instance}: $(<"${error_file}")"; fi
+}
+
+# Like ask_instances, for one question. Prints the answer, or null.
 ask_instance() {
-  local database="$1" instance="$2" database_name="$3" sql="$4"
-  local answer error_file="${SCRATCH}/error.${BASHPID}"
-  if answer=$(query_instance "${database}" "${instance}" "${database_name}" "${sql}" 2>"${error_file}" </dev/null) \
-    && tail -n 1 <<<"${answer:-null}" | jq -nc input 2>/dev/null; then
-    return 0
-  fi
-  debug "could not query ${instance}: $(<"${error_file}")"
-  echo null
-}
-
-get_instance_state() {
-  local database="$1" instance="$2" database_name="$3"
-  local sql
-  sql=$(sql_instance_state)
-  ask_instance "${database}" "${instance}" "${database_name}" "${sql}"
-}
-
-# Prints true if an instance has the commits of another, false if it lacks one, or null if that cannot be told.
-# Positions cannot show this: after a failover, both instances may have written different WAL up to the same position.
-probe_commits() {
-  local database="$1" instance="$2" commits="$3"
-  local sql
-  if [[ "${commits}" == 'null' ]]; then
-    echo null
-    return
-  fi
-  sql=$(sql_has_commits commits="${commits}")
-  ask_instance "${database}" "${instance}" postgres "${sql}"
+  local database="$1" instance="$2" database_name="$3" sql="$4" seconds="${5:-30}"
+  ask_instances "${seconds}" "${database}" "${database_name}" "${instance}" result "${sql}" \
+    | jq -c '[.[]][0].result' 2>/dev/null || echo null
 }
 
 # Waits until a subscriber has applied all that a provider has committed so far, or fails. `from` and `to` are their primaries.
@@ -47,8 +51,8 @@ probe_received() {
   local database="$1" instance="$2" database_name="$3" provider="$4" position="$5"
   local sql
   sql=$(sql_progress)
-  ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
-    | jq --arg provider "${provider}" --argjson position "${position}" '.[$provider].lsn >= $position'
+  ask_instances 30 "${database}" "${database_name}" "${instance}" progress "${sql}" \
+    | jq --arg provider "${provider}" --argjson position "${position}" '.[].progress[$provider].lsn >= $position'
 }
 
 # Some steps of a copy end only at the next commit on a node. An idle one makes none until autovacuum happens to.
@@ -58,4 +62,15 @@ commit_empty_transaction() {
   sql=$(sql_commit_empty_transaction)
   # Change: psql SELECT pg_logical_emit_message(...) (an empty transaction, which a copy waits for)
   ask_instance "${database}" "${instance}" "${database_name}" "${sql}" >/dev/null
+}
+
+# A copy begins with a replication slot, which waits for every open transaction. Prints a clause about them, or nothing.
+describe_open_transactions() {
+  local database="$1"
+  local directory instances sql
+  directory=$(get_database_directory "${database}")
+  instances=$(jq -r '.instances[]?.id' "${directory}/database.json")
+  sql=$(sql_list_open_transactions)
+  ask_instances 30 "${database}" postgres "${instances}" open "${sql}" | jq -r '[to_entries[]
+    | "\(.value.open[]?) on \(.key)"] | select(. != []) | ". A copy cannot begin until you end \(join(", and "))"'
 }

@@ -18,6 +18,8 @@ SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
   'slot', s.sub_slot_name, 'lsn', coalesce(o.remote_lsn, '0/0') - '0/0',
   'is_listening', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = format('spock apply %s:%s', datid, s.sub_id)
     AND wait_event_type = 'Extension' AND backend_start < now() - interval '30 s'),
+  'is_stopped_by_exception', NOT s.sub_enabled AND current_setting('spock.exception_behaviour', true) = 'sub_disable'
+    AND EXISTS (SELECT FROM spock.exception_log WHERE operation = 'SUB_DISABLE' AND strpos(error_message, s.sub_name) > 0),
   'replayed_lsn', (SELECT remote_lsn - '0/0' FROM pg_replication_origin_status WHERE local_id = n.node_id),
   'recorded_lsn', coalesce(to_jsonb(p)->>'remote_commit_lsn', to_jsonb(p)->>'remote_lsn')::pg_lsn - '0/0',
   'committed_at', p.remote_commit_ts, 'last_applied', extract(epoch FROM a.at)::text,

@@ -18,7 +18,10 @@ run_api_task() {
       die 75 "${method} ${path} conflicts with an operation in progress: $(<"${response_file}")" \
         'run this script again when it has finished. If it is waiting for a lost host, add --cancel-task DATABASE'
       ;;
-    *) die 1 "${method} ${path} returned ${status}: $(<"${response_file}")" 'fix the cause, then run this script again' ;;
+    *)
+      die 1 "${method} ${path} returned ${status}: $(<"${response_file}")" \
+        'fix the cause (for an image that cannot be pulled, see no-registry.md), then run this script again'
+      ;;
   esac
   jq -r '.task.task_id // empty' "${response_file}"
 }
@@ -31,7 +34,7 @@ wait_for_task() {
   if [[ -n "${database}" ]] && ! is_cancelling "${database}"; then remedy="add --cancel-task ${database}"; fi
   if ! follow_task "${subject}" "${path}" "${database}" "${watcher}"; then
     die 75 "timed out waiting for ${subject}: ${LAST_STATE}" \
-      "run this script again to keep waiting. If GET ${path}/log shows that it is stuck, ${remedy}"
+      "run this script again to keep waiting. If it times out again, and GET ${path}/log shows that it is stuck, ${remedy}"
   fi
   period=$(jq -r '"from \(.created_at) to \(.completed_at)"' "${SCRATCH}/task.json")
   debug "The Control Plane ran ${subject} ${period}"
@@ -57,6 +60,7 @@ follow_task() {
       "${watcher}" "${path}" "${database}"
       if ((elapsed - progressed >= 60)); then
         LAST_STATE+=", no progress for $((elapsed - progressed)) s"
+        if [[ -n "${database}" ]]; then LAST_STATE+=$(describe_open_transactions "${database}"); fi
         # Rarely: the Control Plane has stopped working on a task
         if has_workflow_ended "${path}"; then cancel_abandoned_task "${path}" || warn "could not cancel ${subject}"; fi
       fi

@@ -1,9 +1,9 @@
-# Reads an array of {node, schema, local}, and prints a sentence for each difference. A table that is local on some node
+# Reads `schemas`, each {node, schema, local}, and prints a sentence for each difference. A table that is local on some node
 # is a matter of replication sets, which find-gaps.jq judges.
 def describe($subject): group_by(.value) | select(length > 1)
   | "\($subject) is " + (map("\(.[0].value // "missing") on \(map(.node) | join(" and "))") | join(", but "));
 
-INDEX(.[].local[]; .) as $local
+.schemas | INDEX(.[].local[]; .) as $local
 | select(.[0].schema as $first | any(.schema != $first))
 | ([.[].schema | keys[]] | unique[] | select($local[.] | not)) as $object
 | map({node, value: .schema[$object]})

@@ -30,7 +30,7 @@ get_node_prelude() {
 # Runs SQL in a session that is connected to all nodes, and writes its result to a file. Only the first line of an error is
 # shown, because its details may quote a row.
 call_comparison() {
-  local database="$1" prelude="$2" sql="$3" response_file="$4" query_seconds="$5"
+  local database="$1" prelude="$2" sql="$3" response_file="$4" seconds="$5"
   local request_file request connection_sql error status=0
   request_file=$(get_comparison_file "${database}" request)
   request=$(<"${request_file}")
@@ -38,7 +38,7 @@ call_comparison() {
   # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data, even in a dry run)
   connection_sql=$(sql_prepare_session && sql_connect_nodes session='plan-recovery comparison' \
     settings="$(sql_configure_session)" prelude="${prelude}" request="${request}")
-  query_instance "${COMPARISON[@]}" postgres "${connection_sql}" "${sql}" >"${SCRATCH}/response" \
+  query_within "${seconds}" "${COMPARISON[@]}" postgres "${connection_sql}" "${sql}" >"${SCRATCH}/response" \
     2>"${SCRATCH}/error" </dev/null || status=$?
   if ((status == 0)); then
     COMPARISON=()

@@ -4,24 +4,17 @@
 compare_schemas() {
   local differences
   differences=$(read_schema_differences "$@") || return
-  if [[ -n "${differences}" ]]; then confirm_schema_differences "$@"; fi
-}
-
-confirm_schema_differences() {
+  if [[ -z "${differences}" ]]; then return 0; fi
   sleep 2 # a migration may be on its way
   read_schema_differences "$@"
 }
 
-read_schema_differences() (
+read_schema_differences() {
   local database="$1" database_name="$2" primaries="$3"
-  local sql pairs node instance
+  local sql instances
   sql=$(sql_describe_schema)
-  pairs=$(jq -r 'to_entries[] | "\(.key) \(.value)"' <<<"${primaries}")
-  while read -r node instance; do
-    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" >"${SCRATCH}/schema.${instance}" &
-  done <<<"${pairs}"
-  wait
-  while read -r node instance; do
-    jq -ce --arg node "${node}" 'values | {$node} + .' "${SCRATCH}/schema.${instance}" || exit
-  done <<<"${pairs}" | jq_compare_schemas -sr
-)
+  instances=$(jq -r '.[]' <<<"${primaries}")
+  ask_instances 30 "${database}" "${database_name}" "${instances}" schema "${sql}" \
+    | jq -ce --argjson primaries "${primaries}" 'select(all(.schema)) as $answers
+      | {schemas: [$primaries | to_entries[] | {node: .key} + $answers[.value].schema]}' | jq_compare_schemas -r
+}

@@ -14,36 +14,20 @@ save_verdict() {
 
 # Prints {verdict, losses, notes, nodes} for these primaries, given as {NODE: INSTANCE}, or fails. Each of the nodes has
 # its `node`, its `instance`, and the result of sql_find_irregularities.
-observe_rows() (
+observe_rows() {
   local database="$1" database_name="$2" primaries="$3"
-  local verdict listing nodes node instance checked age sql
-  verdict=$(get_verdict "${database}") && age=$(get_incident_age) || return
-  listing=$(jq -r 'input.checked as $checked | to_entries[] | "\(.key) \(.value) \($checked[.key] // "")"' \
-    <<<"${primaries} ${verdict}")
-  while read -r node instance checked; do
-    sql=$(sql_find_irregularities checked="${checked}" incident_age="${age}")
-    ask_instance "${database}" "${instance}" "${database_name}" "${sql}" >"${SCRATCH}/irregularities.${instance}" &
-  done <<<"${listing}"
-  wait
-  nodes=$(while read -r node instance _; do
-    jq -ce --arg node "${node}" --arg instance "${instance}" 'values | {$node, $instance} + .' \
-      "${SCRATCH}/irregularities.${instance}" || exit
-  done <<<"${listing}") || return
-  build_observation "${database}" "${verdict}" "${nodes}"
-)
-
-build_observation() {
-  local database="$1" verdict="$2" nodes="$3"
-  local losses
-  losses=$(get_losses "${database}") || return
-  jq -nc '{verdict: input, losses: input, nodes: [inputs]}' <<<"${verdict} ${losses} ${nodes}" \
-    | attach_repair_notes "${database}"
-}
-
-# Reads an observation, and prints it with the database's current repair notes.
-attach_repair_notes() {
-  local database="$1"
-  local notes=''
+  local verdict losses age listing instance checked sql answers notes=''
+  local -a questions=()
+  verdict=$(get_verdict "${database}") && losses=$(get_losses "${database}") && age=$(get_incident_age) || return
   if [[ -e "plan-recovery/repairs/${database}" ]]; then notes=$(sort -u -- "plan-recovery/repairs/${database}"); fi
-  jq -c --arg notes "${notes}" '.notes = $notes'
+  listing=$(jq -r 'input.checked as $checked | to_entries[] | "\(.value) \($checked[.key] // "")"' \
+    <<<"${primaries} ${verdict}")
+  while read -r instance checked; do
+    sql=$(sql_find_irregularities checked="${checked}" incident_age="${age}")
+    questions+=("${instance}" found "${sql}")
+  done <<<"${listing}"
+  answers=$(ask_instances 30 "${database}" "${database_name}" "${questions[@]}")
+  jq -nce --arg notes "${notes}" '(input | select(all(.found))) as $answers | {verdict: input, losses: input, $notes,
+    nodes: [input | to_entries[] | {node: .key, instance: .value} + $answers[.value].found]}' \
+    <<<"${answers} ${verdict} ${losses} ${primaries}"
 }

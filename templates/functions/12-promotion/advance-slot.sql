@@ -6,7 +6,7 @@ SELECT pg_current_xact_id();
 COMMIT;
 WITH slots AS MATERIALIZED (
   SELECT slot_name, confirmed_flush_lsn,
-    least(replayed, spock.get_lsn_from_commit_ts(slot_name, to_timestamp(:'time'))) AS target
+    least(replayed, coalesce(spock.get_lsn_from_commit_ts(slot_name, to_timestamp(:'time')), '0/0')) AS target
   FROM pg_replication_slots, CAST('0/0'::pg_lsn + :'position'::numeric AS pg_lsn) AS replayed
   WHERE slot_name = :'slot' AND NOT active AND confirmed_flush_lsn < replayed)
 SELECT count(pg_replication_slot_advance(slot_name, target)) FROM slots WHERE target > confirmed_flush_lsn

@@ -32,11 +32,12 @@ announce_unfinished_promotions() {
 }
 
 announce_promotion_work() {
+  local records="$1"
   local holds rejoining
-  holds=$(list_recorded_holds)
+  holds=$(list_recorded_holds "${records}")
   announce_held_nodes "${holds}"
   announce_unfinished_promotions
-  rejoining=$(get_quarantined_instances | jq -r --arg host "${HOST}" 'select(.host == $host) | .scope
-    | "\(sub(":"; "/")) gets its replica on \($host) back. If that has commits of its own, its data is set aside"')
+  rejoining=$(jq -r --arg host "${HOST}" '.quarantine[] | select(.host == $host) | .scope
+    | "\(sub(":"; "/")) gets its replica on \($host) back. If that has commits of its own, its data is set aside"' <<<"${records}")
   announce_consequences "${rejoining}"
 }

@@ -5,8 +5,13 @@ def hosts: map(.host) | unique | join(",");
 def describe: "\(.id) on \(.host): timeline \(.state.timeline), last commit "
   + ([.state.commits[]? | tonumber | floor] | if . == [] then "unknown" else max | todate end);
 def describe_loss: "Commits that only \(names) has will be missing from the primary. Its data is set aside, not rewound";
+def describe_wait: {RecoveryApplyDelay: "it is delayed by recovery_min_apply_delay",
+  RecoveryPause: "its replay is paused, until SELECT pg_wal_replay_resume()",
+  RestoreCommand: "it is waiting for its restore_command, so check its backup repository"}[.state.replay_wait // ""]
+  // "it is still replaying";
 
-if .outcome == "promote" then
+if .outcome == "lifted" then empty
+elif .outcome == "promote" then
   "Promoting \(.winner | describe)",
   (select(.is_strictly_synchronous and (.answered | length) == 1)
     | "WARNING: with synchronous_mode_strict, commits on \(.scope) wait until it has a replica again"),
@@ -22,6 +27,12 @@ elif .outcome == "lost" then
 elif .outcome == "paused" then
   "WARNING: \(.scope) stays read-only, because its Patroni is paused, and so promotes nothing",
   "  Run patronictl resume for \(.scope) on one of its instances, then run bash recover.sh again"
+elif .outcome == "replaying" then
+  (.scope as $scope | .missing[]
+    | "WARNING: \($scope) stays read-only, because \([.] | names) may have WAL left to apply: \(describe_wait)",
+    "  Run bash recover.sh again when that is over. To have it apply all that it has, and promote it: bash recover.sh --promote \(.id)"),
+  (select(.answered != []) | "  To promote another: bash recover.sh --promote \(.answered[0].id)",
+    "  \(.missing | describe_loss)")
 elif .outcome == "elsewhere" then
   "WARNING: \(.scope) stays read-only, because \($host) has no instance of \(.database), and so cannot query it",
   "  To promote it, run bash recover.sh on \(.missing[0].host) now"
@@ -41,6 +52,9 @@ else
     "WARNING: \(.scope) stays read-only until \(.missing | names) is back, because it may have newer commits",
     "  Start it, and run bash recover.sh on its host"
   end,
+  (select(.was_paused) | "  Patroni was paused, so a primary there may still accept writes. Make sure that it is off"),
+  (select(.synchronous and .fenced != [])
+    | "  With this synchronous_mode, every acknowledged commit is sure to be only on \(.synchronous | join(" and "))"),
   (.missing | map(select(.host | . != $recovery_host and IN($replaceable / "\n" | .[]))) | select(. != [])
     | "  If its disk is lost for good, run on \($recovery_host): bash recover.sh --replace \(hosts)"),
   (select(.missing != .returning or .answered != [])

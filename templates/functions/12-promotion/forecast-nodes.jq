@@ -1,10 +1,10 @@
 # Reads the instances and Patroni's keys, if they could be read, and foresees what hold_promotions and
-# jq_find_missing_instances decide. Prints `lines` of SUBJECT OUTCOME, whether phase 4 `promotes` a replica, and whether
+# jq_decide_hold decide. Prints `lines` of SUBJECT OUTCOME, whether phase 4 `promotes` a replica, and whether
 # it `trusts_leaders`, which a failover that this host has missed would make wrong.
 # $silent lists the hosts without a Control Plane, and $off the client hosts among them whose machine does not answer.
 def names: unique | join(", ");
 
-def forecast($leader):
+def forecast($leader; $is_paused):
   map(.host) as $hosts | ($hosts - $silent / "\n") as $up | ($hosts - $up) as $down
   | ($down - $destroyed / ",") as $awaited | (map(select(.id == $leader))[0].host) as $primary
   | def keep($host): {text: ("keeps its primary on \($host)"
@@ -16,6 +16,7 @@ def forecast($leader):
   elif $up == [] then {text: "is down, and waits for \($awaited | names)"}
   elif length == 1 then keep($up[0])
   elif $current == "yes" and IN($primary; $up[]) then keep($primary)
+  elif $is_paused then {text: "is read-only, because its Patroni is paused"}
   elif $awaited == [] then promote("")
   elif $current == "yes" and $leader != "plan-recovery-hold" and ($awaited - $servers / " " - $off / "\n") == [] then
     promote(" if that replica has caught up")
@@ -30,7 +31,8 @@ if .instances == null then
     "databases may get a replica promoted, without the commits that only a lost primary has"]}
 else
   .keys as $keys | (.instances | group_by(.scope)) as $nodes
-  | [$nodes[] | .[0].scope as $scope | forecast($keys["\($scope)/leader"]) + {$scope}]
+  | [$nodes[] | .[0].scope as $scope | forecast($keys["\($scope)/leader"]; $keys["\($scope)/config"].pause)
+    + {$scope}]
   | {promotes: any(.promotes), trusts_leaders: ($current == "yes" and any($nodes[]; length > 1)),
     lines: map("\(.scope | sub(":"; "/")) \(.text)")}
 end

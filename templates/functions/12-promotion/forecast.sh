@@ -40,8 +40,8 @@ read_state_to_restore() (
   IS_SNAPSHOT_VERIFIED='yes' restore_snapshot "${file}" "${copy}" || return
   start_temporary_etcd "${copy}.log" "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" || return
   load_key_root
-  { get_instances && get_keys_below /patroni/ && get_stored_value "/host_statuses/${HOST}"; } \
-    | jq -sc '{instances: .[0], keys: .[1], written_at: .[2].updated_at}'
+  { read_records && get_stored_value "/host_statuses/${HOST}"; } \
+    | jq -sc '{instances: .[0].instances, keys: .[0].patroni, written_at: .[1].updated_at}'
 )
 
 announce_age() {

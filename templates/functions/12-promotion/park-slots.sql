@@ -15,6 +15,7 @@ BEGIN
     PERFORM pg_copy_logical_replication_slot(slot_name, slot.parked::name) FROM pg_replication_slots
     WHERE slot_name = slot.slot_name AND wal_status <> 'lost' AND NOT EXISTS (
         SELECT FROM pg_replication_slots WHERE slot_name = slot.parked)
+      AND NOT :'is_replaying' -- the end of its WAL is not known yet, so its slot could send commits twice
       AND (NOT pg_is_in_recovery() OR confirmed_flush_lsn <= pg_last_wal_replay_lsn());
     PERFORM pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = slot.slot_name;
   END LOOP;

@@ -17,7 +17,7 @@ hold_promotions() {
       hold_node "${node}" ''
     elif has_kept_running "${leader_host}" "${lost_hosts}"; then
       quarantine_lost_replicas "${node}" "${lost_hosts}"
-    elif ! is_held "${node}"; then
+    elif jq -e '.leader != "plan-recovery-hold"' <<<"${node}" >/dev/null; then
       hold_node "${node}" "${lost_hosts}"
     fi </dev/null
   done <<<"${nodes}"
@@ -49,27 +49,21 @@ record_restored_leaders() {
   run write_file "${RUN_DIR}/nodes" <<<"${nodes}"
 }
 
-is_held() {
-  local node="$1"
-  local name
-  name=$(get_hold_name)
-  jq -e --arg name "${name}" '.leader == $name' <<<"${node}" >/dev/null
-}
-
-# Holds a node. Its promotion need not wait for the fenced hosts that are named, as in an ordinary failover.
+# Holds a node. Its promotion need not wait for the fenced hosts that are named, as in an ordinary failover. A
+# paused primary does not step down, so then only the operator can say that it is gone.
 hold_node() {
   local node="$1" fenced_hosts="$2"
-  local scope record name
+  local scope record
   scope=$(jq -r .scope <<<"${node}")
-  record=$(jq -nc --arg hosts "${fenced_hosts}" '{fenced: ($hosts / ",")}')
-  name=$(get_hold_name)
+  record=$(jq -c --arg hosts "${fenced_hosts}" \
+    'if .is_paused then {fenced: [], was_paused: true} else {fenced: ($hosts / ",")} end' <<<"${node}")
   show_hold "${scope}"
   # A running Patroni writes its member key again, so afterwards those keys show which instances are back.
   # Change: etcdctl txn (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)
   run etcdctl_timed txn <<END
 
 put plan-recovery/holds/${scope} ${record}
-put /patroni/${scope}/leader ${name}
+put /patroni/${scope}/leader plan-recovery-hold
 del /patroni/${scope}/failover
 del --prefix /patroni/${scope}/members/
 
@@ -88,11 +82,9 @@ show_hold() {
 # Ends a hold by giving the leader key to an instance, unless a script on another host has just done so.
 hand_over_leader_key() {
   local scope="$1" instance="$2"
-  local name
-  name=$(get_hold_name)
   # Irreversible: etcdctl txn (writes an instance to /patroni/<node>/leader, which promotes it)
   run etcdctl_timed txn <<END
-value("/patroni/${scope}/leader") = "${name}"
+value("/patroni/${scope}/leader") = "plan-recovery-hold"
 
 put /patroni/${scope}/leader ${instance}
 
@@ -104,12 +96,11 @@ END
 # Ends the hold of a node that has a primary again, or no longer exists.
 drop_hold() {
   local scope="$1"
-  local name leader
-  name=$(get_hold_name)
+  local leader
   leader=$(read_etcd get --print-value-only "/patroni/${scope}/leader")
   # Rarely: a held node has been removed from its database
   # Change: etcdctl del /patroni/<node>/leader
-  if [[ "${leader}" == "${name}" ]]; then run etcdctl_timed del "/patroni/${scope}/leader"; fi
+  if [[ "${leader}" == 'plan-recovery-hold' ]]; then run etcdctl_timed del "/patroni/${scope}/leader"; fi
   forget_hold "${scope}"
 }
 
@@ -131,21 +122,15 @@ forget_hold() {
 
 # Prints the scopes that etcd or this host's disk lists as held.
 list_recorded_holds() {
-  local file
-  {
-    get_keys_below plan-recovery/holds/ | jq -r 'keys[]' || return
-    for file in plan-recovery/holds/*:*; do
-      if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
-    done
-  } | sort -u
+  local records="$1"
+  { list_local_holds && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u
 }
 
-# Prints a held node, with the fenced hosts of its hold, or nothing if it is not held.
+list_local_holds() { compgen -G 'plan-recovery/holds/*:*' | sed 's|.*/||' || true; }
+
+# Prints nothing unless the node is held, and has instances.
 get_held_node() {
   local scope="$1"
-  local name record
-  name=$(get_hold_name)
-  record=$(read_etcd get --print-value-only "plan-recovery/holds/${scope}") || return
-  get_replicated_nodes | jq -c --arg scope "${scope}" --arg name "${name}" --argjson record "${record:-null}" \
-    'select(.scope == $scope and .leader == $name) | .fenced = ($record.fenced // [])'
+  get_replicated_nodes \
+    | jq -c --arg scope "${scope}" 'select(.scope == $scope and .leader == "plan-recovery-hold" and .instances != [])'
 }

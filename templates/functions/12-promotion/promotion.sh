@@ -1,148 +1,114 @@
 # Ends a promotion hold by making the most advanced instance the primary.
 
-# Readmits this host's instances, and lifts every hold that can be lifted now. Explains the others.
+# Readmits this host's instances, and lifts every hold that can be lifted now. Sets HELD_NODES to the others.
 lift_promotion_holds() {
+  local records scopes
   HELD_NODES=()
   # Rarely: a rollback has stopped instances
   resume_stopped_instances
-  readmit_instances
-  lift_holds
-  finish_promotions
+  records=$(read_records)
+  readmit_instances "${records}"
+  scopes=$(list_recorded_holds "${records}")
+  if [[ -n "${scopes}" ]]; then
+    lift_holds "${scopes}"
+    wait
+    records=$(read_records)
+    # A replica that is copied from a read-only primary would inherit that setting.
+    if jq -e 'all(.promotions[]; .read_only == [])' <<<"${records}" >/dev/null; then readmit_instances "${records}"; fi
+  fi
+  finish_promotions "${records}"
 }
 
+# In rounds, so that no node waits for the instances of another. Each is observed right before it is promoted.
 lift_holds() {
-  local scopes scope verdict outcome deadline next_report
-  scopes=$(list_recorded_holds)
-  if [[ -z "${scopes}" ]]; then return 0; fi
+  local scopes="$1"
+  local scope verdict fields outcome may_settle waiting deadline next_report
   deadline=$(($(get_uptime) + DEADLINE_FRESH))
   next_report=$(($(get_uptime) + 5))
-  # In rounds, so that no node waits for the instances of another.
-  while [[ -n "${scopes}" ]]; do
+  while true; do
+    waiting=''
     for scope in ${scopes}; do
       verdict=$(assess_hold "${scope}")
-      outcome=$(jq -r .outcome <<<"${verdict}")
-      if [[ "${outcome}" == 'starting' ]] && is_before "${deadline}"; then continue; fi
-      settle_hold "${scope}" "${outcome}" "${verdict}"
-      scopes=$(grep -vxF -- "${scope}" <<<"${scopes}") || true
+      fields=$(jq -r '"\(.outcome) \(.may_settle)"' <<<"${verdict}")
+      read -r outcome may_settle <<<"${fields}"
+      if [[ "${may_settle}" == 'true' ]] && is_before "${deadline}"; then
+        waiting+="${waiting:+ }${scope}"
+        continue
+      fi
+      report_hold "${verdict}"
+      case "${outcome}" in
+        lifted) drop_hold "${scope}" ;;
+        promote) promote_winner "${scope}" "${verdict}" ;;
+        lost) ;;
+        *) HELD_NODES+=("${scope}") ;;
+      esac
     done
-    if [[ -z "${scopes}" ]]; then break; fi
+    scopes="${waiting}"
+    if [[ -z "${scopes}" ]]; then return 0; fi
     if ! is_before "${next_report}"; then
-      info "Waiting for the instances of ${scopes//$'\n'/, } to answer"
+      info "Waiting for the instances of ${scopes// /, } to start and to apply their WAL"
       next_report=$(($(get_uptime) + 12))
     fi
     sleep 0.3
   done
-  # A replica that is copied from a read-only primary would inherit that setting. finish_promotions tries again.
-  if wait_for_openings; then readmit_instances; fi
 }
 
 # Prints the held nodes, the unfinished promotions, and the instances on this host that are waiting to be readmitted.
 list_promotion_work() {
-  list_recorded_holds
-  list_due_promotions
-  get_quarantined_instances | jq -r --arg host "${HOST}" 'select(.host == $host).id'
+  local records="$1"
+  { list_local_holds && jq_list_promotion_work -r --arg host "${HOST}" <<<"${records}"; } | sort -u
 }
 
-# Prints the held node with one of these outcomes:
-#   lifted       it is no longer held, or no longer exists
-#   lost         the disks of all its instances are lost for good
-#   paused       its Patroni is in maintenance mode
-#   starting     the instances in `missing` should answer soon
-#   elsewhere    they are running, but accept no query from this host
-#   absent       those in `missing` are not running
-#   diverged     no instance has the commits of all the others; `outdated` lists those that `winner` lacks
-#   promote      `winner` can be promoted. `outdated` is empty, unless the operator has named the winner
+# Prints the verdict on a node: see jq_decide_hold. Its outcome is `lifted` if it is no longer held, or no longer exists.
 assess_hold() {
   local scope="$1"
-  local node verdict outcome
-  node=$(get_held_node "${scope}" | jq -c 'select(.instances != [])')
+  local node answers
+  node=$(get_held_node "${scope}")
   if [[ -z "${node}" ]]; then
     echo '{"outcome":"lifted"}'
     return
   fi
-  verdict=$(survey_instances "${node}" | find_missing_instances "${node}")
-  outcome=$(jq -r .outcome <<<"${verdict}")
-  if [[ "${outcome}" == 'null' ]]; then
-    choose_winner "${verdict}"
-  elif [[ "${outcome}" == 'starting' ]] && is_out_of_reach "${scope%%:*}"; then
-    jq -c '.outcome = "elsewhere"' <<<"${verdict}"
-  else
-    echo "${verdict}"
+  answers=$(observe_held_node "${scope%%:*}" "${node}")
+  jq_decide_hold -nc --arg destroyed "${DESTROYED_HOSTS},${OPTIONS[--also]:-}" --arg named "${OPTIONS[--promote]:-}" \
+    <<<"${node} ${answers}"
+}
+
+# Prints which instances have data here, the state of those that run, and whether each contains the others' commits.
+# Positions cannot show that: after a failover, two instances may have written different WAL up to the same position.
+observe_held_node() {
+  local database="$1" node="$2"
+  local listing id host is_registered running='' directory sql states commits others description
+  local -a questions=()
+  listing=$(jq -r '.instances[] | "\(.id) \(.host) \(.is_registered)"' <<<"${node}")
+  while read -r id host is_registered; do
+    if [[ "${is_registered}" == 'true' ]]; then
+      running+=" ${id}"
+    elif [[ "${host}" == "${HOST}" ]] && directory=$(get_instance_directory "${database}" "${id}" </dev/null); then
+      if [[ -d "${directory}/pgdata" ]]; then echo "{\"${id}\": {\"has_data\": true}}"; fi
+    fi
+  done <<<"${listing}"
+  sql=$(sql_instance_state)
+  states=$(ask_instances 30 "${database}" postgres "${running}" state "${sql}")
+  echo "${states}"
+  listing=$(jq -r 'with_entries(select(.value.state)) | keys[] as $id
+    | "\($id) \(.[$id].state.commits | values) \(keys - [$id] | join(" "))"' <<<"${states}")
+  while read -r id commits others; do
+    sql=$(sql_has_commits commits="${commits}")
+    questions+=("${others}" "contains:${id}" "${sql}")
+  done <<<"${listing}"
+  ask_instances 30 "${database}" postgres "${questions[@]}"
+  if [[ -z "${listing}" ]] && description=$(get_database "${database}"); then
+    can_query_database - <<<"${description}" || echo '{"is_out_of_reach": true}'
   fi
-}
-
-is_out_of_reach() {
-  local database="$1"
-  get_database "${database}" >"${SCRATCH}/held.json" 2>/dev/null && ! can_query_database "${SCRATCH}/held.json"
-}
-
-# Prints each instance of a node with its state, which is null unless it has answered and has applied all its WAL.
-survey_instances() {
-  local node="$1"
-  local database id host has_member_key state directory is_expected
-  jq -r '"\(.database) " + (.instances[] | "\(.id) \(.host) \(.is_registered)")' <<<"${node}" \
-    | while read -r database id host has_member_key; do
-      state='null' is_expected="${has_member_key}"
-      if [[ "${has_member_key}" == 'true' ]]; then
-        state=$(get_instance_state "${database}" "${id}" postgres)
-      elif [[ "${host}" == "${HOST}" ]]; then
-        directory=$(get_instance_directory "${database}" "${id}" </dev/null) || directory='/nonexistent'
-        if [[ -d "${directory}/pgdata" ]]; then is_expected='true'; fi
-      fi
-      printf '{"is_expected": %s, "state": %s}\n' "${is_expected}" "${state}"
-    done \
-    | jq -nc --argjson node "${node}" '$node.instances[] | . + input | if .state.is_replaying then .state = null else . end'
-}
-
-find_missing_instances() {
-  local node="$1"
-  jq_find_missing_instances -sc --argjson node "${node}" --arg destroyed "${DESTROYED_HOSTS},${OPTIONS[--also]:-}" \
-    --arg named "${OPTIONS[--promote]:-}"
-}
-
-# Finds the first instance that has the commits of all the others, or takes the one that the operator has named.
-choose_winner() {
-  local node="$1"
-  local candidates candidate outdated
-  candidates=$(jq -r '.chosen // .answered[].id' <<<"${node}")
-  for candidate in ${candidates}; do
-    outdated=$(list_instances_ahead_of "${node}" "${candidate}")
-    jq_assess_candidate -c --arg id "${candidate}" --arg outdated "${outdated}" <<<"${node}"
-  done | jq -sc 'first(.[] | select(.outcome == "promote")) // first'
-}
-
-# Prints the other instances that have, or may have, a commit that the candidate lacks.
-list_instances_ahead_of() {
-  local node="$1" candidate="$2"
-  local database id commits answer
-  jq -r --arg id "${candidate}" \
-    '"\(.database) " + (.answered[] | select(.id != $id) | "\(.id) \(.state.commits | tojson)")' <<<"${node}" \
-    | while read -r database id commits; do
-      answer=$(probe_commits "${database}" "${candidate}" "${commits}")
-      if [[ "${answer}" != 'true' ]]; then echo "${id}"; fi
-    done
-}
-
-settle_hold() {
-  local scope="$1" outcome="$2" verdict="$3"
-  if [[ "${outcome}" == 'lifted' ]]; then
-    drop_hold "${scope}"
-    return
-  fi
-  report_hold "${verdict}"
-  case "${outcome}" in
-    promote) promote_winner "${scope}" "${verdict}" ;;
-    lost) ;;
-    *) HELD_NODES+=("${scope}") ;;
-  esac
 }
 
 # Patroni would rewind the other instances to follow the winner, so those that may have more are kept out first.
 promote_winner() {
   local scope="$1" verdict="$2"
-  local fields winner record may_lag instances instance host elsewhere=''
-  fields=$(jq -r '.winner | "\(.id) \(.state | {timeline, position, history})"' <<<"${verdict}")
-  read -r winner record <<<"${fields}"
+  local fields winner record is_replaying may_lag instances instance host elsewhere=''
+  fields=$(jq -r '(.left_out + .outdated != []) as $may_lag | .winner
+    | "\(.id) \(.state.is_replaying) \($may_lag) \(.state | {timeline, position, history})"' <<<"${verdict}")
+  read -r winner is_replaying may_lag record <<<"${fields}"
   instances=$(jq -c '.outdated[] | {id, host, created_at}' <<<"${verdict}")
   for instance in ${instances}; do
     host=$(jq -r .host <<<"${instance}")
@@ -159,8 +125,7 @@ promote_winner() {
     HELD_NODES+=("${scope}")
     return
   fi
-  may_lag=$(jq '.left_out + .outdated != []' <<<"${verdict}")
-  if ! park_slots "${scope}" "${winner}" "${may_lag}"; then
+  if ! park_slots "${scope}" "${winner}" "${may_lag}" "${is_replaying}"; then
     if ! is_listed "${winner}" "${OPTIONS[--promote]:-}"; then
       warn "${winner} is not promoted, because its Spock slots could not be checked: plan-recovery/log says why. Run \
 bash recover.sh again or, to promote it regardless, bash recover.sh --promote ${winner}"
@@ -168,21 +133,25 @@ bash recover.sh again or, to promote it regardless, bash recover.sh --promote ${
       return
     fi
     note_missing_rows "${scope%%:*}" "${winner}-unchecked" "the other nodes may have skipped rows of ${winner}"
+  elif [[ "${is_replaying}" == 'true' ]]; then
+    # Rarely: --promote names an instance with WAL left to apply
+    note_missing_rows "${scope%%:*}" "${winner}-unchecked" "${winner} was promoted before its last commits could be compared"
   fi
   instances=$(jq -c '.left_out[] | {id, created_at}' <<<"${verdict}")
   for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
   hand_over_leader_key "${scope}" "${winner}"
-  if is_read_only_until_promoted "${scope}"; then start_opening "${scope}"; fi
+  start_job open_promoted_node "${scope}"
 }
 
 # Says what happens to a held node and why, or how to go on.
 report_hold() {
   local verdict="$1"
-  local absent host replaceable lines line
+  local absent replaceable line
   if is_interviewing; then announce_verdict "${verdict}"; fi
   absent=$(jq -r 'select(.outcome == "absent").missing[].host' <<<"${verdict}")
-  replaceable=$(for host in ${absent}; do offer_removal "${host}" "${host}" & done)
-  lines=$(jq_describe_hold -r --arg host "${HOST}" --arg recovery_host "${RECOVERY_HOST}" \
-    --arg replaceable "${replaceable}" <<<"${verdict}")
-  while IFS= read -r line; do info "${line}"; done <<<"${lines}"
+  replaceable=$(ask_each "${absent}" name_if_removable)
+  jq_describe_hold -r --arg host "${HOST}" --arg recovery_host "${RECOVERY_HOST}" --arg replaceable "${replaceable}" \
+    <<<"${verdict}" | while IFS= read -r line; do info "${line}"; done
 }
+
+name_if_removable() { offer_removal "$1" "$1"; }

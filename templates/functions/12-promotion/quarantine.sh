@@ -47,7 +47,8 @@ quarantine_running_instance() {
   id=$(jq -r .id <<<"${instance}")
   quarantine_instance "${instance}" '{"is_diverged":true}'
   restart_instance "${id}"
-  wait_for "${DEADLINE_FRESH}" "${id} to leave ${scope}" gone probe_member_key "${scope}" "${id}"
+  wait_for "${DEADLINE_FRESH}" "${id} to leave ${scope}" "stop the Patroni of ${id} yourself" \
+    gone probe_member_key "${scope}" "${id}"
 }
 
 probe_member_key() {
@@ -60,23 +61,14 @@ probe_member_key() {
   fi
 }
 
-# Prints each quarantined instance with its record. One that was removed and added again has the same id, but is new.
-get_quarantined_instances() {
-  local records
-  records=$(get_keys_below plan-recovery/quarantine/) || return
-  if [[ "${records}" == '{}' ]]; then return 0; fi
-  { echo "${records}" && get_instances; } | jq -c '. as $records | input[] | $records[.id] as $record
-    | select($record and $record.created_at == .created_at) | . + $record'
-}
-
 # Lets this host's quarantined instances rejoin. One that has commits of its own is first set aside, and Patroni then
 # copies it afresh from the primary.
 readmit_instances() {
-  local instances instance id database directory verdict
-  instances=$(get_quarantined_instances | jq -c --arg host "${HOST}" 'select(.host == $host)')
-  for instance in ${instances}; do
-    id=$(jq -r .id <<<"${instance}")
-    database=$(jq -r .database <<<"${instance}")
+  local records="$1"
+  local entries entry id database instance directory verdict
+  entries=$(jq -r --arg host "${HOST}" '.quarantine[] | select(.host == $host) | "\(.id);\(.database);\(.)"' <<<"${records}")
+  for entry in ${entries}; do
+    IFS=';' read -r id database instance <<<"${entry}"
     directory=$(get_instance_directory "${database}" "${id}") || die_unreadable "${database}"
     # An empty mount point must not pass for an instance without data.
     if [[ ! -d "${directory}/pgdata" ]] && ! compgen -G "${directory}/pgdata.set-aside-*" >/dev/null; then

@@ -4,7 +4,7 @@
 # Sets OUTDATED to a line SCOPE INSTANCE HOST for each instance, other than the primary, of a node whose primary may
 # have changed since the restore.
 select_outdated_instances() {
-  local current='' hold
+  local current=''
   OUTDATED=''
   if ! has_marker nodes; then return 0; fi
   if has_marker outdated; then
@@ -15,9 +15,7 @@ select_outdated_instances() {
     if is_listening "${RECOVERY_ETCD}" && load_credentials "${DATA_DIR}"; then
       current=$(ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" get_replicated_nodes 2>/dev/null 3>&2) || current=''
     fi
-    hold=$(get_hold_name)
-    OUTDATED=$(jq_list_outdated_instances -sr --arg hold "${hold}" --slurpfile restored "${RUN_DIR}/nodes" \
-      <<<"${current}")
+    OUTDATED=$(jq_list_outdated_instances -sr --slurpfile restored "${RUN_DIR}/nodes" <<<"${current}")
   fi
 }
 

@@ -13,28 +13,22 @@
 
 # Prepares an instance of a replicated database for its promotion. Fails if the instance does not answer.
 park_slots() {
-  local scope="$1" instance="$2" may_lag="$3"
-  local database="${scope%%:*}" name sql is_synced peers progress record job status=0
+  local scope="$1" instance="$2" may_lag="$3" is_replaying="${4:-false}"
+  local database="${scope%%:*}" name sql progress_sql answers obstacle peers progress record
   name=$(get_database "${database}" | jq -r '.spec | select(.nodes[1]).database_name') || return
   if [[ -z "${name}" ]]; then return 0; fi
-  sql=$(sql_progress)
-  ask_instance "${database}" "${instance}" "${name}" "${sql}" >"${SCRATCH}/progress" &
-  job="$!" # applications are waiting, so what does not depend on the other runs next to it
-  sql=$(sql_has_synced_slots)
-  is_synced=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
-  wait "${job}" || return
-  [[ "${is_synced}" != 'null' ]] || return
-  if [[ "${is_synced}" == 'true' ]]; then
-    warn "Postgres synchronizes the slots of ${instance}, as it does with Spock 6, and these scripts cannot check those"
-    return 1
-  fi
-  sql=$(sql_park_slots)
+  sql=$(sql_find_slot_obstacle) progress_sql=$(sql_progress)
+  answers=$(ask_instances 30 "${database}" "${name}" "${instance}" obstacle "${sql}" "${instance}" progress \
+    "${progress_sql}" | jq -r '.[] | select(.obstacle) | "\(.obstacle);\(.progress)"')
+  IFS=';' read -r obstacle progress <<<"${answers}"
+  if [[ -n "${obstacle}" ]]; then warn "these scripts cannot check the slots of ${instance}, because ${obstacle}"; fi
+  [[ -n "${answers}" && -z "${obstacle}" ]] || return
+  sql=$(sql_park_slots is_replaying="${is_replaying}")
   # When: the database has other nodes
   # Change: psql SELECT pg_terminate_backend(...) (the process that holds one of the replica's Spock slots)
   # Change: psql SELECT pg_copy_logical_replication_slot(...) (copies each Spock slot to plan_recovery_<subscriber>)
   # Irreversible: psql SELECT pg_drop_replication_slot(...) (each original, even one that is invalid or too far ahead to be copied)
   peers=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
-  progress=$(<"${SCRATCH}/progress")
   if [[ "${peers}" == '{}' ]]; then return 0; fi
   [[ "${peers}" != 'null' && "${progress}" != 'null' ]] || return
   record=$(get_promotion "${scope}") || return
@@ -42,12 +36,9 @@ park_slots() {
     <<<"${record} ${peers} ${progress}")
   save_promotion "${scope}" "${record}" || return
   # When: the database has other nodes
-  advance_provider_slots "${database}" "${name}" "${progress}" &
-  job="$!"
+  advance_provider_slots "${database}" "${name}" "${progress}"
   # When: an instance is left out, or the replica has no copy of a slot yet
-  if jq -e '.read_only[0]' <<<"${record}" >/dev/null; then set_read_only "${database}" "${instance}" on || status=$?; fi
-  wait "${job}" || true
-  return "${status}"
+  if jq -e '.read_only[0]' <<<"${record}" >/dev/null; then set_read_only "${database}" "${instance}" on; fi
 }
 
 get_promotion() {
@@ -68,11 +59,6 @@ save_promotion() {
   fi
 }
 
-is_read_only_until_promoted() {
-  local scope="$1"
-  get_promotion "${scope}" | jq -e '.read_only[0]' >/dev/null
-}
-
 # ALTER SYSTEM has to be the only statement of its query.
 set_read_only() {
   local database="$1" instance="$2" value="$3"
@@ -87,27 +73,28 @@ set_read_only() {
 # A slot can only be created on a primary, and misses whatever was written before. Leaves the node read-only if that fails.
 open_promoted_node() {
   local scope="$1"
-  local database="${scope%%:*}" record primary name missing sql instances instance
+  local database="${scope%%:*}" record fields missing may_lag instances name primary standbys sql instance
   record=$(get_promotion "${scope}")
-  if jq -e '.is_promoted' <<<"${record}" >/dev/null; then return 0; fi
+  fields=$(jq -r 'values | select(.is_promoted | not)
+    | "\([.peers | to_entries[] | select(.value.has_slot | not).key]) \(.may_lag) \(.read_only | join(" "))"' <<<"${record}")
+  if [[ -z "${fields}" ]]; then return 0; fi
+  read -r missing may_lag instances <<<"${fields}"
   name=$(get_database "${database}" | jq -r .spec.database_name) || die_unreadable "${database}"
   if ! poll_until "${DEADLINE_FRESH}" "the promotion of ${scope}" 'primary .*' probe_primary "${scope}"; then
     warn "${scope} has no primary yet. Check its Patroni log, then run bash recover.sh again"
     return 0
   fi
-  primary="${LAST_STATE#primary }"
-  missing=$(jq -c '.peers | map_values(select(.has_slot | not)) | keys' <<<"${record}")
+  read -r _ primary standbys <<<"${LAST_STATE}"
   sql=$(sql_create_parked_slots peers="${missing}")
   # Rarely: the replica has no copy of a slot yet
   # Change: psql SELECT pg_create_logical_replication_slot(...)
   if [[ "${missing}" != '[]' ]]; then run query_instance "${database}" "${primary}" "${name}" "${sql}" </dev/null; fi
-  if jq -e .may_lag <<<"${record}" >/dev/null; then
+  if [[ "${may_lag}" == 'true' ]]; then
     sql=$(sql_skip_keys)
     # When: an instance is left out
     # Irreversible: psql SELECT setval(...) (skips up to 10,000 keys that the old primary may have used)
     run query_instance "${database}" "${primary}" "${name}" "${sql}" </dev/null
   fi
-  instances=$(jq -r '.read_only[]' <<<"${record}")
   for instance in ${instances}; do
     # When: an instance is left out, or the replica has no copy of a slot yet
     set_read_only "${database}" "${instance}" off || die 75 "could not make ${instance} writable again" \
@@ -116,38 +103,17 @@ open_promoted_node() {
   record=$(jq -c '.is_promoted = true | .read_only = []' <<<"${record}")
   save_promotion "${scope}" "${record}"
   info "${primary} is now the primary of ${scope}"
-  report_awaited_standbys "${scope}" "${primary}"
-}
-
-report_awaited_standbys() {
-  local scope="$1" primary="$2"
-  local names
-  names=$(get_instance_state "${scope%%:*}" "${primary}" postgres | jq -r '.awaited_standbys // empty')
-  if [[ -n "${names}" ]]; then
-    warn "commits on ${scope} wait for a synchronous standby (${names}). Bring one back, or see no-primary.md"
+  if [[ -n "${standbys}" ]]; then
+    warn "commits on ${scope} wait for a synchronous standby (${standbys}). Bring one back, or see no-primary.md"
   fi
 }
 
-# Nodes are opened side by side, so that one that is slow or fails holds up no other.
-start_opening() {
-  local scope="$1"
-  open_promoted_node "${scope}" &
-  OPENINGS+=("$!")
-}
-
-# Returns the status of one that has failed, and has reported why.
-wait_for_openings() {
-  local pid status=0
-  for pid in "${OPENINGS[@]}"; do wait "${pid}" || status=$?; done
-  OPENINGS=()
-  return "${status}"
-}
-
-# Prints `primary` and the instance that has the leader key, once Postgres confirms it.
+# Prints `primary`, the instance that has the leader key, and any standbys that it awaits, once Postgres confirms it.
 probe_primary() {
   local scope="$1"
-  local leader
-  leader=$(etcdctl_timed get --print-value-only "/patroni/${scope}/leader") || leader=''
-  get_instance_state "${scope%%:*}" "${leader:-none}" postgres \
-    | jq -r --arg leader "${leader}" 'if .is_primary then "primary \($leader)" else "not promoted" end'
+  local leader sql
+  leader=$(get_record "/patroni/${scope}/leader") || leader=''
+  sql=$(sql_instance_state)
+  ask_instances 30 "${scope%%:*}" postgres "${leader:-none}" state "${sql}" | jq -r 'keys[0] as $leader | .[].state
+    | if .is_primary then "primary \($leader) \(.awaited_standbys // "")" else "not promoted" end'
 }

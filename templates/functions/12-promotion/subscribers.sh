@@ -2,50 +2,65 @@
 
 # Does what can be done now for every promotion. A peer that is away is left for the script that brings it back.
 finish_promotions() {
-  local scopes scope status=0
-  scopes=$(list_promotions)
-  for scope in ${scopes}; do start_opening "${scope}"; done
-  wait_for_openings || status=$?
-  resume_subscribers "${scopes}"
-  if ((status != 0)); then exit "${status}"; fi
+  local records="${1:-}"
+  local scopes scope databases database
+  if [[ -z "${records}" ]]; then records=$(read_records); fi
+  scopes=$(jq -r '[.promotions | to_entries[] | select(.value.is_promoted | not).key] - (.holds | keys) | .[]' \
+    <<<"${records}")
+  for scope in ${scopes}; do start_job open_promoted_node "${scope}"; done
+  wait
+  if [[ -n "${scopes}" ]]; then records=$(read_records); fi
+  databases=$(jq -r '[.promotions | to_entries[] | select(.value.is_promoted).key / ":" | .[0]] | unique[]' <<<"${records}")
+  for database in ${databases}; do resume_subscribers "${database}" "${records}"; done
+  wait_for_jobs # a node that could not be opened has held up no other
 }
 
 resume_subscribers() {
-  local scopes="$1"
-  local scope pairs peer own theirs name
-  local -a RESUMED=()
-  pairs=$(for scope in ${scopes}; do list_peers "${scope}"; done)
-  for scope in ${scopes}; do advance_subscriptions "${scope}"; done
-  if [[ -z "${pairs}" ]]; then return 0; fi
+  local database="$1" records="$2"
+  local plan name primaries pair scope peer own theirs slots sql progress
+  local -a pairs resumed=()
+  info "Looking for the nodes of ${database} that have to subscribe to a new primary"
+  if ! plan=$(plan_subscriptions "${database}" "${records}"); then
+    warn "could not read database ${database}, so its nodes do not receive the changes of a new primary yet"
+    return 0
+  fi
+  { read -r name && read -r _ && read -r primaries && mapfile -t pairs; } <<<"${plan}" || return 0 # no primary answers
+  advance_subscriptions "${database}" "${name}" "${primaries}"
   # Rarely: a host has moved
-  for scope in ${scopes}; do repoint_subscriptions "${scope%%:*}"; done
-  while read -r scope peer own theirs name; do
-    resume_subscriber "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
-  done <<<"${pairs}"
+  if ((${#pairs[@]} > 0)); then repoint_subscriptions "${database}"; fi
+  sql=$(sql_progress)
+  for pair in "${pairs[@]}"; do
+    read -r scope peer own theirs slots <<<"${pair}"
+    progress='{}'
+    if [[ "${theirs}" != 'removed' ]]; then progress=$(ask_instance "${database}" "${theirs}" "${name}" "${sql}"); fi
+    if [[ "${progress}" == 'null' ]]; then continue; fi
+    resume_subscriber "${scope}" "${peer}" "${name}" "${own}" "${theirs}" "${progress}" "${slots}"
+    resumed+=("${pair}")
+  done </dev/null
   # Only now can a promoted node receive anything from a peer that was promoted too.
-  while read -r scope peer own theirs name; do
-    if ! is_one_of "${scope}:${peer}" "${RESUMED[@]}"; then continue; fi
-    check_gaps "${scope}" "${peer}" "${name}" "${own}" "${theirs}" </dev/null
-  done <<<"${pairs}"
+  for pair in "${resumed[@]}"; do
+    read -r scope peer own theirs _ <<<"${pair}"
+    check_gaps "${scope}" "${peer}" "${name}" "${own}" "${theirs}"
+  done </dev/null
 }
 
-# Prints the nodes that have been given a primary, and have peers left to check.
-list_promotions() {
-  local scopes holds etcd_records
-  etcd_records=$(read_records)
-  scopes=$(get_keys_below plan-recovery/promotions/ | jq -r 'keys[]')
-  if [[ -z "${scopes}" ]]; then return 0; fi
-  holds=$(list_recorded_holds)
-  grep -vxF -f <(echo "${holds:-none}") <<<"${scopes}" || true
-}
-
-# Prints the promotions for which something can be done now.
-list_due_promotions() {
-  local records hold
-  records=$(get_keys_below plan-recovery/promotions/)
-  if [[ "${records}" == '{}' ]]; then return 0; fi
-  hold=$(get_hold_name)
-  { echo "${records}" && get_instances && get_keys_below /patroni/; } | jq_list_due_promotions -nr --arg hold "${hold}"
+# Prints the database's name in Postgres and the result of jq_plan_subscriptions, once no node is worth waiting for.
+plan_subscriptions() {
+  local database="$1" records="$2"
+  local description fields name instances sql deadline profiles plan
+  description=$(get_database "${database}") || return
+  fields=$(jq -r '"\([.instances[]?.id] | join(" "));\(.spec.database_name)"' <<<"${description}")
+  IFS=';' read -r instances name <<<"${fields}"
+  sql=$(sql_node_profile)
+  deadline=$(($(get_uptime) + DEADLINE_FRESH))
+  while true; do
+    profiles=$(ask_instances 30 "${database}" "${name}" "${instances}" profile "${sql}")
+    plan=$(jq_plan_subscriptions -nr --arg host "${HOST}" <<<"${records} ${description} ${profiles}") || return
+    if [[ -z "${plan%%$'\n'*}" ]] || ! is_before "${deadline}"; then break; fi
+    info "Waiting for the primary of ${plan%%$'\n'*} in database ${database}"
+    sleep 2
+  done
+  printf '%s\n' "${name}" "${plan}"
 }
 
 # Until these nodes (a JSON array) have been checked, a repair could take a row that one has missed for a deleted one.
@@ -60,51 +75,19 @@ require_checked_promotions() {
   fi
 }
 
-# Prints a line for each peer of a promoted node that answers or has been removed: see jq_list_peers.
-list_peers() {
-  local scope="$1"
-  local database="${scope%%:*}" database_file="${SCRATCH}/promoted.json" record
-  record=$(get_promotion "${scope}")
-  if ! jq -e '.is_promoted' <<<"${record}" >/dev/null; then return 0; fi
-  if ! get_database "${database}" >"${database_file}"; then
-    warn "could not read database ${database}, so the other nodes do not receive the changes of ${scope} yet"
-    return 0
-  fi
-  info "Looking for the nodes that have to subscribe to ${scope} again"
-  poll_until "${DEADLINE_FRESH}" "the nodes of ${database} on ${HOST}" ready probe_local_nodes "${scope}" || true
-  jq_list_peers -nr --arg node "${scope#*:}" - "${database_file}" "${SCRATCH}/profiles-${scope}" <<<"${record}"
-}
-
-# Prints ready once the promoted node answers, and so does every node that has an instance here and is not held.
-probe_local_nodes() {
-  local scope="$1"
-  local holds
-  holds=$(list_recorded_holds)
-  get_profiles "${scope%%:*}" "${SCRATCH}/promoted.json" >"${SCRATCH}/profiles-${scope}" || return
-  jq_list_silent_nodes -nr --arg node "${scope#*:}" --arg host "${HOST}" --rawfile holds <(echo "${holds}") \
-    "${SCRATCH}/promoted.json" "${SCRATCH}/profiles-${scope}"
-}
-
 resume_subscriber() {
-  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
-  local database="${scope%%:*}" node="${scope#*:}" sql progress slot=''
-  if [[ "${theirs}" != 'removed' ]]; then
-    sql=$(sql_progress)
-    progress=$(ask_instance "${database}" "${theirs}" "${name}" "${sql}")
-    if [[ "${progress}" == 'null' ]]; then return 0; fi
-    slot=$(jq -r --arg node "${node}" '.[$node].slot // empty' <<<"${progress}")
-  fi
+  local scope="$1" peer="$2" name="$3" own="$4" theirs="$5" progress="$6" slots="$7"
+  local database="${scope%%:*}" sql slot
+  slot=$(jq -r --arg node "${scope#*:}" '.[$node].slot // empty' <<<"${progress}")
   # A peer that has its slot has been checked, or has been added again.
-  if [[ -n "${slot}" ]] && ! jq -e --arg node "${node}" --arg slot "${slot}" \
-    'any(.[$node].slots[]; . == $slot)' "${SCRATCH}/profiles-${scope}" >/dev/null; then
+  if [[ -n "${slot}" ]] && ! is_listed "${slot}" "${slots}"; then
     info "Resuming replication from ${scope} to ${peer}"
-    check_subscriber "$@" "${progress}"
+    check_subscriber "$@"
   fi
   sql=$(sql_unpark_slot peer="${peer}" slot="${slot}")
   # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a subscriber its slot back)
   # Irreversible: psql SELECT pg_drop_replication_slot(...) (the copy plan_recovery_<subscriber>, even if it is not given back)
   run query_instance "${database}" "${own}" "${name}" "${sql}"
-  RESUMED+=("${scope}:${peer}")
 }
 
 check_subscriber() {
@@ -145,17 +128,14 @@ move_subscription() {
 # If either node cannot tell yet, the promotion stays unfinished for a later script.
 check_gaps() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
-  local database="${scope%%:*}" node="${scope#*:}" record sent received job losses loss is_known='yes'
+  local database="${scope%%:*}" node="${scope#*:}" record directions losses loss is_known='yes'
   record=$(get_promotion "${scope}")
   if [[ "${theirs}" != 'removed' ]]; then
     info "Checking the replication between ${scope} and ${peer} for gaps"
-    sent=$(jq -r --arg peer "${peer}" '.peers[$peer].sent_until // empty' <<<"${record}")
-    received=$(jq -r --arg peer "${peer}" '.peers[$peer].received_until' <<<"${record}")
-    find_loss "${database}" "${name}" "${node}" "${own}" "${peer}" "${theirs}" "${sent}" >"${SCRATCH}/loss" &
-    job="$!"
-    losses=$(find_loss "${database}" "${name}" "${peer}" "${theirs}" "${node}" "${own}" "${received}")
-    wait "${job}"
-    for loss in $(<"${SCRATCH}/loss") ${losses}; do
+    directions=$(jq -r --arg peer "${peer}" --arg here "${node},${own}" --arg there "${peer},${theirs}" '.peers[$peer]
+      | "\($here),\($there),\(.sent_until | values)", "\($there),\($here),\(.received_until)"' <<<"${record}")
+    losses=$(ask_each "${directions}" find_loss "${database}" "${name}")
+    for loss in ${losses}; do
       if [[ "${loss}" == 'unknown' ]]; then is_known='no'; else record_loss "${database}" "${loss}"; fi
     done
   fi
@@ -177,9 +157,9 @@ find_end_of_gap() {
 
 # Prints a loss or `unknown`, unless the provider has committed nothing while a subscriber has received nothing.
 find_loss() {
-  local database="$1" name="$2" provider="$3" from="$4" subscriber="$5" to="$6" after="$7"
-  local before sql answer
-  if [[ -z "${after}" ]]; then return 0; fi
+  local database="$1" name="$2" direction="$3"
+  local provider from subscriber to after before sql answer
+  IFS=, read -r provider from subscriber to after <<<"${direction}"
   if ! before=$(find_end_of_gap "${database}" "${name}" "${provider}" "${from}" "${to}" "${after}"); then
     echo unknown
     return
@@ -188,5 +168,5 @@ find_loss() {
   answer=$(ask_instance "${database}" "${from}" "${name}" "${sql}")
   if [[ "${answer}" == 'false' ]]; then return 0; fi
   jq -nc --arg node "${subscriber}" --arg origin "${provider}" --argjson after "${after}" \
-    --argjson before "${before}" '{$node, $origin, $after, $before}'
+    --argjson before "${before}" '{$node, $origin, $after, $before}' || echo unknown
 }

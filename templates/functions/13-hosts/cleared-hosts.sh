@@ -16,31 +16,21 @@ forget_cleared_hosts() {
   for host in ${hosts//,/ }; do run etcdctl_timed del "plan-recovery/cleared/${host}"; done
 }
 
-# Prints the databases that are waiting to put an instance on this host again, unless it has been cleared.
-list_databases_to_clear() {
-  local removals cleared
-  removals=$(get_keys_below plan-recovery/removed/) || return
-  if [[ "${removals}" == '{}' ]]; then return 0; fi
-  cleared=$(get_keys_below plan-recovery/cleared/ | jq -r 'keys[]') || return
-  if is_listed "${HOST}" "${cleared}"; then return 0; fi
-  { echo "${removals}" && get_keys_below plan-recovery/restore/; } | jq_list_waiting_databases -nr --arg host "${HOST}"
-}
-
 # The recovery host needs no record, because the re-add script looks at its disk.
 list_clearing_work() {
-  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then list_dropped_directories; else list_databases_to_clear; fi
-}
-
-must_clear_host() {
-  local work
-  work=$(list_clearing_work) || exit 75
-  [[ -n "${work}" ]]
+  local records="$1"
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
+    list_dropped_directories "${records}"
+  else
+    jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}"
+  fi
 }
 
 # A removal is recorded before it is sent, so only the current spec tells whether an instance was really dropped.
 list_dropped_directories() {
+  local records="$1"
   local databases database directories spec
-  databases=$(list_databases_to_clear) || return
+  databases=$(jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}") || return
   for database in ${databases}; do
     directories=$(list_instance_directories)
     spec=$(get_stored_value "/database_specs/${database}") || die_unreadable "${database}"
@@ -50,20 +40,30 @@ list_dropped_directories() {
 }
 
 announce_dropped_instances() {
-  local directories
-  if ! must_clear_host; then return 0; fi
-  directories=$(list_dropped_directories)
+  local records="$1"
+  local work directories
+  work=$(list_clearing_work "${records}")
+  if [[ -z "${work}" ]]; then return 0; fi
+  directories=$(list_dropped_directories "${records}")
   announce_old_instances "${directories}"
   announce_consequence "${HOST}" 'is recorded as ready for new copies of its dropped instances, which is a later step'
 }
 
 clear_dropped_instances() {
-  local directories RECOVERY_ID RUN_DIR
+  local records directories RECOVERY_ID RUN_DIR
   RECOVERY_ID=$(read_etcd get --print-value-only plan-recovery)
   RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
-  directories=$(list_dropped_directories)
+  records=$(read_records)
+  directories=$(list_dropped_directories "${records}")
   exit_at_mount_point 1 "${directories}"
   if [[ -n "${directories}" ]]; then run mkdir -p -- "${RUN_DIR}"; fi
   set_instances_aside "${directories}"
   record_cleared_host "${HOST}"
+}
+
+# Sets CLEARING_WORK, which is empty unless this host has dropped instances to set aside.
+assess_dropped_instances() {
+  local records
+  records=$(read_records)
+  CLEARING_WORK=$(list_clearing_work "${records}")
 }

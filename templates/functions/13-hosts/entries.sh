@@ -16,7 +16,7 @@ require_host_joined() {
   if [[ "${state}" == absent ]]; then
     die 78 "${host} has not joined the cluster again" "run recover.sh on ${host} first"
   fi
-  wait_for "${DEADLINE_API}" "${host} to be up" up probe_host_entry "${host}"
+  wait_for "${DEADLINE_API}" "${host} to be up" "run triage.sh on ${host}" up probe_host_entry "${host}"
 }
 
 list_hosts_up() { jq -r '.[] | select(.status.state | IN("unreachable", "unknown") | not).id' <<<"${HOST_ENTRIES}"; }

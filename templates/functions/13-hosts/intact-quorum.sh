@@ -26,7 +26,7 @@ require_undivided_cluster() {
   local voters host other
   load_host_entries
   voters=$(get_voters)
-  survey_servers "${OTHER_SERVERS[@]}"
+  survey_servers "${OTHER_SERVERS[*]}"
   for host in "${OTHER_SERVERS[@]}"; do
     if is_registered "${host}" && ! is_listed "${host}" "${voters}"; then
       die 78 "${host} is not a voting member, so a recovery may be unfinished" \

@@ -9,9 +9,8 @@ select_run_to_join() {
 # Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
 has_joined() {
   local host="$1" api_url="$2"
-  local state api_state
-  state=$(get_host_field "${host}" .status.state)
-  if [[ "${state}" != 'healthy' ]]; then return 1; fi
+  local api_state
+  grep -q "^${host} healthy " <<<"${HOST_STATES}" || return
   api_state=$(probe_api "${api_url}")
   [[ "${api_state}" == 'serving' ]]
 }
@@ -36,7 +35,8 @@ clear_host() {
 join_cluster() {
   local api_url="$1"
   local http_status
-  wait_for "${DEADLINE_API}" "the API at ${api_url}" uninitialized probe_api "${api_url}"
+  wait_for "${DEADLINE_API}" "the API at ${api_url}" \
+    'check that the Control Plane or its image is installed there, and read its log' uninitialized probe_api "${api_url}"
   require_joinable_version "${api_url}"
   if ! api_get /v1/cluster/join-token >"${SCRATCH}/join-token"; then
     die 75 "${RECOVERY_API} returned no join token" 'run this script again in a minute'
@@ -52,9 +52,12 @@ join_cluster() {
 }
 
 verify_rejoined_server() {
-  wait_for "${DEADLINE_JOIN}" "${HOST} to become a voting member" voter probe_membership "${HOST}"
+  local count
+  wait_for "${DEADLINE_JOIN}" "${HOST} to become a voting member" \
+    "check the log of ${SERVICE}, and that every server can reach ${PEER_URL}" voter probe_membership "${HOST}"
   wait_for_healthy_hosts "${HOST}"
-  report_fault_tolerance
+  count=$(get_voters | wc -l)
+  report_fault_tolerance "${count}"
 }
 
 report_split_brain() {

@@ -1,4 +1,4 @@
-# Reads the removal records and the orders to restore, and prints the databases that have lost an instance on $host.
-input as $removed | input as $restored
-| ($removed | map_values(.hosts[$host])) + ($restored | map_values(.request.spec))
+# Reads the result of read_records, and prints the databases that have lost an instance on $host, unless it is cleared.
+select(.cleared[$host] == null and .removed != {})
+| (.removed | map_values(.hosts[$host])) + (.restore | map_values(.request.spec))
 | to_entries[] | select(.value | IN(.nodes[]?.host_ids[]; $host) and (.is_rebuilt | not)).key

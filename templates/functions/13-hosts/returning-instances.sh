@@ -1,11 +1,12 @@
 announce_returning_instances() {
-  local consequences
-  consequences=$(get_instances | jq -r --arg host "${HOST}" \
-    '.[] | select(.host == $host).scope | "\(sub(":"; "/")) keeps its instance on \($host)"')
+  local records consequences
+  records=$(read_records)
+  consequences=$(jq -r --arg host "${HOST}" \
+    '.instances[] | select(.host == $host).scope | "\(sub(":"; "/")) keeps its instance on \($host)"' <<<"${records}")
   announce_consequences "${consequences}"
   announce_repointing
-  announce_dropped_instances
-  announce_promotion_work
+  announce_dropped_instances "${records}"
+  announce_promotion_work "${records}"
 }
 
 announce_repointing() {

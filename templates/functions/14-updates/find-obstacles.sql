@@ -61,6 +61,8 @@ WITH members AS (
     WHERE current_setting('spock.exception_behaviour', true) = 'sub_disable'
     UNION SELECT 'Postgres synchronizes the slots of its replicas, so none of them can be promoted with a check for lost rows'
     WHERE current_setting('sync_replication_slots', true) = 'on'
+    UNION SELECT format('with Spock %s, no replica can be promoted with a check for lost rows', extversion)
+    FROM pg_extension WHERE extname = 'spock' AND extversion !~ '^[1-5][.]'
     -- lolor creates its tables empty, and needs them replicated.
     UNION SELECT format('%s cannot be copied if creating the extension %I puts rows into it: check that in an empty database',
       id::regclass, extname)

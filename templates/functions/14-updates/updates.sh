@@ -36,10 +36,9 @@ attempt_update() {
 # An update fails unless each of its nodes has a primary, and no amount of waiting gives a held node one.
 require_no_hold() {
   local database="$1" request_file="$2"
-  local hold held
-  hold=$(get_hold_name)
-  held=$(get_keys_below "/patroni/${database}:" | jq -r --slurpfile request "${request_file}" --arg hold "${hold}" \
-    '. as $keys | [$request[0].spec.nodes[].name | select($keys["\(.)/leader"] == $hold)] | join(", ")')
+  local held
+  held=$(get_keys_below "/patroni/${database}:" | jq -r --slurpfile request "${request_file}" \
+    '. as $keys | [$request[0].spec.nodes[].name | select($keys["\(.)/leader"] == "plan-recovery-hold")] | join(", ")')
   if [[ -n "${held}" ]]; then
     die 75 "database ${database} has no primary on ${held}, because promotions are held" \
       'run recover.sh again, and follow its warning about the held node'

@@ -20,5 +20,5 @@ input as {$id, $spec, $instances} | input as $plan
         and (.database_connection.target_nodes // [] | . != [] and . - $plan.dropped == []))
       | "\($id) lets service \(.service_id) use ANY node, because all of its target_nodes are dropped"),
     ($plan.actions[] | select($plan.survivors[1]).action
-      | if . == "repair" then "\($id) first gets its rows repaired, if a surviving node has missed commits"
+      | if . == "repair" then "\($id) first gets its rows compared, if a surviving node has missed commits"
         elif . == "accept" then "\($id) keeps any differences between its surviving nodes" else empty end)]}

@@ -48,12 +48,7 @@ assess_removal() {
 report_signs_of_life() {
   local hosts="$1"
   local signs host sign
-  signs=$(
-    for host in ${hosts//,/ }; do
-      if is_registered "${host}"; then echo "${host} $(find_sign_of_life "${host}")" & fi
-    done
-    wait
-  )
+  signs=$(ask_each "${hosts//,/ }" describe_sign_of_life)
   while read -r host sign; do
     if [[ -z "${sign}" ]]; then continue; fi
     warn "${host} is NOT OFF: ${sign}. If it has its disk, run bash recover.sh there instead of removing it"
@@ -79,4 +74,9 @@ require_hosts_still_down() {
   local hosts="$1"
   require_hosts_down "${hosts}"
   if is_held_to_confirmation; then report_signs_of_life "${hosts}"; fi
+}
+
+describe_sign_of_life() {
+  local host="$1"
+  if is_registered "${host}"; then echo "${host} $(find_sign_of_life "${host}")"; fi
 }

@@ -109,7 +109,8 @@ delete_database_entry() {
   disconnect_database "${database}"
   # Irreversible: DELETE ${RECOVERY_API}/v1/databases/${database}?force=true
   task=$(run_api_task DELETE "/v1/databases/${database}?force=true")
-  wait_for "${DEADLINE_TASK}" "the deletion of ${database}" 'absent|failed' probe_database_state "${database}"
+  wait_for "${DEADLINE_TASK}" "the deletion of ${database}" "add --cancel-task ${database}" \
+    'absent|failed' probe_database_state "${database}"
   if [[ "${LAST_STATE}" == 'failed' ]]; then
     die 1 "the deletion of ${database} failed" \
       "see GET /v1/databases/${database}/tasks/${task} for the cause, then run this script again"

@@ -81,7 +81,7 @@ set_node_aside() {
   done
   if [[ -e "${dump_file}" ]]; then run mv --backup=numbered -T -- "${dump_file}" "${dump_file}.old"; fi
   info "Dumping node ${node} of database ${database} to ${DATA_DIR}/${dump_file}"
-  if ! query_seconds=86400 run dump_instance "${database}" "${instance}" "${name}" "${dump_file}"; then
+  if ! run dump_instance "${database}" "${instance}" "${name}" "${dump_file}"; then
     info "$(tail -n 3 -- "${SCRATCH}/output")"
     set_read_only "${database}" "${instance}" off
     die 75 "could not dump node ${node} of database ${database}, so it accepts writes again" \

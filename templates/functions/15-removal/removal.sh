@@ -4,14 +4,11 @@
 # The API also removes a host that is running, so this is checked here: at first, and again before each removal.
 require_hosts_down() {
   local hosts="$1"
-  local host states fix='run bash recover.sh there. To remove it anyway, stop its Control Plane first'
+  local host closed fix='run bash recover.sh there. To remove it anyway, stop its Control Plane first'
   # A host that is off only shows by a timeout, so all are probed at once.
-  states=$(
-    for host in ${hosts//,/ }; do echo "${host}=$(probe_lost_host "${host}")" & done
-    wait
-  )
+  closed=$(ask_each "${hosts//,/ }" name_if_closed)
   for host in ${hosts//,/ }; do
-    if ! is_listed "${host}=closed" "${states}"; then
+    if ! is_listed "${host}" "${closed}"; then
       if ! poll_until "${DEADLINE_FRESH}" "the ports of ${host} to close" 'closed|serving|uninitialized' \
         probe_lost_host "${host}"; then
         die 75 "${host} is still listening on ${LAST_STATE}" "${fix}"
@@ -20,8 +17,14 @@ require_hosts_down() {
       fi
     fi
     # A host stays healthy in the API for 30 s after it stops.
-    wait_for "${DEADLINE_FRESH}" "the cluster to notice that ${host} is down" 'down|absent' probe_host_entry "${host}"
+    wait_for "${DEADLINE_FRESH}" "the cluster to notice that ${host} is down" \
+      "its Control Plane is still running somewhere: stop it" 'down|absent' probe_host_entry "${host}"
   done
+}
+
+name_if_closed() {
+  local host="$1"
+  probe_lost_host "${host}" | sed -n "s/^closed\$/${host}/p"
 }
 
 # Requires that every other host that is declared lost is down too.
@@ -357,6 +360,8 @@ remove_host_entry() {
     # Other steps have changed things by now, so a refusal is only a temporary failure.
     (require_hosts_still_down "${host}") || exit 75
     (require_removable_host "${host}") || exit 75
+    # When: the Control Plane is 1.0 or later
+    record_remaining_voters "${host}"
     # Change: etcdctl del plan-recovery/retired/${host}
     run etcdctl_timed del "plan-recovery/retired/${host}"
     # Irreversible: DELETE ${RECOVERY_API}/v1/hosts/${host}
@@ -366,8 +371,23 @@ remove_host_entry() {
     wait_for_task "the removal of ${host}" "/v1/hosts/${host}/tasks/${task}"
     require_completed_task "the removal of ${host}"
   fi
-  wait_for "${DEADLINE_TASK}" "${host} to leave the host list" absent probe_host_entry "${host}"
+  wait_for "${DEADLINE_TASK}" "${host} to leave the host list" "GET /v1/hosts/${host}/tasks says why" \
+    absent probe_host_entry "${host}"
   remove_etcd_member "${host}"
+}
+
+# Control Plane 1.0 writes the remaining members into every patroni.yaml, and does not add one that joins later.
+record_remaining_voters() {
+  local host="$1"
+  local updates_databases voters database
+  updates_databases=$(get_behavior updates-databases-on-host-removal)
+  if [[ "${updates_databases}" == 'false' ]]; then return 0; fi
+  voters=$(get_voters)
+  load_databases
+  for database in "${DATABASES[@]}"; do
+    # shellcheck disable=SC2016  # jq variables
+    edit_removal_record "${database}" --arg voters "${voters}" --arg host "${host}" '.voters = $voters / "\n" - [$host]'
+  done
 }
 
 remove_etcd_member() {

@@ -1,59 +1,47 @@
-# Reads a database, its evidence and its gaps, and prints its row of the final table. $failed, $stopped, $lost,
-# $registered, $quarantined, $held and $paused list ids, one per line. $restart says how to restart INSTANCE.
-include "instance-rules";
-include "replication-rules";
+# Reads the facts about a database as an array of parts, and asks nothing. Prints its report: the facts with their
+# `findings`, the `status`, the `actions` for --apply, and whether it `is_settled`, or else worth another look.
+include "rules";
 
-def ratio($total): if $total == 0 then "-" else "\(.)/\($total)" end;
-def texts($kind): map(select(.kind == $kind).text);
+def ratio($total): if $total == 0 then "-" else "\(length)/\($total)" end;
+def is_fault: .status == "broken" or .status == "unknown";
+def statuses: [["broken", "BROKEN"], ["unknown", "NOT VERIFIED"], ["excused", "NOT VERIFIED"], ["repair", "REPAIR"],
+  ["at risk", "AT RISK"], ["to do", "ok"]];
 
-input | . as $database | input as $evidence | input as $gaps
-| [.instances[]? | {id, host_id, node_name, error, status: .state, database_id: $database.id}
-  + $evidence[.id]] as $instances
-| ($instances | map(select(.state.is_primary))) as $primaries
-| (.state == "failed" and listed($failed)) as $had_failed
-| [$primaries[] | . as $provider | $primaries[] | select(.node_name != $provider.node_name)
-  | judge_subscription($provider; $had_failed)] as $subscriptions
-| [$instances[] | select(.state and (.state.is_primary | not)) | .node_name as $node
-  | first($primaries[] | select(.node_name == $node)) as $primary | [judge_replica($primary)]] as $replicas
+add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is_primary)] as $primaries
+| def primary: .node as $node | first($primaries[] | select(.node == $node));
+  [.instances[]? | select(.state.is_primary == false)] as $replicas
+| [$replicas[] | primary as $primary | [replica_rules($primary)]] as $streams
+| [$primaries[] as $provider | $primaries[] | select(.node != $provider.node)
+  | [subscription_rules($db; $provider)]] as $subscriptions
+| [obstacle_rules // (database_rules,
+    (.instances[] | if .state then instance_rules($db) else silent_instance_rules($db) end),
+    (.nodes[] | node_rules($db)), $streams[][], $subscriptions[][], ($primaries[] | primary_rules($db)),
+    (.gaps[] | gap_rules))] as $health
 
-| def judge_node:
-    .name as $node | ($instances | map(select(.node_name == $node))) as $members
-    | ($primaries | map(select(.node_name == $node))) as $own
-    | if {id: "\($database.id):\($node)"} | listed($held) then
-        problem("\($node) is held without a primary: run bash recover.sh, which says what it is waiting for")
-      elif $members == [] and $had_failed then empty
-      elif ($own | length) > 1 or ($own == [] and all($members[]; .state)) then
-        problem("\($node) has \($own | length) primaries: check patronictl list on its hosts")
-      elif $own == [] and any($members[]; .state) then unknown("no instance of \($node) that answers is a primary")
-      elif .backup_config // $database.spec.backup_config then $own[] | judge_archiving
-      else empty end;
-  # Since Control Plane 0.11, a stopped instance makes its database degraded.
-  def judge_status:
-    if $had_failed then excused("the database had failed before the recovery")
-    elif .state == "available" or (.state == "degraded" and any($instances[]; .state | not)) then
-      .service_instances[]? | select(.state != "running")
-      | problem("service \(.service_id) is \(.state): check its log on \(.host_id)")
-    else problem("the database is \(.state): see GET /v1/databases/\(.id)/tasks") end;
+# A closed node only has to be healthy before it is opened.
+| (.run.purpose == "verdict") as $is_verdict
+| ($is_verdict and $nodes > 1 and ($primaries | length) == $nodes and all($primaries[]; .spock)) as $has_all_nodes
+| [(select($is_verdict) | rule("deleted"; "broken"; .run.is_from_backup and .instances != {}
+      and all(.instances[]; .state | not) and any($health[]; .status == "broken"); "no instance is running";
+    "only if it was deleted after the backup, run bash recover.sh --delete-database \(.id)")),
+  $health[], (select($is_verdict) | unfinished_rules)] as $basics
+| [select($is_verdict) | ([.instances[] | select(.state) | readiness_rules($db)] | unique[]),
+  ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | takeover_rules($db; $primary)),
+  (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
+| ([.notes[]?, .remote_notes[]?, ($basics[], $readiness[] | .note | values)] | unique) as $notes
 
-[judge_status, ($instances[] | if .state then judge_patroni else judge_silence($primaries != []) end),
-  (.spec.nodes[] | judge_node), $replicas[][], $subscriptions[], ($primaries[] | judge_writability, judge_copies),
-  ($gaps[] | judge_gap)] as $findings
-| (.spec.nodes | length) as $nodes
-| {
-  id,
-  primaries: ($primaries | length | ratio($nodes)),
-  replicas: ($replicas | map(select(. == [])) | length | ratio([$database.spec.nodes[].host_ids[1:][]] | length)),
-  replication: ($subscriptions | map(select(.kind == "proven")) | length | ratio($nodes * ($nodes - 1))),
-  replicating: (if $nodes > 1 and ($primaries | length) == $nodes then $primaries | map({(.node_name): .id}) | add
-    else null end),
-  down: ($instances != [] and all($instances[]; .state | not) and any($findings[]; .kind == "problem")),
-  problems: ($findings | texts("problem")),
-  unknowns: ($findings | texts("unknown")),
-  excuses: ($findings | texts("excused")),
-  chores: [($primaries | select(length == $nodes) | list_unused_slots),
-    ($primaries[] | select(.state.awaited_standbys)
-      | "commits on \(.node_name) wait for a synchronous standby (\(.state.awaited_standbys)): see no-primary.md")],
-  is_final: any($findings[]; .is_final),
-  stalled: [$findings[].stalled | values],
-  new_repairs: [$findings[].repair | values]
+# Only nodes that replicate can be compared.
+| ($has_all_nodes and (any($basics[]; is_fault) | not)) as $is_comparable
+| [select($is_comparable) | schema_rules($primaries)] as $schemas
+| [select($is_comparable and (any($schemas[]; is_fault) | not)) | row_rules($primaries; $notes)] as $rows
+| ($basics + $readiness + [note_rules($notes)] + $schemas + $rows) as $all
+| . + {
+  findings: [statuses[][0] as $status | $all[] | select(.status == $status) | {rule, status, text}],
+  status: first((statuses[] | select(IN(.[0]; $all[].status))[1]), "ok"),
+  counts: (if .obstacle then ["?", "?", "?"] else [($primaries | ratio($nodes)),
+    ($streams | map(select(. == [])) | ratio([$db.nodes[].hosts[1:][]] | length)),
+    ($subscriptions | map(select(. == [])) | ratio($nodes * ($nodes - 1)))] end),
+  actions: ["note \(($notes - [.notes[]?])[])", "forget \(.remote_notes // {} | keys[])", ($all[].action | values)],
+  is_settled: (any($health[]; .is_final) or (any($health[]; is_fault) or any($all[]; .settles) | not)),
+  has_uncompared_rows: ($is_comparable and $rows == [] and (is_compared | not))
 }

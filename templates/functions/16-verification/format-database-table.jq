@@ -1,9 +1,10 @@
-# Formats an array of rows, with one line for each thing that is left to do.
-include "database-status";
-
-[["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
-  (.[] | (.problems + .unknowns + .notes) as $items
-    | [.id, status, (.primaries, .replicas, .replication | . // "?"), $items[0] // "nothing"],
-      ($items[1:][] | ["", "", "", "", "", .]))]
+# Formats an array of reports, with one line for each finding. What `ok` does not say follows the table.
+sort_by(.id) | map(select(.has_uncompared_rows)) as $uncompared
+| [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
+  (.[] | [.id, .status, .counts[], .findings[0].text // "nothing"],
+    (.findings[1:][] | ["", "", "", "", "", .text]))]
 | (transpose | map(map(length) | max + 2)) as $widths
-| .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add
+| (.[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add),
+  ($uncompared[] | "Database \(.id): \(.verdict.remarks[1:][]?)"),
+  ($uncompared | map(select(.status == "ok").id) | select(. != [])
+    | "Nothing shows a missed commit, so no rows were compared in this step. To compare them, run: bash recover.sh --compare \(join(","))")

@@ -1,3 +1,9 @@
--- Whether the archiver has finished a segment and all earlier ones.
-SELECT to_jsonb(NOT EXISTS (
-  SELECT FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready' AND name <= :'segment' || '.ready'))
+-- Whether the archiver has finished a segment and all earlier ones. It gets 5 s for that.
+DO $$ BEGIN
+  FOR attempt IN 1..50 LOOP
+    PERFORM FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready' AND name <= :'segment' || '.ready';
+    EXIT WHEN set_config('plan.is_archived', (NOT FOUND)::text, false)::boolean;
+    PERFORM pg_sleep(0.1);
+  END LOOP;
+END $$;
+SELECT current_setting('plan.is_archived')

@@ -1,5 +1,6 @@
-# Reads the rows of the final table as an array, and prints them in one line.
-include "database-status";
+# Reads an array of reports, and prints the lines for the summary of recover.sh.
+def names: map(.id) | sort | join(", ");
 
-(group_by(status) | map("\(if length > 3 then length else map(.id) | join(", ") end) \(.[0] | status)") | join("; "))
-+ if any(.notes[]?) or any(status != "ok") then ". The table above says what is left" else "" end
+"Databases: " + (group_by(.status) | map("\(if length > 3 then length else names end) \(.[0].status)") | join("; "))
+  + if any(.findings[0]) then ". The table above says what is left" else "" end,
+(map(select(any(.findings[]; .status == "repair" or .status == "at risk"))) | select(. != []) | "Decision: \(names)")

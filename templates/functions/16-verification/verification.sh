@@ -1,106 +1,150 @@
-# Verifies every database by what its instances answer. The API only says which instances there should be.
+# Observes the databases, judges them, and then acts on their reports.
 
-# Prints the current row of a database. Fails if the API or etcd could not be read. See collect_evidence for `add_more`.
-get_database_row() {
-  local database="$1" add_more="${2:-true}"
-  local file="${SCRATCH}/sampled-${database}.json" job evidence gaps registered restart
-  local stopped='' lost='' quarantined='' held='' paused='' failed_before=''
-  if [[ -e "${RUN_DIR}/failed-before" ]]; then failed_before=$(<"${RUN_DIR}/failed-before"); fi
-  get_database "${database}" >"${file}" || return
-  if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
-    jq -c '{id, problems: [], excuses: ["skipped with --skip-verification"]}' "${file}"
-    return
-  elif ! can_query_database "${file}"; then
-    jq -c --arg host "${HOST}" '{id, problems: [], is_final: true, elsewhere: .spec.nodes[0].host_ids[0],
-      unknowns: ["\($host) has no instance of it, so Postgres accepts no query from there"]}' "${file}"
-    return
+# Verifies these databases, or else all of them.
+verify_databases() {
+  local databases="${1:-}"
+  REPORTS=$(assess_databases "${databases}")
+  act_on_reports "${REPORTS}"
+  if has_action restart "${REPORTS}"; then
+    REPORTS=$(assess_databases "${databases}")
+    act_on_reports "${REPORTS}"
   fi
-  list_registered_instances "${database}" >"${SCRATCH}/registered-${database}" &
-  job="$!"
-  evidence=$(collect_evidence "${database}" "${file}" "${add_more}") || return
-  wait "${job}" || return
-  if jq -e 'any(.[]; .state.is_primary | not)' <<<"${evidence}" >/dev/null; then
-    held=$(get_keys_below plan-recovery/holds/ | jq -r --arg id "${database}" 'keys[] | select(startswith($id))') || return
-  fi
-  if jq -e 'any(.[]; .state | not)' <<<"${evidence}" >/dev/null; then
-    stopped=$(list_stopped_instances "${database}") || return
-    paused=$(get_keys_below "/patroni/${database}:" \
-      | jq -r 'to_entries[] | select(.value.pause? == true).key | select(endswith("/config")) | rtrimstr("/config")') || return
-    lost=$(list_lost_instances "${database}") || return
-    quarantined=$(get_quarantined_instances | jq -r --arg id "${database}" 'select(.database == $id).id') || return
-  fi
-  gaps=$(get_gaps "${database}" <<<"${evidence}") || return
-  registered=$(<"${SCRATCH}/registered-${database}")
-  restart=$(describe_restarting_instance INSTANCE)
-  jq_assess_database -nc --rawfile failed <(printf '%s' "${failed_before}") \
-    --arg stopped "${stopped}" --arg lost "${lost}" --arg registered "${registered}" --arg restart "${restart}" \
-    --arg quarantined "${quarantined}" --arg held "${held}" --arg paused "${paused}" --arg host "${HOST}" \
-    "${file}" - <<<"${evidence} ${gaps}"
+  compare_doubtful_rows apply
+  report_databases "${REPORTS}"
+  require_healthy_databases "${REPORTS}"
 }
 
-# Reads the evidence about a database, and prints what its nodes lack: see jq_find_gaps.
-get_gaps() {
-  local database="$1"
-  local profiles
-  profiles=$(jq -c '[.[] | select(.state.is_primary).spock | values | {(.node): .}] | add // empty') || return
-  if [[ -z "${profiles}" ]]; then
-    echo '[]'
-  else
-    add_baseline "${database}" <<<"${profiles}" | jq_find_gaps -c
-  fi
-}
-
-# Calls a function for each database, several at a time, with its output in the file SCRATCH/NAME-DATABASE. The file is
-# empty if the function has failed.
-ask_databases() (
-  local ids="$1" name="$2" ask=("${@:3}")
-  local database answer
-  for database in ${ids}; do
-    : >"${SCRATCH}/${name}-${database}"
-    wait_for_job_slot
-    {
-      answer=$("${ask[@]}" "${database}" 2>/dev/null) || answer=''
-      echo "${answer}" >"${SCRATCH}/${name}-${database}"
-    } &
+# Prints the report of each database, including any that a restored backup does not know.
+assess_databases() {
+  local databases="${1:-}"
+  local unknown database advice
+  wait_for "${DEADLINE_FRESH}" 'the list of databases' 'check the Control Plane log' '.*' list_databases 2>/dev/null
+  databases="${databases:-${LAST_STATE}}"
+  if [[ -n "${databases}" ]]; then settle_databases "${databases}" verdict "${DEADLINE_FRESH}"; fi
+  has_marker from-backup || return 0
+  unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
+  for database in ${unknown}; do
+    advice=$(describe_created_database "${database}")
+    jq -n --arg id "${database}" --arg advice "${advice}" '{$id, obstacle: "not in backup", $advice}' \
+      | jq_assess_database -sc
   done
-  wait
-)
-
-sample_database() {
-  local database="$1"
-  info "Checking database ${database}"
-  get_database_row "${database}" add_divergence_questions
 }
 
-# Prints the row of every database. One that is not proven is tried again until the deadline, because its instances
-# may still be starting or catching up. A caller may set only_databases.
-prove_databases() {
-  local deadline databases database row pending etcd_records
-  deadline=$(($(get_uptime) + DEADLINE_FRESH))
-  poll_until "${DEADLINE_FRESH}" 'the list of databases' '.*' list_databases 2>/dev/null || die_unreadable_databases
-  databases="${only_databases:-${LAST_STATE}}"
-  while [[ -n "${databases}" ]]; do
-    pending='' etcd_records=$(read_records)
-    ask_databases "${databases}" row sample_database
-    for database in ${databases}; do
-      row=$(<"${SCRATCH}/row-${database}")
-      if [[ -n "${row}" ]] && jq -e '.is_final or .problems + .unknowns == []' <<<"${row}" >/dev/null; then
-        echo "${row}"
-      elif is_before "${deadline}"; then
-        pending+="${pending:+ }${database}"
-      elif [[ -n "${row}" ]]; then
-        echo "${row}"
-      else
-        die_unreadable_databases
-      fi
-    done
-    databases="${pending}"
-    if [[ -z "${pending}" ]]; then break; fi
-    info "Waiting for the instances and subscriptions of ${pending// /, }"
+# Prints each report once it is settled or the time is up: instances may still be starting or catching up. The purpose is
+# the `verdict`, or the `opening` of a closed node.
+settle_databases() {
+  local pending="$1" purpose="$2" limit="$3"
+  local records remaining deadline reports=''
+  local -a bulky=(/resource_state/ plan-recovery/baselines/)
+  if [[ "${pending}" != *[[:space:]]* ]]; then bulky=("${bulky[@]/%/${pending}}"); fi
+  records=$(read_records "${bulky[@]}")
+  remaining=$(get_lease_wait "${records}")
+  if ((remaining > 0)); then
+    info "Waiting ${remaining} s to see that every Patroni has reconnected to etcd"
+    sleep "${remaining}"
+    records=$(read_records "${bulky[@]}")
+  fi
+  info "Checking database ${pending//[[:space:]]/, }"
+  deadline=$(($(get_uptime) + limit))
+  while true; do
+    reports=$(inspect_databases "${pending}" "${purpose}" "${records}" "${reports}")
+    pending=$(jq -r 'select(.is_settled | not).id' <<<"${reports}")
+    if [[ -z "${pending}" ]] || ! is_before "${deadline}"; then break; fi
+    jq -c 'select(.is_settled)' <<<"${reports}"
+    info "Waiting for the instances and subscriptions of ${pending//$'\n'/, }"
     sleep 5
-  done | jq -sc 'sort_by(.id)[]'
+    records=$(read_records "${bulky[@]}")
+  done
+  echo "${reports}"
 }
 
-die_unreadable_databases() {
-  die 75 "could not read the databases from ${RECOVERY_API}" 'check the Control Plane log, then run this script again'
+# Prints a report for each database. They share a context: {etcd, run}, followed by their earlier reports.
+inspect_databases() {
+  local databases="$1" purpose="$2" records="$3" earlier="$4"
+  local voters age restart context batch failed='' source=''
+  voters=$(list_voting_members) && age=$(get_incident_age) || die_etcd_unreadable
+  restart=$(describe_restarting_instance INSTANCE)
+  if has_marker failed-before; then failed=$(<"${RUN_DIR}/failed-before"); fi
+  if has_marker from-backup; then source='backup'; fi
+  remember_instance_access "${records}"
+  context=$(jq_build_context -c --arg purpose "${purpose}" --arg host "${HOST}" --arg data_dir "${DATA_DIR}" \
+    --arg voters "${voters}" --arg incident_age "${age}" --arg restart "${restart}" --arg source "${source}" \
+    --rawfile failed <(printf '%s' "${failed}") --arg approved "${OPTIONS[--approve]:-}" \
+    --arg compared "${OPTIONS[--compare]:-},${OPTIONS['--source-of-truth']:-}" \
+    --arg skips_rows "${OPTIONS['--skip-rows']:-}" <<<"${records}")
+  tr ' ' '\n' <<<"${databases}" | paste -d ' ' - - - - | while read -r batch; do # four at a time
+    ask_each "${batch}" inspect_database "${context} ${earlier}"
+  done
+}
+
+inspect_database() {
+  local context="$1" database="$2"
+  local facts
+  if facts=$(observe_database "${database}" "${context}") && jq_assess_database -sc <<<"${facts}"; then return; fi
+  jq_assess_database -sc <<<"{\"id\": \"${database}\", \"obstacle\": \"unreadable\"}"
+}
+
+# Succeeds if a report asks for an action that begins with this text.
+has_action() {
+  local action="$1" reports="$2"
+  jq -se --arg action "${action}" 'any(.[].actions[]; startswith($action))' <<<"${reports}" >/dev/null
+}
+
+act_on_reports() {
+  local reports="$1"
+  local actions database action argument
+  actions=$(jq -r '"\(.id) \(.actions[])"' <<<"${reports}")
+  while read -r database action argument; do
+    case "${action}" in
+      note) add_repair_note "${database}" "${argument}" ;;
+      forget) # another host's note is now in the file, which the operator can delete
+        # Rarely: rows may be missing
+        # Change: etcdctl del plan-recovery/repairs/<instance>
+        run etcdctl_timed del "plan-recovery/repairs/${argument}"
+        ;;
+      approve)
+        # Rarely: --approve is given
+        # Change: etcdctl put plan-recovery/schemas/<database>
+        base64 -d <<<"${argument}" | run etcdctl_timed put "plan-recovery/schemas/${database}"
+        ;;
+      restart)
+        # Rarely: a subscription has not noticed that its provider was lost
+        restart_worker "${database}" "${argument}"
+        ;;
+      *) ;; # see compare_doubtful_rows
+    esac </dev/null
+  done <<<"${actions}"
+}
+
+# A provider that loses power may come back at another address. Nothing then resets its old connections, and TCP takes a
+# quarter of an hour to give up.
+restart_worker() {
+  local database="$1" worker="$2"
+  local instance slot name sql
+  read -r instance slot name <<<"${worker}"
+  info "Restarting the Spock worker for ${slot} on ${instance}, which is waiting on a dead connection"
+  sql=$(sql_restart_worker slot="${slot}")
+  # Change: psql SELECT pg_terminate_backend(...) (a Spock worker whose connection is dead; Spock starts a new one)
+  run query_instance "${database}" "${instance}" "${name}" "${sql}"
+}
+
+# Has the repair script `apply` or `preview` each comparison that REPORTS asks for, and judges again with its verdict.
+compare_doubtful_rows() {
+  local mode="$1"
+  local databases database status outcome
+  local -a arguments=()
+  if [[ "${mode}" == 'apply' ]]; then arguments=(--apply); fi
+  databases=$(jq -r 'select(any(.actions[]; . == "compare")).id' <<<"${REPORTS}")
+  for database in ${databases}; do
+    status=0
+    # When: a node may have missed something
+    run_repair_script "${database}" "${arguments[@]}" || status=$?
+    if ((status == 64)); then exit "${status}"; fi
+    outcome=$(get_verdict "${database}" | jq -c --arg mode "${mode}" --argjson status "${status}" \
+      '{verdict: {notes, findings, remarks, is_unfinished}, comparison: {$mode, $status}}')
+    REPORTS=$(
+      jq -c --arg id "${database}" 'select(.id != $id)' <<<"${REPORTS}"
+      jq --arg id "${database}" 'select(.id == $id or .id == null)' <<<"${REPORTS} ${outcome}" | jq_assess_database -sc
+    )
+  done
 }

@@ -168,34 +168,20 @@ complete_copies() {
 
 require_verified_nodes() {
   local database="$1"
-  local nodes findings finding
+  local report nodes findings finding
   info "Verifying the new nodes of database ${database}"
-  poll_verification "${database}"
-  # Rarely: a subscription has not noticed that its provider was lost
-  if jq -se 'any(.stalled[0])' "${SCRATCH}/row.json" >/dev/null; then
-    restart_stalled_workers "$(<"${SCRATCH}/row.json")"
-    poll_verification "${database}"
+  report=$(settle_databases "${database}" opening "${DEADLINE_API}")
+  if has_action restart "${report}"; then
+    act_on_reports "${report}"
+    report=$(settle_databases "${database}" opening "${DEADLINE_API}")
   fi
-  if [[ "${LAST_STATE}" == 'verified' ]]; then return 0; fi
+  findings=$(jq -r '.findings[] | select(.status == "broken" or .status == "unknown").text' <<<"${report}")
+  if [[ -z "${findings}" ]]; then return 0; fi
   nodes=$(read_action '.nodes | join(", ")')
-  findings=$(jq -r '(.problems + .unknowns)[]' "${SCRATCH}/row.json")
-  while read -r finding; do warn "database ${database}: ${finding}"; done <<<"${findings:-it could not be read}"
+  while read -r finding; do warn "database ${database}: ${finding}"; done <<<"${findings}"
   die 75 "node ${nodes} of database ${database} stays closed to clients" \
     "follow the warnings above (see Closed nodes in replacing-hosts.md), then run this script again. To open it \
 as it is, add --skip-verification ${database}"
-}
-
-poll_verification() {
-  local database="$1"
-  poll_until "${DEADLINE_API}" "the verification of ${database}" 'verified|final' probe_verification "${database}" || true
-}
-
-# Prints verified, final if waiting would not help, or the first finding. Saves the database's row to a file.
-probe_verification() {
-  local database="$1"
-  get_database_row "${database}" >"${SCRATCH}/row.json" 2>/dev/null \
-    && jq -r 'if .problems + .unknowns == [] then "verified" elif .is_final then "final"
-      else (.problems + .unknowns)[0] end' "${SCRATCH}/row.json" || echo unknown
 }
 
 accept_copies() {

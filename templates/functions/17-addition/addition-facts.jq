@@ -33,7 +33,8 @@ def new_moves: .moves - (.record.moved // []);
 def has_moved_instances:
   (new_moves | map(split(" ")[0])) as $moved | any(.request.spec.nodes[].host_ids[]; IN($moved[]));
 def needs_forced_update: has_moved_instances or .state == "modifying";
-def has_outdated_etcd_members: (.record.voters and .voters - .record.voters != []) or new_moves != [];
+def has_outdated_etcd_members:
+  .is_patroni_outdated or (.record.voters and .voters - .record.voters != []) or new_moves != [];
 def needs_addition: hosts_to_add != [] or has_outdated_etcd_members;
 def needs_opening: closed_nodes + postponed_hosts != [];
 

@@ -21,7 +21,7 @@ materialized views of ${nodes//$'\n'/, } yourself"
 complete_node() {
   local database="$1" node="$2"
   get_database "${database}" >"${SCRATCH}/completion.json" || die_unreadable "${database}"
-  wait_for "${DEADLINE_API}" "the primaries of ${database}" 'ready|copying .*' probe_profiles "${database}" "${node}"
+  wait_for_profiles "${database}" "${node}" 'ready|copying .*'
   # Rarely: an earlier run has left a table being copied
   if [[ "${LAST_STATE}" != 'ready' ]]; then wait_for_table_copies "${database}" "${node}"; fi
   mark_as_rebuilt "${database}" "${node}"
@@ -33,6 +33,12 @@ complete_node() {
   refresh_views "${database}" "${node}"
   report_uncopied_data "${database}" "${node}"
   report_missing_objects "${database}" "${node}"
+}
+
+wait_for_profiles() {
+  local database="$1" node="$2" expected="$3"
+  wait_for "${DEADLINE_API}" "the primaries of ${database}" "check Patroni there, or add --skip-verification ${database}" \
+    "${expected}" probe_profiles "${database}" "${node}"
 }
 
 # Prints ready if every node has answered, and has copied all its tables. Writes their profiles to a file.
@@ -50,13 +56,13 @@ read_profiles() {
   jq -r "${filter}" "${SCRATCH}/profiles-${node}.json"
 }
 
-# Runs statements on the primary of the target, as the profiles of a node name it.
+# Runs statements on the primary of the target, as the profiles of a node name it. A view or a sequence can take long.
 change_node() {
   local database="$1" node="$2" target="$3" sql="$4"
   local name instance
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
   instance=$(read_profiles "${node}" ".profiles[\"${target}\"].instance")
-  run query_instance "${database}" "${instance}" "${name}" "${sql}" </dev/null
+  run query_within "${DEADLINE_TRANSFER}" "${database}" "${instance}" "${name}" "${sql}" </dev/null
 }
 
 # Without an entry in the baseline, the next backup would record the node as it is now, with whatever it lacks.
@@ -66,7 +72,7 @@ mark_as_rebuilt() {
   baseline=$(jq_mark_as_rebuilt -c "${SCRATCH}/profiles-${node}.json")
   if [[ -z "${baseline}" ]]; then return 0; fi
   save_baseline "${database}" <<<"${baseline}"
-  wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_profiles "${database}" "${node}"
+  wait_for_profiles "${database}" "${node}" ready
 }
 
 # Closes the gaps of these kinds that concern a node and need no decision. One that stays open fails verification.
@@ -82,7 +88,7 @@ fill_gaps() {
     # Change: psql {CREATE EXTENSION,REFRESH MATERIALIZED VIEW} ... (on the rebuilt node)
     change_node "${database}" "${node}" "${target}" "${sql}" || warn_failed_statement "${database}" "${target}"
   done <<<"${batches}"
-  wait_for "${DEADLINE_API}" "the primaries of ${database}" ready probe_profiles "${database}" "${node}"
+  wait_for_profiles "${database}" "${node}" ready
 }
 
 warn_failed_statement() {
@@ -130,8 +136,9 @@ wait_for_table_copies() {
   deadline=$(($(get_uptime) + 86400))
   until poll_until "${DEADLINE_TASK}" "${subject}" ready probe_table_copies "${database}" "${node}"; do
     if [[ "${LAST_STATE}" == "${progress}" ]] || ! is_before "${deadline}"; then
-      die 75 "timed out waiting for ${subject}: ${LAST_STATE}" "run this script again to keep waiting. Look for \
-errors in the Postgres log of ${node}, and end any transaction that stays open on its source"
+      LAST_STATE+=$(describe_open_transactions "${database}")
+      die 75 "timed out waiting for ${subject}: ${LAST_STATE}" "run this script again to keep waiting. If it times out \
+again, the Postgres log of ${node} says why. To open it as it is, add --skip-verification ${database}"
     fi
     progress="${LAST_STATE}"
   done
@@ -160,7 +167,7 @@ restart_table_copies() {
   # Rarely: Spock has failed to copy a table
   # Change: psql LOCK ... DELETE FROM ... (on the rebuilt node only: the rows of that copy, which starts over)
   # Change: psql UPDATE spock.local_sync_status ... pg_terminate_backend(...) (on the rebuilt node: restarts the subscription's worker)
-  tables=$(query_seconds="${DEADLINE_TRANSFER}" ask_instance "${database}" "${instance}" "${database_name}" "${sql}" \
+  tables=$(ask_instance "${database}" "${instance}" "${database_name}" "${sql}" "${DEADLINE_TRANSFER}" \
     | jq -r 'arrays | join(", ")')
   if [[ -n "${tables}" ]]; then warn "Spock failed to copy ${tables} to ${node} in database ${database}. Retrying"; fi
 }
@@ -186,7 +193,7 @@ restore_sequences() {
     # Change: psql CREATE SCHEMA plan_sandbox ... ALTER ROLE (to run a statement as the table's owner; never committed)
     sql=$(sql_run_as_owner && sql_restore_sequence sequence="${sequence}")
     # Change: psql ALTER SEQUENCE ... setval(...) (on the rebuilt node only: its old range, after its last key)
-    query_seconds="${DEADLINE_TRANSFER}" change_node "${database}" "${node}" "${node}" "${sql}" \
+    change_node "${database}" "${node}" "${node}" "${sql}" \
       || warn_failed_statement "${database}" "${node}"
   done <<<"${sequences}"
 }
@@ -197,7 +204,7 @@ refresh_views() {
     return 0
   fi
   info "Refreshing the materialized views of ${node} in database ${database}"
-  query_seconds="${DEADLINE_TRANSFER}" fill_gaps "${database}" "${node}" view
+  fill_gaps "${database}" "${node}" view
 }
 
 # Says what no other node could give to a copy.

@@ -5,7 +5,8 @@ take_first_backups() {
   local -A task_of=()
   directory=$(get_database_directory "${database}")
   get_database "${database}" >"${directory}/status.json" || die_unreadable "${database}"
-  wait_for "${DEADLINE_API}" "the nodes of ${database}" ready probe_primaries "${database}" "${directory}/status.json"
+  wait_for "${DEADLINE_API}" "the nodes of ${database}" 'check patronictl list on the hosts of that node' \
+    ready probe_primaries "${database}" "${directory}/status.json"
   nodes=$(jq -rn 'input.first_backups as $nodes | input.spec.nodes[].name | select(IN($nodes[]))' \
     "${directory}"/{record,status}.json)
   for node in ${nodes}; do

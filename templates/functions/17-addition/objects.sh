@@ -4,23 +4,15 @@
 # Reads profiles as {NODE: PROFILE}, and adds the `objects` of each, or fails. See sql_describe_instance.
 add_objects() {
   local database="$1" database_name="$2"
-  local profiles instances instance schema_sql instance_sql
+  local profiles instances schema_sql instance_sql
   profiles=$(cat)
   instances=$(jq -r '.[].instance' <<<"${profiles}")
   schema_sql=$(sql_describe_schema)
   instance_sql=$(sql_describe_instance)
-  ( # so that it waits for no other job
-    for instance in ${instances}; do
-      ask_instance "${database}" "${instance}" "${database_name}" "${schema_sql}" >"${SCRATCH}/schema.${instance}" &
-      ask_instance "${database}" "${instance}" "${database_name}" "${instance_sql}" >"${SCRATCH}/objects.${instance}" &
-    done
-    wait
-  )
-  for instance in ${instances}; do
-    jq -sce --arg id "${instance}" 'select(all) | {($id): (.[0].digests + .[1])}' "${SCRATCH}"/{schema,objects}."${instance}" \
-      || exit
-  done | jq -sc --slurpfile profiles <(echo "${profiles}") \
-    'add as $objects | $profiles[0] | map_values(.objects = $objects[.instance])'
+  ask_instances 60 "${database}" "${database_name}" "${instances}" schema "${schema_sql}" \
+    "${instances}" objects "${instance_sql}" | jq -ce --slurpfile profiles <(echo "${profiles}") '
+      select(all(.schema and .objects)) | map_values(.schema.digests + .objects) as $objects
+      | $profiles[0] | map_values(.objects = $objects[.instance])'
 }
 
 # Prints a line for each object in which a copied node differs: see jq_compare_objects.

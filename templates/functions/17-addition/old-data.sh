@@ -4,7 +4,10 @@ require_cleared_hosts() {
   local database="$1" hosts="$2"
   local cleared host
   cleared=$(list_cleared_hosts)
-  if is_listed "${HOST}" "${hosts}" && ! must_clear_host; then cleared+=" ${HOST}"; fi
+  if is_listed "${HOST}" "${hosts}"; then
+    assess_dropped_instances
+    if [[ -z "${CLEARING_WORK}" ]]; then cleared+=" ${HOST}"; fi
+  fi
   for host in ${hosts}; do
     if is_listed "${host}" "${cleared}"; then continue; fi
     die 78 "${host} may still have the data of a dropped instance of database ${database}, on which the new one would start" \

@@ -21,7 +21,7 @@ extend_own_address() {
   local database="$1" database_name="$2" instances="$3"
   local instance addresses sql answer
   addresses=$(for instance in ${instances}; do get_instance_access "${database}" "${instance}" || exit; done \
-    | jq -sc 'map({PeerHost, PeerPort})') || return
+    | jq -Rnc '[inputs / " " | {PeerHost: .[1], PeerPort: (.[2] | tonumber)}]') || return
   if has_moves; then addresses=$(replace_former_addresses . <<<"${addresses}"); fi
   sql=$(sql_extend_own_address instances="${addresses}")
   for instance in ${instances}; do

@@ -66,11 +66,13 @@ observe_hosts() {
 
 plan_addition() {
   local database="$1" observation="$2"
-  local directory update removal='null' known awaited
+  local directory update removal='null' known awaited is_outdated=false
   directory=$(get_database_directory "${database}")
   update=$(get_noted_update "${database}") || die_unreadable "${database}"
   if [[ -e "${directory}/removal-plan.json" ]]; then removal=$(read_removal "${database}" .); fi
-  known=$(jq -sc '.[0] + {removal: .[1], update: (.[2] // .[3].update), last_transition: 0}' - \
+  if is_listed "${database}" "${OPTIONS[--database]:-}"; then is_outdated=$(probe_outdated_patroni "${database}"); fi
+  known=$(jq -sc --argjson is_patroni_outdated "${is_outdated}" \
+    '.[0] + {removal: .[1], update: (.[2] // .[3].update), $is_patroni_outdated, last_transition: 0}' - \
     "${directory}/record.json" <<<"${observation} ${removal} ${update:-null}")
   observe_addition "${database}" "${known}"
   plan_actions "${database}"
@@ -83,6 +85,18 @@ plan_addition() {
   fi
   require_possible_addition "${database}"
   require_no_old_data "${database}"
+}
+
+# Prints true if a patroni.yaml lacks a voter. No record says so if somebody else's update has left it out.
+probe_outdated_patroni() {
+  local database="$1"
+  local directory instances voters sql
+  directory=$(get_database_directory "${database}")
+  instances=$(jq -r '.instances[]? | select(.state == "available").id' "${directory}/database.json")
+  voters=$(list_voting_members)
+  sql=$(sql_instance_readiness)
+  ask_instances 30 "${database}" postgres "${instances}" readiness "${sql}" \
+    | jq_lacks_etcd_server --arg voters "${voters}"
 }
 
 # Writes observation.json, from what load_database has read and what is known besides:

@@ -5,7 +5,7 @@
 check_rebuilds() {
   local key database result figures=''
   UNREBUILDABLE='' DOUBTFUL=''
-  HOST_ENTRIES=$(get_host_entries) || HOST_ENTRIES='[]'
+  read_host_entries || HOST_ENTRIES='[]'
   for key in ${LIVE_KEYS}; do
     if [[ "${key}" != /databases/* ]]; then continue; fi
     database="${key##*/}"
@@ -15,6 +15,9 @@ check_rebuilds() {
       continue
     fi
     warn_of_obstacles "${database}" <<<"${result}"
+    if jq -e 'any(.needs[]; test("^spock 5[.]0[.]([0-9]|1[0-2])$"))' <<<"${result}" >/dev/null; then
+      warn "upgrade database ${database} to Spock 5.0.13 or later. Its version can discard transactions, or apply them twice"
+    fi
     if jq -e 'any(.obstacles[]; .is_blocking)' <<<"${result}" >/dev/null; then
       UNREBUILDABLE+="${UNREBUILDABLE:+, }${database}"
     elif jq -e '.obstacles[0]' <<<"${result}" >/dev/null; then

@@ -1,7 +1,8 @@
 # Reads lines of SUBJECT OUTCOME, and prints them as a table. Unless $all is true, subjects with the same outcome share a
 # row once there are too many for one screen.
 def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
-def abridge: if length > 3 then "\(.[:2] | join(", ")) and \(length - 2) more" else join(", ") end;
+def abridge: if length == 1 then first
+  elif length > 3 then "each of \(.[:2] | join(", ")) and \(length - 2) more" else "each of \(join(", "))" end;
 
 [inputs | capture("^(?<subject>[^ ]+) (?<outcome>.*)")] | in_order_by(.) | map(first) | [in_order_by(.subject)[][]]
 | if $all or length <= 14 then .

@@ -12,16 +12,19 @@ ask() {
   printf '%s\n' "${typed:-${default}}"
 }
 
-# Asks until the answer is one of the choices.
+# Asks until the answer is one of the choices. The answer of an earlier run takes the place of the default.
 ask_to_choose() {
   local question="$1" default="$2" choices=("${@:3}")
   local typed listed
+  typed=$(recall_answer "${question}")
+  if is_one_of "${typed}" "${choices[@]}"; then default="${typed}"; fi
   printf -v listed ', %s' "${choices[@]}"
   while true; do
     typed=$(ask "${question}" "${default}") || return
     if is_one_of "${typed}" "${choices[@]}"; then break; fi
     info "Type one of: ${listed#, }"
   done
+  remember_answer "${question}" "${typed}"
   printf '%s\n' "${typed}"
 }
 

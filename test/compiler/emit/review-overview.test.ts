@@ -63,7 +63,7 @@ const rules: readonly Rule[] = [
   [/^psql COPY .* pg_service\.conf/u, 'hosts', /configuration|database instances/u],
   // These leave every row as it is.
   [
-    /^psql (CHECKPOINT|CREATE (TEMP|FUNCTION pg_temp)|.*(sync_event|emit_message|switch_wal|xact_id))/u,
+    /^psql (CHECKPOINT|CREATE (TEMP|FUNCTION pg_temp)|.*(sync_event|emit_message|switch_wal|standby_snapshot|xact_id))/u,
     'data',
     /./u,
   ],
@@ -77,7 +77,7 @@ const rules: readonly Rule[] = [
 const irreversibleRules: readonly (readonly [change: RegExp, words: RegExp])[] = [
   [/^docker (swarm|node) /u, /Swarm/u],
   [/^etcdctl txn/u, /promotion/u],
-  [/setval/u, /sequence/u],
+  [/setval/u, /Sequences/u],
   [/pg_replication_(origin|slot)_advance/u, /subscription/u],
   [/pg_drop_replication_slot/u, /slots/u],
   [/^etcdctl user delete/u, /logins/u],

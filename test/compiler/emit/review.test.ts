@@ -19,7 +19,9 @@ import { inventoryOf } from '../inventories.ts';
 import { filesOf, lost } from '../review/delivered.ts';
 
 const files = filesOf(lost);
-const sheet = files.find(({ path }) => path === 'REVIEW.md')?.text ?? '';
+const splitReview = (bundle: typeof files) =>
+  bundle.find(({ path }) => path === 'REVIEW.md')?.text.split('## Optional: audit the code') ?? [];
+const [clusterReview = '', sheet = ''] = splitReview(files);
 
 const textOf = (path: string) => files.find((file) => file.path === path)?.text ?? '';
 
@@ -87,18 +89,24 @@ test('the overview gives the sum of the lines that each part lists, and each par
   expect(rows).toHaveLength(8);
   for (const [, title = '', lines = ''] of rows) {
     expect(sum(getPart(title).match(/\d+(?= lines)/gu))).toBe(sum(lines.match(/\d[\d,]*\d/gu)));
-    expect(getPart(title)).toContain(`**${title}.** Reviewed by:`);
+    expect(getPart(title)).toContain(`**${title}.** Audited by:`);
   }
 });
 
-test('the overview counts the changes of the usual recovery', () => {
-  const usual = ['Restoring quorum', 'Verification']
-    .map((title) => getPart(title).split('\n### ')[1])
-    .join('');
-  const [all, irreversible] = [/^ *- (?!If )/gmu, /^ *- \*\*!/gmu].map(
-    (item) => usual.match(item)?.length,
-  );
-  expect(sheet).toContain(`**${all} changes, ${irreversible} of them irreversible**`);
+test("the cluster's review is short, has no notation, and ends with its own signature", () => {
+  expect(clusterReview.split(/\s+/u).length).toBeLessThan(2500);
+  expect(clusterReview).not.toMatch(/[$<{@]|\.\.\.|\*\*!/u);
+  expect(clusterReview.trimEnd()).toMatch(/\*\*This cluster\.\*\* Reviewed by: .*$/u);
+  expect(clusterReview.match(/(?<=^- \[ \] \[`)\d\d/gmu)).toEqual(['01', '02', '03', '04']);
+});
+
+test("the cluster's review does not describe a repair that the inventory forbids", () => {
+  const plans = buildPlans(inventoryOf(lost)).map((plan) => ({
+    ...plan,
+    recovery: { ...plan.recovery, repairRows: false as const },
+  }));
+  const [text] = splitReview([...emitBundle(plans, null, loadTemplates())]);
+  expect(text).not.toMatch(/repair(?!-on-)/iu);
 });
 
 test('quorum is signed without reading SQL, and no step has a placeholder', () => {
@@ -194,10 +202,10 @@ test('a new line in a function changes only a few other lines of the bundle', ()
   expect(counts.filter(({ path, count }) => path !== 'SHA256SUMS' && count > 3)).toEqual([]);
 });
 
-test.each([/etcdctl put [^`]*\/databases\//u, /docker swarm leave --force/u, /docker kill/u])(
+test.each([/writes to the etcd keys/u, /leave another Swarm/u, /be killed/u])(
   'the owner is asked about %s',
-  (command) => {
-    expect(sheet.match(/^### Questions.*?^### /gmsu)?.join()).toMatch(command);
+  (question) => {
+    expect(clusterReview).toMatch(question);
   },
 );
 

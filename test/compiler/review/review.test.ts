@@ -223,7 +223,8 @@ test.each([lost, { servers: ['-', '-'] }] as const)(
     rmSync(directory, { recursive: true });
     const rows = emitted
       .find(({ path }) => path === 'REVIEW.md')
-      ?.text.match(/(?<=^- \[ \] \[`)[^`]+/gmu);
+      ?.text.split('## Optional: audit')[1]
+      ?.match(/(?<=^- \[ \] \[`)[^`]+/gmu);
     expect(rows).toContain('recover.sh');
     expect(result?.readingList.map(({ paths }) => paths[0]).sort()).toEqual(rows?.sort());
   },

@@ -166,7 +166,10 @@ test('a materialized view is filled even if that takes longer than a query may',
   const { sql, replicate, rebuild, call } = await startDatabase('n1', 'n2');
   await replicate('n1', 'CREATE MATERIALIZED VIEW slow AS SELECT 1 AS id FROM pg_sleep(6)');
   await rebuild('n2');
-  const result = await call('re-add-host-1', 'query_seconds=5 complete_node db1 n2');
+  const result = await call(
+    're-add-host-1',
+    'query_instance() { query_within 5 "$@"; }; complete_node db1 n2',
+  );
   expectExit(result, 0, 'Refreshing the materialized views of n2');
   expect(result.output).not.toContain('no answer in time');
   expect(sql('n2', 'SELECT id FROM slow')).toBe('1');

@@ -3,14 +3,14 @@
 
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFileSync, chmodSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { appendFileSync, chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished } from 'vitest';
 import { installPostgres } from '../../lab/databases/install.ts';
 import { startHost } from '../host.ts';
-import { describeResources } from '../postgres.ts';
+import { describeResources, etcdHosts } from '../postgres.ts';
 
 export const hasSpock = process.env.POSTGRES_BIN !== undefined;
 export const programs = process.env.POSTGRES_BIN ?? (await installPostgres());
@@ -29,6 +29,13 @@ spock.save_resolutions = on
 spock.conflict_resolution = last_update_wins
 wal_sender_timeout = 5s # as in the Control Plane: an idle subscriber records its progress only when asked to reply
 max_worker_processes = 16`;
+
+const patroniConfig = `etcd3:
+  hosts:${etcdHosts.map((host) => `\n  - ${host}`).join('')}
+  password: secret-9:9
+restapi:
+  listen: 0.0.0.0:8888
+`;
 
 /** An instance is named after its node, and a replica has a `b` after that. It answers on the port of its node once promoted. */
 type Instance = 'n1' | 'n2' | 'n3' | 'n1b';
@@ -120,6 +127,8 @@ export async function startNodes(...nodes: readonly Instance[]) {
       hasAllowList ? "output_plugin_libraries = 'pgoutput, spock_output'" : '',
     ];
     appendFileSync(join(directory, node, 'postgresql.conf'), settings.join('\n'));
+    mkdirSync(join(directory, node, 'configs'));
+    appendFileSync(join(directory, node, 'configs/patroni.yaml'), patroniConfig);
     start(node);
     sql(node, 'CREATE DATABASE app', 'postgres');
     const standInNodes = nodes.map(
@@ -321,7 +330,9 @@ export async function startNodes(...nodes: readonly Instance[]) {
 
   /** Runs the statements that the final table leaves to the operator. */
   function followAdvice(output: string): void {
-    for (const [, node, statements = ''] of output.matchAll(/run on (n\d): (.*;)$/gmu))
+    for (const [, node, statements = ''] of output.matchAll(
+      /run on (?:db1-n\d-)?(n\db?): (.*;)$/gmu,
+    ))
       sql(node as Instance, statements);
   }
 

@@ -195,7 +195,7 @@ test('an idle replica is ok after its primary has restarted, and one with commit
     postgresDirectory,
   } = await startNodes('n1', 'n2');
   const source = `${connectTo('n1')} application_name=${idOf('n1b')}`;
-  run('pg_basebackup', ['--no-sync', '-c', 'fast', '-R', '-D', 'n1b', '-d', source]);
+  run('pg_basebackup', ['--no-sync', '-c', 'fast', '-RC', '-S', 'n1b', '-D', 'n1b', '-d', source]);
   start('n1b');
   await replicate('n2', `CREATE TABLE t (id int PRIMARY KEY); ${insert(1, 1)}`);
   stop('n1');
@@ -207,7 +207,8 @@ test('an idle replica is ok after its primary has restarted, and one with commit
       't',
     );
   describe('n1', 'n1b', 'n2');
-  expectExit(await verify(), 0, /db1 +ok +2\/2 +1\/1 +2\/2/u);
+  const status = hasSpock ? 'ok' : 'AT RISK'; // only Spock copies slots to a replica
+  expectExit(await verify(), 0, new RegExp(`db1 +${status} +2/2 +1/1 +2/2`, 'u'));
 
   sql('n1b', `SELECT pg_promote(); ${insert(2, 2)}`);
   stop('n1b');
@@ -294,7 +295,7 @@ test('a replica whose slots Postgres synchronizes is refused before any of them 
   expectExit(
     await call('promote', `park_slots db1:n1 ${idOf('n1b')} true || echo refused`),
     0,
-    /as it does with Spock 6.*refused/su,
+    /Postgres synchronizes them.*refused/su,
   );
   expect(sql('n1b', "SELECT count(*) FROM pg_replication_slots WHERE slot_name ~ 'plan'")).toBe(
     '0',

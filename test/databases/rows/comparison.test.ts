@@ -35,9 +35,11 @@ test('verification reads no table unless a node has missed something, and says s
   expectExit(await site.verifyWith('--compare db1'), 0, /db1 +REPAIR .* 1 row of public.orders/u);
 
   const read = await countRowsRead(site);
-  const status =
-    'unset "OPTIONS[--apply]"; parse_options --skip-rows; DATABASE_ROWS=$(build_database_report)';
-  const result = await site.call('verify', `${status}; has_pending_work || report_databases`);
+  const status = 'unset "OPTIONS[--apply]"; parse_options --skip-rows; REPORTS=$(assess_databases)';
+  const result = await site.call(
+    'verify',
+    `${status}; has_action '' "$REPORTS" || report_databases "$REPORTS"`,
+  );
   expectExit(result, 0, /db1 +REPAIR .* 1 row of public.orders/u);
   expect(await countRowsRead(site)).toBe(read);
 
@@ -69,7 +71,7 @@ test('a comparison that runs out of time says what is left, and the next one goe
   site.sql('n1', 'SELECT pg_sleep(2)');
   lock.release();
   expectExit(await first, 75, 'has run out of time');
-  const status = 'DATABASE_ROWS=$(build_database_report); judge_rows skip; report_databases';
+  const status = 'report_databases "$(assess_databases)"';
   expectExit(
     await site.call('verify', status),
     0,

@@ -337,7 +337,11 @@ async function repair(
   const table = findTable(commands.at(-1)?.output ?? '').join('\n');
   for (const [, path] of table.matchAll(/delete (\/[\w./-]*\w)/gu))
     await type(survivor, `rm -r ${path}`);
-  const { output } = await incident.attempt(survivor, 'bash recover.sh --yes');
+  let { output } = await incident.attempt(survivor, 'bash recover.sh --yes');
+  // If no node was complete, equal rows prove nothing. Whoever has corrected them has to say so.
+  const approval = output.match(/--approve \w+(?= +leave )/gu)?.at(-1);
+  if (approval !== undefined && !output.includes('the nodes differ'))
+    ({ output } = await incident.attempt(survivor, `bash recover.sh --yes ${approval}`));
   const verdict = compareVerdicts(database.id, output, await examineDatabase(cluster, database));
   verdicts.push(verdict);
   for (const line of verdict.lines) await record(line);

@@ -22,6 +22,7 @@ respond_for_postgres() {
     'kill '* | 'stop '*) ;; # Swarm replaces it
     'exec '*) run_psql "$@" ;;
     'service ls')
+      if [[ "$*" == *'{{.Image}}' ]]; then echo pgedge-postgres:18.4 && return; fi
       for host in "${STATE_DIR}"/database-service/*; do
         host="${host##*/}"
         if [[ "$*" != *pgedge.instance.id=* || "$*" == *"-${host//-/}" ]]; then printf 'postgres-%s\n' "${host}"; fi

@@ -39,7 +39,10 @@ respond() {
     info) print_info ;;
     ps) list_containers ;;
     'inspect '*) inspect object "${WORDS[@]:1}" ;;
-    'image inspect') ! is "host/${WORLD_HOST}/no-image" yes || daemon_error "No such image: ${WORDS[2]}" ;;
+    'image inspect')
+      if is "host/${WORLD_HOST}/no-image" yes; then daemon_error "No such image: ${WORDS[2]}"; fi
+      echo sha256:1d
+      ;;
     'secret inspect' | 'config inspect' | 'network inspect') require_object "${WORDS[0]}" "${WORDS[2]}" ;;
     'network ls') (cd "${STATE_DIR}/network" && printf '%s\n' bridge host none *) ;;
     'swarm join-token') require_manager && printf 'SWMTKN-1-world%s-0s3cr3t\n' "${WORDS[2]:-manager}" ;;
@@ -183,12 +186,12 @@ list_tasks() {
 # inspect KIND NAME...: each describe_KIND sets JSON.
 inspect() {
   local kind="$1" name objects=''
-  [[ -z "${FORMAT}" ]] || unsupported "inspect --format ${FORMAT}"
+  [[ -z "${FORMAT}" || "${FORMAT}" == '{{.Status.State}}' ]] || unsupported "inspect --format ${FORMAT}"
   (($# > 1)) || daemon_error 'inspect requires at least 1 argument'
   load commands/docker-objects
   for name in "${@:2}"; do
     "describe_${kind}" "${name}"
     objects+="${objects:+,}${JSON}"
   done
-  printf '[%s]\n' "${objects}"
+  if [[ -n "${FORMAT}" && "${objects}" =~ \"State\":\"([a-z]*) ]]; then echo "${BASH_REMATCH[1]}"; else echo "[${objects}]"; fi
 }

@@ -55,15 +55,14 @@ print_value() {
       ;;
     *)
       find_key_file "${key}"
-      printf '%s' "$(<"${KEY_FILE}")"
+      if [[ -e "${KEY_FILE}" ]]; then printf '%s' "$(<"${KEY_FILE}")"; else printf '{}'; fi
       ;;
   esac
 }
 
 get_key() {
   local wanted="$1" key encoded value entries='' count=0
-  list_keys
-  if [[ "${wanted}" == /patroni/*: ]]; then list_single_members; fi
+  if [[ ! -v KEYS ]]; then list_keys && list_single_members; fi
   for key in "${KEYS[@]}"; do
     [[ "${key}" == "${wanted}" || (-n "${FLAG[prefix]:-}" && "${key}" == "${wanted}"*) ]] || continue
     count=$((count + 1))
@@ -115,6 +114,10 @@ txn_key() {
     [[ "${comparison}" =~ ${pattern} ]] || unsupported "${comparison}"
     is "keys/${CLUSTER}/${BASH_REMATCH[1]//\//%}" "${BASH_REMATCH[2]}" || return 0
   done
+  if [[ "${FLAG['write-out']}" == json ]]; then
+    get_ranges
+    return
+  fi
   while read -r verb first second && [[ -n "${verb}" ]]; do
     case "${verb} ${first}" in
       'put '*) put_key "${first}" "${second}" ;;
@@ -124,4 +127,18 @@ txn_key() {
     esac
   done
   read -r _ || unsupported 'an incomplete transaction'
+}
+
+get_ranges() {
+  local request separator=''
+  FLAG[prefix]=yes
+  printf '{"succeeded":true,"responses":['
+  while read -r request && [[ -n "${request}" ]]; do
+    [[ "${request}" == 'get --prefix '* ]] || unsupported "${request} in a transaction that reads"
+    printf '%s{"Response":{"response_range":' "${separator}"
+    get_key "${request##* }"
+    printf '}}'
+    separator=,
+  done
+  printf ']}\n'
 }

@@ -2,6 +2,7 @@
 # etcdctl, against a Control Plane or against an etcd that the script has started.
 
 is_mutation() {
+  if [[ "$*" == *' txn -w json' ]]; then return 1; fi # it only reads
   [[ " $* " =~ \ (snapshot\ save|member\ remove|put|del|defrag|alarm\ disarm)\  ]] \
     || [[ " $* " =~ \ (txn|user\ delete|grant-role|revoke-role)\  ]]
 }

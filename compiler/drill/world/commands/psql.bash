@@ -46,10 +46,12 @@ answer_query() {
     *of_extensions*) echo '{"schema":{},"local":[],"digests":{}}' ;;
     *pg_db_role_setting* | *has_failed*) echo '{}' ;;
     *is_blocking*) echo '{"obstacles":[],"needs":[]}' ;;
-    *'"synced"'*) echo false ;;
+    *'"synced"'*) echo '""' ;;
+    *etcd_hosts*) print_readiness ;;
+    *pg_prepared_xacts*) echo '[]' ;;
     *plan.sources*) echo true ;;
     *'df -Pk'*) echo '{"size":50331648,"free":1073741824,"wal_rate":1000}' ;;
-    *is_replaying*) print_state ;;
+    *awaited_standbys*) print_state ;;
     *jsonb_each_text*) compare_commits "${sql}" ;;
     *has_large_objects*) print_profile ;;
     *spock_gen_slot_name*) print_peers ;;
@@ -93,6 +95,13 @@ print_state() {
   printf '{"is_primary":%s,"timeline":%s,"position":%s,"history":%s,"is_replaying":false,"commits":{%s},' \
     "${is_primary}" "${TIMELINE}" "${POSITION}" "${history}" "${commits}"
   printf '"replicas":[%s],"has_spock":true,"is_archiving":true}\n' "${replicas}"
+}
+
+# Patroni knows every server that has ever been a member.
+print_readiness() {
+  local hosts
+  hosts=$(cut -d '|' -f 5 "${STATE_DIR}"/members/* | sed 's|.*//||; s/.*/"&"/' | paste -sd ,)
+  printf '{"etcd_hosts":[%s],"ready_slots":["slot"]}\n' "${hosts}"
 }
 
 compare_commits() {

@@ -1,9 +1,11 @@
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect. A caller may raise retry_seconds.
+# unless the command has taken effect.
 # Docker's exit status does not tell a permanent error from a temporary one; only its message does.
 docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${retry_seconds:-${DEADLINE_SWARM}}"
+  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
+  # A service is pinned to a manager that has just joined. From another region, that can block changes for minutes.
+  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
   spec_before=$(get_spec_before_update "$@")
   deadline=$(($(get_uptime) + limit))
   until output=$(docker_once "$@" 2>"${error_file}"); do
@@ -18,7 +20,7 @@ docker_retry() {
     fi
     reported='yes'
     sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" \
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
       'done|repeatable' probe_docker_result "${spec_before}" "$@"
     if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
   done

@@ -94,7 +94,7 @@ require_service_stopped() {
 stop_service() {
   # Change: docker service scale ${SERVICE}=0
   run docker_retry service scale --detach "${SERVICE}=0"
-  wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" stopped cancel_tasks
+  wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" 'run systemctl restart docker here' stopped cancel_tasks
   kill_containers
 }
 
@@ -116,7 +116,8 @@ kill_containers() {
   containers=$(get_containers)
   # Change: docker kill <container> (of ${SERVICE})
   for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
-  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" stopped get_service_state
+  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" 'run systemctl restart docker here' \
+    stopped get_service_state
 }
 
 # An earlier recovery may have left a gate on it.

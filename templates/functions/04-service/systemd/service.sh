@@ -62,7 +62,8 @@ END
   run systemctl stop --no-block "${SERVICE}"
   # Change: systemctl kill --signal=KILL ${SERVICE}
   run systemctl kill --signal=KILL "${SERVICE}" || true # it may have exited already
-  wait_for "${DEADLINE_STOP}" "${SERVICE} to stop" 'inactive|failed' get_unit_property ActiveState
+  wait_for "${DEADLINE_STOP}" "${SERVICE} to stop" 'reboot this machine: a disk may be hanging' \
+    'inactive|failed' get_unit_property ActiveState
 }
 
 # The unit is also enabled, because on a new machine it would not come back after a reboot.

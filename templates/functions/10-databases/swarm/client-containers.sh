@@ -8,24 +8,14 @@ get_client_container() (
   exec {lock}>>"${file}"
   flock "${lock}" # instances are queried side by side
   if ! read -r expiry container <"${file}" || ! is_before "${expiry}"; then
-    container=$(find_client_container "${database}" "${instance}") || return
+    container=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
+      --filter "label=pgedge.database.id=${database}" | sed -n 1p) || return
+    # When: the database has no instance on this host
+    if [[ -z "${container}" ]]; then container=$(open_client_service "${database}" "${instance}") || return; fi
     echo "$(($(get_uptime) + 5)) ${container}" >"${file}"
   fi
   echo "${container}"
 )
-
-find_client_container() {
-  local database="$1" instance="$2"
-  local containers
-  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
-    --filter "label=pgedge.database.id=${database}") || return
-  if [[ -n "${containers}" ]]; then
-    echo "${containers%%$'\n'*}"
-  else
-    # When: the database has no instance on this host
-    open_client_service "${database}" "${instance}"
-  fi
-}
 
 # Prints the container of an idle service, which lasts until this script exits. After one failure, it prints nothing.
 open_client_service() {
@@ -81,26 +71,26 @@ probe_client_service() {
 install_certificates() {
   local database="$1" instance="$2" container="$3"
   local files
-  files=$(get_instance_access "${database}" "${instance}" | jq -r '"\(.PeerSSLRootCert) \(.ca_cert)",
-    "\(.PeerSSLCert) \(.superuser_cert)", "\(.PeerSSLKey) \(.superuser_key)"') || return
+  files=$(get_instance_access "${database}" "${instance}" | awk '{ print $7, $4; print $8, $5; print $9, $6 }') || return
   # shellcheck disable=SC2016  # for the container's shell
   # Change: docker exec --interactive <container> sh -c ... (puts the superuser's certificates into that service's memory)
   docker_once exec --interactive "${container}" sh -c 'umask 077; while read -r to data; do
     mkdir -p "${to%/*}" && echo "$data" | base64 -d >"$to" || exit; done' <<<"${files}"
 }
 
-# It does not wait for a download, because applications may be waiting.
+# Applications may be waiting, so it names the image by its ID. Swarm would ask the registry about a tag.
 create_client_service() {
   local database="$1" service="$2"
-  local option_lines node
+  local option_lines image node
   local -a options
   option_lines=$(inspect_postgres_service "pgedge.database.id=${database}" \
     | jq -r '.[0].Spec.TaskTemplate | "--network=\(.Networks[].Target)", .ContainerSpec.Image') || return
   mapfile -t options <<<"${option_lines}"
-  if ! docker_once image inspect "${options[-1]}" >/dev/null; then
+  if ! image=$(docker_once image inspect --format '{{.Id}}' "${options[-1]}"); then
     warn "queries of database ${database} are slow, because ${HOST} lacks its image. Run here: docker pull ${options[-1]}"
     return 1
   fi
+  options[-1]="${image}"
   node=$(docker_retry info --format '{{json .}}' | jq -r .Swarm.NodeID) || return
   disconnect_database "${database}" # a killed script may have left the service, without a container
   # Change: docker service create --name plan-recovery-query-<id> ... (for psql, until this script exits; even in a dry run)
@@ -135,7 +125,7 @@ close_client_services() {
 # Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
 # and certificates but not its data.
 run_beside_instance() (
-  local database="$1" instance="$2" program="$3" arguments=("${@:4}")
+  local seconds="$1" database="$2" instance="$3" program="$4" arguments=("${@:5}")
   local service="plan-recovery-query-${database}" ended='Complete|Failed|Rejected'
   local option_lines lock status=0
   local -a options
@@ -150,7 +140,7 @@ run_beside_instance() (
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return
   poll_until "${DEADLINE_SWARM}" "a container beside ${instance}" "Running|${ended}" probe_service_task "${service}" \
-    && poll_until "${query_seconds:-30}" "the query on ${instance}" "${ended}" probe_service_task "${service}" \
+    && poll_until "${seconds}" "the query on ${instance}" "${ended}" probe_service_task "${service}" \
     && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
   docker_retry service rm "${service}" >/dev/null
   return "${status}"

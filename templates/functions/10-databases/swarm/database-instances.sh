@@ -34,21 +34,21 @@ describe_stopping_instances() {
 can_query_database() { true; }
 
 # Prints the results of queries on any host's instance, in one session. The superuser may only connect from the database's
-# own network, so psql runs there with an instance's certificate, as Spock does. A caller may raise query_seconds.
-query_instance() {
-  local database="$1" instance="$2" database_name="$3"
+# own network, so psql runs there with an instance's certificate, as Spock does.
+query_within() {
+  local seconds="$1" database="$2" instance="$3" database_name="$4"
   local container connection settings sql status=0
   local -a psql_command
   connection=$(get_connection "${database}" "${instance}") || return
   container=$(get_client_container "${database}" "${instance}") || return
   settings=$(sql_configure_session)
   psql_command=(env "PGDATABASE=${database_name}" psql -XAtwq -d "${connection}")
-  for sql in "${settings}" "${@:4}"; do psql_command+=(-c "${sql}"); done
+  for sql in "${settings}" "${@:5}"; do psql_command+=(-c "${sql}"); done
   if [[ -n "${container}" ]]; then
-    with_timeout "${query_seconds:-30}" 'docker' exec "${container}" "${psql_command[@]}" || status=$?
+    with_timeout "${seconds}" 'docker' exec "${container}" "${psql_command[@]}" || status=$?
   else
     # Rarely: this host has neither an instance of the database nor its image
-    run_beside_instance "${database}" "${instance}" "${psql_command[@]}" || status=$?
+    run_beside_instance "${seconds}" "${database}" "${instance}" "${psql_command[@]}" || status=$?
   fi
   if ((status != 0)); then : >"${SCRATCH}/client.${database}"; fi
   return "${status}"
@@ -56,8 +56,10 @@ query_instance() {
 
 get_connection() {
   local database="$1" instance="$2"
-  get_instance_access "${database}" "${instance}" | jq -r '"host=\(.PeerHost) port=\(.PeerPort) "
-    + "sslcert=\(.PeerSSLCert) sslkey=\(.PeerSSLKey) sslrootcert=\(.PeerSSLRootCert) user=pgedge connect_timeout=10"'
+  local access host port ca certificate key
+  access=$(get_instance_access "${database}" "${instance}") || return
+  read -r _ host port _ _ _ ca certificate key <<<"${access}"
+  echo "host=${host} port=${port} sslcert=${certificate} sslkey=${key} sslrootcert=${ca} user=pgedge connect_timeout=10"
 }
 
 # Writes a dump in pg_dump's custom format. The log of a temporary service could not carry one.
@@ -71,6 +73,6 @@ dump_instance() {
     return 1
   fi
   # Change: docker exec ... pg_dump ... (of the node that is rebuilt, to $RUN_DIR)
-  with_timeout "${query_seconds}" 'docker' exec "${container}" env "PGDATABASE=${database_name}" \
+  with_timeout 86400 'docker' exec "${container}" env "PGDATABASE=${database_name}" \
     pg_dump -wFc -d "${connection}" >"${file}"
 }

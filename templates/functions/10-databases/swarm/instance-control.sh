@@ -46,12 +46,10 @@ describe_restarting_instance() {
 # Runs the pg_waldump of the instance's own image, with its data mounted read-only.
 read_wal() {
   local instance="$1" directory="$2" options=("${@:3}")
-  local database id image mount
+  local database image mount="type=bind,\"source=${directory//\"/\"\"}\",target=/opt/pgedge/data,readonly" # a CSV record
   database=$(jq -r .database <<<"${instance}")
-  id=$(jq -r .id <<<"${instance}")
-  image=$(get_database_resources "${database}" \
-    | jq -er --arg id "${id}" '.["swarm.postgres_service_spec"][$id].spec.TaskTemplate.ContainerSpec.Image') || return 2
-  mount=$(jq -nr --arg source "source=${directory}" '["type=bind", $source, "target=/opt/pgedge/data", "readonly"] | @csv')
+  image=$(get_stored_value "/resource_state/${database}" | jq -ner --argjson instance "${instance}" 'input.state.resources
+    | .["swarm.postgres_service_spec"][$instance.id].attributes.spec.TaskTemplate.ContainerSpec.Image') || return 2
   # Change: docker run --rm --network none ... (pg_waldump, with the data mounted read-only)
   docker_once run --rm --network none --mount "${mount}" --entrypoint pg_waldump "${image}" \
     --path /opt/pgedge/data/pgdata/pg_wal "${options[@]}"

@@ -27,38 +27,48 @@ can_query_database() {
   jq -e --arg host "${HOST}" 'any(.spec.nodes[].host_ids[]; . == $host)' "${database_file}" >/dev/null
 }
 
-# Prints the results of queries on any host's instance, in one session. A caller may raise query_seconds.
-query_instance() {
-  local database="$1" instance="$2" database_name="$3"
+# Prints the results of queries on any host's instance, in one session.
+query_within() {
+  local seconds="$1" database="$2" instance="$3" database_name="$4"
   local settings sql
   local -a queries=()
   settings=$(sql_configure_session)
-  for sql in "${settings}" "${@:4}"; do queries+=(-c "${sql}"); done
-  run_client "${database}" "${instance}" "${database_name}" psql -XAtwq "${queries[@]}"
+  for sql in "${settings}" "${@:5}"; do queries+=(-c "${sql}"); done
+  run_client "${seconds}" "${database}" "${instance}" "${database_name}" psql -XAtwq "${queries[@]}"
 }
 
 # Writes a dump in pg_dump's custom format.
 dump_instance() {
   local database="$1" instance="$2" database_name="$3" file="$4"
   # Change: pg_dump ... (of the node that is rebuilt, to $RUN_DIR)
-  run_client "${database}" "${instance}" "${database_name}" pg_dump -wFc >"${file}"
+  run_client 86400 "${database}" "${instance}" "${database_name}" pg_dump -wFc >"${file}"
 }
 
 # Runs one of Postgres's clients as the superuser. The certificate comes from etcd, because this host may be a new machine.
 run_client() {
-  local database="$1" instance="$2" database_name="$3" program="$4" flags="$5" arguments=("${@:6}")
-  local access connection directory search_path='' status=0
+  local seconds="$1" database="$2" instance="$3" database_name="$4" program="$5" flags="$6" arguments=("${@:7}")
+  local access host port connection directory search_path='' status=0
   local certificates="${SCRATCH}/query.${BASHPID}" # several queries of one instance can run at once
   access=$(get_instance_access "${database}" "${instance}") || return
-  connection=$(jq -r '"host=\(.PeerHost) port=\(.PeerPort)"' <<<"${access}")
+  read -r _ host port _ <<<"${access}"
+  connection="host=${host} port=${port}"
   if has_moves; then connection=$(replace_former_addresses . <<<"${connection}"); fi
   write_certificates "${access}" "${certificates}" || return
   # The newest comes first, because pg_dump refuses a newer server.
   for directory in /usr/pgsql-*/bin /usr/lib/postgresql/*/bin; do search_path=":${directory}${search_path}"; done
   PATH="${PATH}${search_path}" PGDATABASE="${database_name}" PGSSLROOTCERT="${certificates}.ca_cert" \
     PGSSLCERT="${certificates}.superuser_cert" PGSSLKEY="${certificates}.superuser_key" \
-    with_timeout "${query_seconds:-30}" "${program}" "${flags}" \
+    with_timeout "${seconds}" "${program}" "${flags}" \
     -d "${connection} user=pgedge sslmode=verify-ca connect_timeout=10" "${arguments[@]}" || status=$?
   rm -f -- "${certificates}".*
   return "${status}"
+}
+
+# Writes the superuser's certificates from get_instance_access to PREFIX.NAME, which has to be in memory.
+write_certificates() {
+  local access="$1" prefix="$2"
+  local ca certificate key
+  read -r _ _ _ ca certificate key _ <<<"${access}"
+  [[ "${key}" != 'null' ]] && base64 -d <<<"${ca}" >"${prefix}.ca_cert" \
+    && base64 -d <<<"${certificate}" >"${prefix}.superuser_cert" && base64 -d <<<"${key}" >"${prefix}.superuser_key"
 }

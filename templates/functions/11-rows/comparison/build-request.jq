@@ -10,6 +10,6 @@ input | . as {$verdict} | input as $addresses | input as $copies
     # Verdicts up to 0.4 do not say which node lacks what.
     ($verdict | select(.gaps == null and any(.questions, .accepted; length > 0)) | "has differed from another before"))}]),
   approved: ($approved / ","), notes} + ($verdict | {checked, tables, accepted})
-# The request has to fit into one argument of psql.
+# The request has to fit into one argument of psql. "*" stands for every table that is compared.
 | if (.tables | length) > 500 then .is_total = true | .tables = [] else . end
-| .earlier_gaps |= (if length > 200 then map(.name = null) else . end | unique)
+| .earlier_gaps |= (if length > 200 then map(.name = (null, (.name | values | "*"))) else . end | unique)

@@ -19,6 +19,7 @@ CREATE FUNCTION pg_temp.find_gaps() RETURNS void LANGUAGE sql AS $$
   UNION SELECT node, name, 'may have applied commits twice' FROM plan_comparison.evidence LEFT JOIN tables USING (name)
   WHERE kind = 'anything' OR kind = 'replayed' AND (has_deltas OR NOT has_key);
   INSERT INTO gaps
-  SELECT earlier.*, false
-  FROM request, jsonb_to_recordset(earlier_gaps) AS earlier (node text, name text, cause text);
+  SELECT earlier.node, coalesce(scans.name, earlier.name), cause, false
+  FROM request, jsonb_to_recordset(earlier_gaps) AS earlier (node text, name text, cause text)
+  LEFT JOIN scans ON earlier.name = '*';
   DELETE FROM gaps WHERE node NOT IN (SELECT node FROM nodes WHERE copy_of IS NULL) $$;

@@ -120,7 +120,7 @@ require_revivable_swarm() {
   role=$(get_docker_info '.Swarm | "\(.LocalNodeState):\(.ControlAvailable)"')
   if [[ "${role}" == 'active:false' ]]; then return; fi
   require_swarm_manager
-  require_no_autolock
+  require_safe_revival
 }
 
 # Prints the Swarm's row of list_exposure, given the API's host entries. A manager that is no host keeps its address.

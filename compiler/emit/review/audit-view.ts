@@ -1,0 +1,181 @@
+// The values that audit.md.hbs reads.
+
+import type { Plan } from '../../plan/ir.ts';
+import { actions } from '../../plan/names.ts';
+import { pluralize } from '../../text/pluralize.ts';
+import { readChangeList } from '../changes/list.ts';
+import { code } from '../runbook/inline.ts';
+import { toAnchor } from '../runbook/markdown.ts';
+import { createViewBuilder } from '../scripts/view.ts';
+import { listChecks } from './checks.ts';
+import { identify, mergeChanges } from './part-changes.ts';
+import { indexFunctions } from './paths.ts';
+import { findRole, getPartOf, type ReviewPart } from './review-parts.ts';
+import { locateSections, sumLines } from './sections.ts';
+import { describeStep, listSteps } from './steps.ts';
+import type { CodePart, PartCode, Piece } from './subjects.ts';
+import {
+  abbreviateList,
+  type ChangeSummary,
+  type Example,
+  groupByCondition,
+  type SummaryChange,
+} from './summary.ts';
+
+export interface Review {
+  readonly plan: Plan;
+  /** Where the plan is in the bundle: a pre-incident bundle shows its first plan. */
+  readonly folder: string;
+  readonly summary: ChangeSummary;
+  readonly examples: readonly Example[];
+  /** The text of each example, by path. */
+  readonly scripts: ReadonlyMap<string, string>;
+  readonly parts: readonly PartCode[];
+}
+
+type ListedChange = SummaryChange & { readonly path: string };
+
+export function buildAuditView(review: Review) {
+  return {
+    ...createViewBuilder(review.plan).planView,
+    parts: listPartsWithCode(review).map((part) => ({
+      ...describePart(part.part, review),
+      ...describeCode(part),
+    })),
+  };
+}
+
+export function listPartsWithCode({ parts }: Review): readonly PartCode[] {
+  return parts.filter(({ rest, usual }) => rest.lines + usual.lines > 0);
+}
+
+function describePart(part: ReviewPart, review: Review) {
+  const isHere = ({ path }: { readonly path: string }) => getPartOf(path) === part.name;
+  const examples = review.examples.filter(isHere);
+  const usualScripts = review.summary.usual.filter(isHere);
+  const usual = usualScripts.flatMap(({ path, changes }) =>
+    changes.map((change) => ({ ...change, path })),
+  );
+  const listed = new Set(usual.map(identify));
+  const other = mergeChanges(
+    examples
+      .flatMap(({ path }) =>
+        (readChangeList(review.scripts.get(path) ?? '') ?? []).map((each) => ({ ...each, path })),
+      )
+      .filter((change) => !listed.has(identify(change))),
+  );
+  return {
+    ...part,
+    anchor: toAnchor(part.title),
+    isQuorum: part.name === 'quorum',
+    isVerification: part.name === 'verification',
+    isPromotion: part.name === 'promotion',
+    isRepair: part.name === 'repair',
+    isHosts: part.name === 'hosts',
+    isNodes: part.name === 'nodes',
+    isRollback: part.name === 'rollback',
+    isBackups: part.name === 'backups',
+    lists: [
+      ...usualScripts.map(({ path, similar }) => ({
+        path,
+        similar: abbreviateList(similar),
+        groups: describeChanges(usual.filter((change) => change.path === path)),
+      })),
+      ...(other.length === 0 ? [] : [{ path: '', similar: '', groups: describeChanges(other) }]),
+    ],
+    hasUsualScripts: usualScripts.length > 0,
+    checks: describeChecks(examples, review),
+    walkthroughs: describeSteps(
+      examples.filter(({ script }) => script.when === 'always'),
+      review,
+    ),
+  };
+}
+
+function describeChanges(changes: readonly ListedChange[]) {
+  return groupByCondition(changes).map(({ condition, changes: group }) => ({
+    condition: condition === '' ? null : [condition],
+    changes: group.map((change) => ({
+      ...linkToChange(change),
+      note: change.note === '' ? null : [change.note],
+      isIrreversible: change.isIrreversible,
+    })),
+  }));
+}
+
+export function linkToChange({
+  path,
+  place,
+  command,
+}: Pick<ListedChange, 'path' | 'place' | 'command'>) {
+  return { command: [code(command)], link: `${path}#${place.replace(':', '-')}` };
+}
+
+/** Each check once, with the scripts that make it unless all of them do. */
+function describeChecks(examples: readonly Example[], { scripts }: Review) {
+  const getAction = (path: string) => actions[findRole(path) ?? 'prepare'];
+  const allActions = new Set(examples.map(({ path }) => getAction(path)));
+  const checks = new Map<string, { readonly link: string; readonly users: Set<string> }>();
+  for (const { path } of examples) {
+    const functions = indexFunctions(locateSections(scripts.get(path) ?? ''));
+    for (const { name, requirement } of listChecks(functions)) {
+      const check = checks.get(requirement || name) ?? {
+        link: `${path}#${name}`,
+        users: new Set(),
+      };
+      check.users.add(getAction(path));
+      checks.set(requirement || name, check);
+    }
+  }
+  return [...checks].map(([requirement, { link, users }]) => ({
+    requirement: [requirement],
+    link,
+    users: users.size === allActions.size ? '' : [...users].join(', '),
+  }));
+}
+
+function describeSteps(examples: readonly Example[], { plan, scripts }: Review) {
+  return examples.map(({ path, script }) => ({
+    path,
+    steps: listSteps(plan, script, scripts.get(path) ?? '').map(describeStep),
+  }));
+}
+
+function describeCode({ usual, rest, borrowsFrom }: PartCode) {
+  const formatCount = (lines: number) => String(lines).replace(/\B(?=(?:\d{3})+$)/gu, ',');
+  const isDivided = usual.lines > 0;
+  return {
+    lines: isDivided
+      ? `${formatCount(usual.lines)}, and ${formatCount(rest.lines)} on rarer paths`
+      : formatCount(rest.lines),
+    borrowsFrom: borrowsFrom.map(({ title }) => ({ title, anchor: toAnchor(title) })),
+    kinds: [...usual.kinds, ...rest.kinds].map(({ paths: [path = '', ...others], title, own }) => ({
+      path,
+      title: [title],
+      others: others.length === 0 ? '' : pluralize(others.length, 'similar script'),
+      lines: sumLines([own]),
+    })),
+    portions: [
+      { caption: 'On the usual path:', items: describeFunctions(usual) },
+      { caption: isDivided ? 'Only on rarer paths:' : '', items: describeFunctions(rest) },
+    ].filter(({ items }) => items.length > 0),
+  };
+}
+
+function describeFunctions({ unheaded, subjects }: CodePart) {
+  const linkTo = (piece?: Piece) => `${piece?.path}#${piece?.name}`;
+  return [
+    ...unheaded.map((piece) => ({
+      title: `The ${piece.name}`,
+      link: linkTo(piece),
+      lines: sumLines([piece]),
+      fingerprint: '',
+    })),
+    ...subjects.map(({ number, title, functions, lines, fingerprint }) => ({
+      title: `${number}. ${title}`,
+      link: linkTo(functions[0]),
+      lines,
+      fingerprint,
+    })),
+  ];
+}

@@ -1,0 +1,36 @@
+# Like `read`, for a line that the operator types. It fails at the end of the input, and after an hour.
+read_typed_line() {
+  local status=0
+  notify_heartbeat question
+  read -rt 3600 "$@" || status=$?
+  notify_heartbeat output
+  return "${status}"
+}
+
+# Succeeds once the operator has typed this word, and fails if they refuse. On a terminal, a slip is neither.
+ask_to_confirm() {
+  local word="$1" prompt="$2"
+  local typed
+  printf '%s' "${prompt}" >&3
+  while read_typed_line typed && [[ "${typed}" != "${word}" && -t 0 ]] && ! is_refusal "${typed}"; do
+    printf 'That is neither %s nor no.\n%s' "${word}" "${prompt}" >&3
+  done
+  [[ "${typed}" == "${word}" ]]
+}
+
+is_refusal() {
+  local typed="$1"
+  is_one_of "${typed,,}" n no
+}
+
+# Prints the first pasted line that contains the marker, or nothing if the operator refuses.
+ask_for_secret() {
+  local request="$1" marker="$2"
+  local line
+  info "${request}:"
+  while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_refusal "${line}"; do
+    # A key file begins with comments.
+    if [[ -t 0 && "${line}" != '#'* ]]; then info "That line lacks ${marker}. Paste it again, or type no to stop:"; fi
+  done
+  if [[ "${line}" == *"${marker}"* ]]; then printf '%s' "${line}"; fi
+}

@@ -1,0 +1,48 @@
+# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, or scope.
+
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+
+# Prints one revision of these scripts' keys, Patroni's keys and the instances, or exits: see jq_decode_records. The
+# arguments are further prefixes. The key root is usually empty, and looking it up would take another login.
+read_records() {
+  local root
+  read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null && return
+  root=$(retry_once get_key_root) && read_records_below "${root}" "$@" || die_etcd_unreadable
+}
+
+read_records_below() {
+  local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
+  local requests response value
+  printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
+    plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
+  response=$(printf '\n%s\n\n' "${requests}" | etcdctl_timed txn -w json) || return
+  for value in $(grep -o '"H4sI[^"]*' <<<"${response}" | tr -d '"' || true); do # gzip's signature in base64
+    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}'
+  done | jq_decode_records -nce --arg root "${root}" <(echo "${response}") -
+}
+
+# Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.
+get_keys_below() {
+  local prefix="$1"
+  read_etcd get -w json --prefix "${prefix}" | jq -c --arg prefix "${prefix}" '.kvs // []
+    | map({key: (.key | @base64d | ltrimstr($prefix)), value: (.value // "" | @base64d | (fromjson? // .))})
+    | from_entries'
+}
+
+# Prints the value of a key, or nothing. Fails if etcd does not answer.
+get_record() {
+  local key="$1"
+  etcdctl_timed get --print-value-only "${key}"
+}
+
+get_replicated_nodes() { read_records | jq_list_replicated_nodes -c; }
+
+# Prints the directory that holds an instance's pgdata/ on its host.
+get_instance_directory() {
+  local database="$1" instance="$2"
+  get_stored_value "/resource_state/${database}" \
+    | jq -ner --arg id "${instance}-data" 'input.state.resources["filesystem.dir"][$id].attributes.full_path'
+}

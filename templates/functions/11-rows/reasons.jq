@@ -1,0 +1,10 @@
+# Reads an observation (see observe_rows), and gives each reason why the rows of the nodes may differ.
+def describe_loss:
+  if .node == .origin then "\(.node) may have lost commits of its old primary"
+  else "\(.node) may have missed commits of \(.origin)" end;
+def reasons:
+  (.losses | map(select(.before == null or .after < .before) | describe_loss) | unique[]),
+  (.nodes[] | select(.has_discards) | "\(.node) has discarded transactions"),
+  (.nodes[] | select(.replayed) | "\(.node) may have applied transactions twice"),
+  (select(.notes != "" and .notes != .verdict.notes) | "a repair note says that rows may be missing"),
+  (select(.verdict.is_unfinished) | "the last comparison is unfinished");

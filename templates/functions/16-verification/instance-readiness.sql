@@ -1,0 +1,22 @@
+-- What the next failure would depend on:
+--   etcd_hosts       those in its patroni.yaml. Nothing else of that file leaves the server
+--   ready_slots      the logical slots that would survive a promotion. An unfinished copy has no position, or is temporary
+--   awaited_slots    the `setting` that holds changes back for `absent` standbys, and its value with only the `others`
+WITH slots AS (SELECT * FROM pg_replication_slots WHERE database = current_database()),
+  standbys AS (
+    SELECT name AS setting, string_agg(slot[1], ', ') FILTER (WHERE active IS NOT true) AS absent,
+      coalesce(string_agg(quote_literal(slot[1]), ', ') FILTER (WHERE active), quote_literal('')) AS others
+    FROM pg_settings, regexp_matches(lower(setting), '\w+', 'g') AS slot
+    LEFT JOIN pg_replication_slots ON slot_name = slot[1]
+    WHERE name IN ('spock.pg_standby_slot_names', 'synchronized_standby_slots') GROUP BY name)
+SELECT jsonb_build_object(
+  'etcd_hosts', (SELECT array_agg(host[1])
+    FROM regexp_replace(current_setting('data_directory'), '/data/pgdata$', '') AS directory,
+      pg_read_file(directory || '/configs/patroni.yaml', 0, 1000000, true) AS config,
+      regexp_matches(substring(config, '(?n)^etcd3:\n(?: .*\n)* +hosts:((?:\n +- .*)+)'), '[][\w.:-]+:\d+', 'g') AS host),
+  'ready_slots', ARRAY(SELECT slot_name FROM slots
+    WHERE confirmed_flush_lsn IS NOT NULL AND NOT temporary AND wal_status <> 'lost'),
+  'invalid_slots', ARRAY(SELECT slot_name FROM slots WHERE wal_status = 'lost'),
+  'has_feedback', current_setting('hot_standby_feedback')::boolean,
+  'hides_discards', current_setting('spock.exception_logging', true) = 'none',
+  'awaited_slots', (SELECT to_jsonb(standbys) FROM standbys WHERE absent IS NOT NULL LIMIT 1))

@@ -1,0 +1,86 @@
+# Gathers the facts about a database, and judges nothing. The API only says which instances there should be.
+
+# Prints the facts as several objects, which jq_assess_database adds up. `context` is what all databases share: see
+# inspect_databases. Fails if the API could not be read.
+observe_database() {
+  local database="$1" context="$2"
+  local description selection name baseline facts round answers='' bulk notes=''
+  description=$(get_database "${database}") || return
+  if [[ -e "plan-recovery/repairs/${database}" ]]; then notes=$(sort -u -- "plan-recovery/repairs/${database}"); fi
+  selection=$(jq_select_facts -nrc --arg notes "${notes}" <<<"${description} ${context}") || return
+  { read -r name && read -r baseline && read -r facts; } <<<"${selection}"
+  if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
+    echo "${facts}" '{"obstacle": "skipped"}'
+    return
+  elif ! can_query_database - <<<"${description}"; then
+    echo "${facts}" '{"obstacle": "elsewhere"}'
+    return
+  fi
+
+  for round in states probes arrivals; do
+    answers+=$(ask_round "${database}" "${name}" "${round}" "${facts} ${answers}") || return
+  done
+  baseline=$(base64 -d <<<"${baseline}" | gzip -cdf) || return
+  selection=$(jq_merge_answers -nc <<<"${baseline:-null} ${facts} ${answers}") || return
+  { read -r facts && read -r bulk; } <<<"${selection}"
+  echo "${facts}"
+  compare_nodes "${database}" "${bulk}" || return
+  if jq -e 'any(.instances[]; .state | not)' <<<"${facts}" >/dev/null; then observe_silence "${database}"; fi
+}
+
+# Prints the answers to the questions that follow from the facts and the answers so far.
+ask_round() {
+  local database="$1" database_name="$2" round="$3" known="$4"
+  local listing instances subject argument checked sql
+  local -a questions=()
+  listing=$(jq_list_questions -nr --arg round "${round}" <<<"${known}") || return
+  while read -r instances subject argument checked; do
+    case "${subject}" in
+      state) sql=$(sql_instance_state) ;;
+      readiness) sql=$(sql_instance_readiness) ;;
+      spock) sql=$(sql_node_profile) ;;
+      progress | received) sql=$(sql_progress) ;;
+      sync_event)
+        # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data, even in a dry run)
+        sql=$(sql_sync_event)
+        ;;
+      segment)
+        # Change: psql SELECT pg_switch_wal() (even in a dry run)
+        sql=$(sql_close_wal_segment)
+        ;;
+      snapshot)
+        # When: a replica is still copying a slot
+        # Change: psql SELECT pg_log_standby_snapshot() (a record in the WAL, even in a dry run)
+        sql=$(sql_log_standby_snapshot)
+        ;;
+      open_transactions) sql=$(sql_list_open_transactions) ;;
+      contains:*) sql=$(sql_has_commits commits="${argument}") ;;
+      archived) sql=$(sql_is_archived segment="${argument}") ;;
+      irregularities) sql=$(sql_find_irregularities incident_age="${argument}" checked="${checked}") ;;
+      schema) sql=$(sql_describe_schema) ;;
+      *) continue ;;
+    esac
+    questions+=("${instances}" "${subject}" "${sql}")
+  done <<<"${listing}"
+  ask_instances 60 "${database}" "${database_name}" "${questions[@]}"
+}
+
+# Profiles and schemas can take megabytes, so the facts have only how they differ. The ID is for --approve.
+compare_nodes() {
+  local database="$1" bulk="$2"
+  local gaps differences id
+  gaps=$(jq_find_gaps -c <<<"${bulk}") && differences=$(jq_compare_schemas -r <<<"${bulk}") || return
+  echo "{\"gaps\": ${gaps}}"
+  if [[ -z "${differences}" ]]; then return 0; fi
+  id=$(sha256sum <<<"${database} ${differences}")
+  jq -nc --rawfile text <(printf '%s' "${differences}") --arg id "${id:0:8}" \
+    '{schema_differences: ($text / "\n"), schema_id: $id}'
+}
+
+# Prints what may explain why an instance has not answered.
+observe_silence() {
+  local database="$1"
+  local stopped lost
+  stopped=$(list_stopped_instances "${database}") && lost=$(list_lost_instances "${database}") || return
+  jq -nc --arg stopped "${stopped}" --arg lost "${lost}" '{stopped: ($stopped / "\n"), without_data: ($lost / "\n")}'
+}

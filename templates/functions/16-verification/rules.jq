@@ -1,0 +1,209 @@
+# The rules of the verdict. Each is a row: its name, its status, its condition, the cause, and the remedy. Within
+# first(...), only the first row that applies counts. A row can add:
+#   is_final   waiting could only hide it, so it is reported at once
+#   settles    it may end by itself, so it is waited for. That also goes for any fault of its health
+#   note       rows may be missing even after the remedy, so this becomes a repair note
+#   action     what the script does about it with --apply
+include "etcd-servers";
+include "reasons";
+
+def rule($rule; $status; condition; cause; remedy):
+  select(condition) | {$rule, $status, text: ([cause, remedy] | join(": "))};
+def run_on($node; $sql): "run on \($node): \($sql)";
+def quoted: "\u0027\(.)\u0027";
+def set($name; $value): "ALTER SYSTEM SET \($name) = \($value | quoted); SELECT pg_reload_conf();";
+def had_failed: .state == "failed" and (.run.failed_before as $ids | IN(.id; $ids[]));
+
+def obstacle_rules:
+  rule("skipped"; "excused"; .obstacle == "skipped"; "skipped with --skip-verification"; empty),
+  rule("elsewhere"; "unknown"; .obstacle == "elsewhere";
+    "\(.run.host) has no instance of it, so Postgres accepts no query from there"; empty) + {is_final: true},
+  rule("unreadable"; "unknown"; .obstacle == "unreadable";
+    "could not read it from the API"; "check the Control Plane log"),
+  rule("not-in-backup"; "broken"; .obstacle == "not in backup"; .advice; empty);
+
+# Since Control Plane 0.11, a stopped instance makes its database degraded.
+def database_rules:
+  first(
+    rule("database-had-failed"; "excused"; had_failed; "the database had failed before the recovery"; empty),
+    rule("database-state"; "broken"; .state != "available" and (.state != "degraded" or all(.instances[]; .state));
+      "the database is \(.state)"; "see GET /v1/databases/\(.id)/tasks")),
+  (select(had_failed | not).services[] | rule("service-down"; "broken"; .state != "running";
+    "service \(.id) is \(.state)"; "check its log on \(.host)"));
+
+def silent_instance_rules($db): first(
+  rule("quarantined"; "broken"; .is_quarantined;
+    "\(.id) is waiting for its data to be checked"; "run bash recover.sh on \(.host)"),
+  rule("stopped"; "excused"; IN(.id; $db.stopped[]?); "\(.id) was stopped on purpose"; "start it when you need it"),
+  rule("instance-had-failed"; "excused"; IN(.id; $db.run.failed_before[]);
+    "\(.id) had failed before the recovery"; empty),
+  rule("no-data"; "broken"; IN(.id; $db.without_data[]?); "\(.id) has no data on \(.host)";
+    "mount its disk, or " + if any($db.instances[]; .state.is_primary)
+      then "rebuild it with bash recover.sh --database \($db.id)" else "restore a database backup" end),
+  rule("paused"; "broken"; $db.nodes[.node].is_paused;
+    "\(.id) does not answer, and a paused Patroni does not start Postgres"; "run patronictl resume on \(.host)"),
+  rule("no-answer"; "unknown"; .status | IN("available", "backing_up");
+    "could not query \(.id) from \($db.run.host)"; "plan-recovery/log says why"),
+  rule("instance-down"; "broken"; true;
+    "\(.id) is \(.status)\(if .error then " (\(.error))" else "" end)"; "check Patroni on \(.host)"));
+
+def instance_rules($db): .id as $id
+  | rule("disconnected"; "broken"; .is_registered | not;
+    "the Patroni of \($id) on \(.host) is not connected to etcd"; $db.run.restart | sub("INSTANCE"; $id));
+
+def node_rules($db): .name as $node | [$db.instances[] | select(.node == $node)] as $members
+  | ($members | map(select(.state.is_primary)) | length) as $count
+  | select(.is_held or $members != [] or ($db | had_failed | not)) | first(
+    rule("held"; "broken"; .is_held;
+      "\($node) is held without a primary"; "run bash recover.sh, which says what it is waiting for"),
+    rule("primary-count"; "broken"; $count > 1 or ($count == 0 and all($members[]; .state));
+      "\($node) has \($count) primaries"; "check patronictl list on its hosts"),
+    rule("silent-primary"; "unknown"; $count == 0 and any($members[]; .state);
+      "no instance of \($node) that answers is a primary"; empty));
+
+def primary_rules($db):
+  rule("read-only"; "broken"; .state.is_read_only; "\(.node) refuses writes"; "run the interrupted command again, or "
+    + run_on(.node; "ALTER SYSTEM RESET default_transaction_read_only; SELECT pg_reload_conf();")) + {is_final: true},
+  rule("copying"; "broken"; .spock.syncing[0];
+    "\(.node) has not finished copying \(.spock.syncing | join(", "))"; "check its Postgres log"),
+  (select($db.nodes[.node].has_backups) | first(
+    rule("no-archive-command"; "broken"; .state.is_archiving | not;
+      "\(.id) has backups, but its archive_command does not run pgBackRest"; "remove any override of that setting"),
+    rule("not-archiving"; "broken"; .archived == false;
+      "\(.id) cannot archive its WAL"; "check its Postgres log and its repository"),
+    rule("archiving-unknown"; "unknown"; .archived == null; "could not tell whether \(.id) archives its WAL"; empty)));
+
+def replica_rules($primary):
+  .["contains:\($primary.id)"] as $has_caught_up | $primary["contains:\(.id)"] as $is_contained | first(
+    rule("replica-diverged"; "broken"; $is_contained == false;
+      "\(.id) has commits that its primary \($primary.id) lacks"; "see Databases in the manual")
+      + {is_final: true, note: "\(.id) had commits that its primary \($primary.id) lacked"},
+    rule("replica-delayed"; "excused"; .state.replay_wait == "RecoveryApplyDelay" and $has_caught_up == false;
+      "\(.id) is delayed by recovery_min_apply_delay"; "it can be verified only without that setting"),
+    rule("replica-paused"; "broken"; .state.replay_wait == "RecoveryPause";
+      "\(.id) has paused its replay"; run_on(.id; "SELECT pg_wal_replay_resume();")),
+    rule("not-streaming"; "broken"; IN(.id; $primary.state.replicas[]) | not;
+      "\(.id) does not stream from \($primary.id)"; "check Patroni on \(.host)"),
+    rule("replica-behind"; "broken"; $has_caught_up == false;
+      "\(.id) lacks the latest commits of \($primary.id)"; "it may be catching up"),
+    rule("replica-unknown"; "unknown"; $is_contained and $has_caught_up | not;
+      "could not compare the commits of \(.id) and \($primary.id)"; empty));
+
+def subscription_rules($db; $provider):
+  $provider.node as $from | .node as $to | .spock.subscriptions[$from] as {$name, $slot, $is_enabled}
+  | "replication from \($from) to \($to)" as $it | (.received[$from].lsn < $provider.first.sync_event) as $is_behind
+  | "SELECT spock.sub_enable(\($name | quoted));" as $enable | first(
+    rule("no-spock"; "broken"; all(., $provider; .state.has_spock) | not;
+      "\($it) is missing, because Spock is not installed"; "update the database"),
+    rule("no-subscription"; if $db | had_failed then "excused" else "broken" end; .spock and $name == null;
+      "\($it) is missing"; "update the database"),
+    rule("replication-unknown"; "unknown";
+      .spock and .progress and .received and $provider.spock and $provider.sync_event | not;
+      "could not test \($it)"; empty),
+    rule("slot-parked"; "broken"; IN("plan_recovery_\($to)"; $provider.spock.slots[]);
+      "\($it) is waiting for its position to be checked after a promotion"; "run bash recover.sh"),
+    rule("disabled-by-exception"; "broken"; .received[$from].is_stopped_by_exception;
+      "\($it) has stopped at a transaction that \($to) cannot apply, because spock.exception_behaviour is sub_disable";
+      "to discard it and have its rows compared, "
+      + run_on($to; "\(set("spock.exception_behaviour"; "transdiscard")) \($enable)")) + {is_final: true},
+    rule("disabled"; "broken"; $is_enabled == false; "\($it) is disabled"; run_on($to; $enable)),
+    rule("subscriber-ahead"; "broken"; .progress[$from].lsn > $provider.sync_event;
+      "\($to) is ahead of the WAL of \($from), and skips its changes";
+      ((.progress[$from].lsn - $provider.sync_event) / 16777216 + 1 | ceil) as $segments | run_on($from;
+        "SELECT pg_create_restore_point(\("skip" | quoted)), pg_switch_wal() FROM generate_series(1, \($segments));"))
+      + {is_final: true, note: "\($from) has lost commits that \($to) had received, and \($to) may have skipped later ones"},
+    rule("no-slot"; "broken"; IN($slot; $provider.spock.slots[]) | not;
+      "\($it) is down, because \($from) has no slot \($slot)"; run_on($from;
+        "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = \($slot | quoted); "
+        + "SELECT pg_create_logical_replication_slot(\($slot | quoted), \("spock_output" | quoted));"))
+      + {is_final: true, note: "\($to) may be missing rows of \($from), because its subscription had no slot"},
+    ($provider.readiness.awaited_slots | rule("standby-slot"; "broken"; $is_behind and .;
+      "\($it) waits for the standby of slot \(.absent), which \(.setting) names on \($from)";
+      "bring that standby back. To go on without it until you reset the setting, "
+      + run_on($from; "ALTER SYSTEM SET \(.setting) = \(.others); SELECT pg_reload_conf();"))),
+    rule("dead-connection"; "broken";
+      $is_behind and all(.progress, .received; .[$from].is_listening) and IN($slot; $provider.spock.idle_slots[]?);
+      "\($it) is waiting on a connection that \($from) has lost"; "run bash recover.sh, which ends it")
+      + {is_final: true, action: "restart \(.id) \($slot) \($db.name)"},
+    rule("behind-without-standby"; "broken"; $is_behind and $provider.state.awaited_standbys;
+      "\($it) is behind while \($from) has no synchronous standby"; "bring one back, or see no-primary.md"),
+    rule("behind"; "broken"; $is_behind;
+      "\($it) is down or behind"; "a test message has not arrived. Check the Postgres logs of \($to) and \($from)"));
+
+# See jq_find_gaps. Waiting closes a gap only if a replicated statement was on its way.
+def gap_rules: rule("gap"; "broken"; true; .text; select(.sql) | run_on(.node; .sql))
+  + {note: .repair, is_final: (.is_of_rebuilt and .kind != "missing table")};
+
+# The next failure must lose nothing.
+def readiness_rules($db): (.readiness.etcd_hosts | list_unknown_servers($db.run.voters)) as $unknown
+  | rule("readiness-unknown"; "unknown"; .readiness.etcd_hosts == null;
+      "could not read the Patroni configuration of \(.id)"; "plan-recovery/log says why") + {settles: true},
+    rule("etcd-servers"; "at risk"; $unknown != [];
+      "Patroni does not know etcd member \($unknown | join(", "))"; "run bash recover.sh --database \($db.id)"),
+    rule("no-synchronous-standby"; "at risk"; .state.awaited_standbys;
+      "commits on \(.node) wait for a synchronous standby (\(.state.awaited_standbys))"; "see no-primary.md"),
+    rule("unlogged-discards"; "at risk"; .spock and .readiness.hides_discards;
+      "\(.node) does not log what Spock discards"; run_on(.node; set("spock.exception_logging"; "all")))
+      + {note: "\(.node) may have discarded transactions without logging them"};
+
+def takeover_rules($db; $primary):
+  ([$db.instances[] | select(.node != $primary.node).spock.subscriptions[$primary.node].slot | values]
+    - (.readiness.ready_slots | values) | unique | select(. != [])) as $slots
+  | "a failover to \(.id) would skip rows, because it lacks the slot \($slots | join(", "))" as $cause | first(
+    rule("replica-without-feedback"; "at risk"; .readiness.has_feedback | not;
+      $cause; run_on(.id; set("hot_standby_feedback"; "on"))),
+    rule("replica-slot-invalid"; "at risk"; $slots - .readiness.invalid_slots != $slots; $cause; run_on(.id;
+      "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE wal_status = \("lost" | quoted);")),
+    rule("replica-slot-blocked"; "at risk"; $primary.open_transactions[0];
+      $cause; "on \($primary.id), end \($primary.open_transactions[0])") + {settles: true},
+    rule("replica-slot-missing"; "at risk"; true;
+      $cause; "look for spock_failover_slots in its Postgres log on \(.host)") + {settles: true});
+
+# What the scripts have left unfinished. A node that somebody has closed again with an old spec needs --database.
+def unfinished_rules: . as $db
+  | (.nodes[] | rule("closed"; "broken"; .is_closed; "\(.name) is closed to clients, because its rebuild is unfinished";
+      "run bash recover.sh" + if $db.is_being_rebuilt then "" else " --database \($db.id)" end),
+    rule("promotion-unfinished"; "unknown"; .is_promoting;
+      "\(.name) has been promoted, and not yet compared with all other nodes"; "run bash recover.sh when they are up"),
+    rule("no-backup"; "to do"; .lacks_backup; "\(.name) has no backup yet"; "run bash recover.sh here")),
+  ((.removed_hosts - .postponed_hosts)[]
+    | rule("host-removed"; "to do"; true; "\(.) was removed"; "once it has joined again, run bash recover.sh here")),
+  (.postponed_hosts[]
+    | rule("host-postponed"; "to do"; true; "\(.) is waiting for its replicas or services"; "run bash recover.sh here"));
+
+def slot_rules($primaries): .node as $node | .spock.idle_slots[]?
+  | rule("unused-slot"; "to do"; IN($primaries[].spock.subscriptions[$node].slot) | not;
+    "the slot \(.) has no subscriber, and retains WAL"; run_on($node; "SELECT pg_drop_replication_slot(\(quoted));"));
+
+def note_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != ""; .; empty)),
+  rule("repair-note"; "repair"; $notes != []; "when you have dealt with that (see Repairing a node in databases.md), "
+    + "delete \(.run.data_dir)/plan-recovery/repairs/\(.id)"; empty);
+
+# A migration may be on its way, so a difference is looked at twice.
+def schema_rules($primaries):
+  ([.schema_differences[]?] - .accepted_differences) as $new | .run.approved as $approved
+  | if all($primaries[]; .has_schema) | not then
+      rule("schema-unknown"; "unknown"; true; "the schemas of its nodes could not be read"; "plan-recovery/log says why")
+    elif $new == [] then empty
+    elif IN(.schema_id; $approved[]) then {action: "approve \(.schema_differences | join("\n") | @base64)"}
+    else ($new[:10][], ($new[10:] | select(. != []) | "and \(length) more differences"),
+        "make the schemas equal (see Schemas differ in databases.md). If they differ on purpose, run bash recover.sh --approve \(.schema_id)")
+      as $text | rule("schemas-differ"; "repair"; true; $text; empty)
+      + {settles: (.earlier_differences == null)} end;
+
+# `comparison` is the mode and the exit status of the repair script, once that has run.
+def is_compared: .comparison | .mode == "apply" and (.status == 0 or .status == 78);
+def row_rules($primaries; $notes): [.verdict.findings[]?] as $findings | .id as $id
+  | [({verdict, losses, notes: ($notes | join("\n")), nodes: [$primaries[] | {node} + .irregularities]} | reasons),
+    (.run.compared[] | select(. == $id) | "you have asked for a comparison")] as $reasons
+  | rule("losses-unknown"; "unknown"; all($primaries[]; .irregularities) | not;
+      "could not tell whether its nodes have missed anything"; empty)
+  // ((($findings[] as $text | rule("comparison-unfinished"; "unknown"; .verdict.is_unfinished; $text; empty))
+      // rule("comparison-failed"; "unknown"; .comparison.mode == "apply" and (is_compared | not);
+        "its rows could not be compared"; "see the error above")
+      // ($findings[] | rule("rows-differ"; "repair"; true; .; empty))
+      // rule("comparison-previewed"; "unknown"; $reasons != [] and .comparison.mode == "preview";
+        "a dry run records no verdict on its rows"; "see the comparison above")
+      // ($reasons[] as $text | rule("not-compared"; "unknown"; is_compared | not; $text; "run bash recover.sh"))),
+    (select(.comparison.status != 0 and ($reasons != [] or ($findings != [] and .run.may_read_rows)))
+      | {action: "compare"}));

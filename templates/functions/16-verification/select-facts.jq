@@ -1,0 +1,27 @@
+# Reads the API's description of a database, and the context: see inspect_databases. Prints its name in Postgres, its
+# encoded baseline, and the facts that need no query. They hold no secret and no row, so that they can be logged.
+include "closing-rule";
+
+input as $database | $database as {$id, $spec} | input as {$etcd, $run}
+| [inputs | select(.id == $id)][0] as $earlier
+| (($etcd.removed[$id] | select(.created_at == $database.created_at)) // {hosts: {}}) as $removal
+| def own: with_entries(select(.key | startswith("\($id)/")));
+  def node: "\($id):\(.name)" as $scope | {name, hosts: .host_ids,
+    has_backups: ((.backup_config // $spec.backup_config) != null),
+    is_held: ($etcd.holds | has($scope)), is_promoting: ($etcd.promotions | has($scope)),
+    is_paused: ($etcd.patroni["\($scope)/config"].pause == true),
+    is_closed: IN(.name; $database | list_closed_nodes($removal)[]),
+    lacks_backup: IN(.name; $removal.first_backups[]?)};
+  def instance: {id, host: .host_id, node: .node_name, status: .state, error, first: $earlier.instances[.id].first,
+    is_registered: ($etcd.patroni["\($id):\(.node_name)/members/\(.id)"] != null),
+    is_quarantined: IN(.id; $etcd.quarantine[].id)};
+$spec.database_name, ($etcd.baselines[$id] // "" | rtrimstr("\n")),
+{$id, $run, name: $spec.database_name, state: $database.state,
+  nodes: INDEX($spec.nodes[] | node; .name), instances: INDEX($database.instances[]? | instance; .id),
+  services: [$database.service_instances[]? | {id: .service_id, host: .host_id, state}],
+  removed_hosts: (($removal.hosts | keys) - [$spec | .nodes, .services | .[]?.host_ids[]] - ($etcd.retired | keys)),
+  postponed_hosts: [$removal.hosts | to_entries[] | select(.value.is_postponed).key],
+  is_being_rebuilt: ($removal.closed[0] != null),
+  notes: ($notes / "\n"), remote_notes: ($etcd.repairs | own), losses: [$etcd.losses | own[]],
+  verdict: ($etcd.verdicts[$id] | {checked, notes, findings, remarks, is_unfinished}),
+  accepted_differences: (($etcd.schemas[$id] // "") / "\n"), earlier_differences: $earlier.schema_differences}
