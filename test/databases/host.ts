@@ -75,6 +75,7 @@ sleep() {
 /** Replaces the checks of the machine, which test/hazards covers. */
 const machineChecks = `
 require_own_host() { :; }
+etcd_http_request() { false; }
 require_restored_cluster() { RUN_DIR=plan-recovery/run ETCDCTL_ENDPOINTS="\${RECOVERY_ETCD:-}"; }
 `;
 

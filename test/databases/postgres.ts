@@ -46,6 +46,7 @@ export interface Answers {
   readonly copy?: () => object;
   readonly hasCommits?: boolean | null;
   readonly changed?: readonly object[];
+  readonly needs?: readonly string[];
   readonly disk?: object;
   readonly irregularities?: object | null;
   readonly schema?: object | null;
@@ -85,7 +86,7 @@ export function answerQuery(
     of_extensions: () =>
       answers.schema === null ? null : { schema: { ...answers.schema }, local: [], digests: {} },
     pg_db_role_setting: () => ({}),
-    is_blocking: () => ({ obstacles: [], needs: [] }),
+    is_blocking: () => ({ obstacles: [], needs: answers.needs ?? [] }),
     has_failed: answers.copy ?? (() => ({})),
     'plan.sources': () => true,
     pg_drop_replication_slot: () => true,

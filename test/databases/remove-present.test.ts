@@ -187,3 +187,24 @@ test.each([
     expectExit(await run('remove-host-2'), status);
   },
 );
+
+test.each([
+  ['5.0.9', true],
+  ['5.0.12', true],
+  ['5.0.13', false],
+])('with Spock %s, the rehearsal advises an upgrade: %s', async (version, isAdvised) => {
+  const { cluster, call } = await startHost();
+  for (const { id } of cluster.database.instances) cluster.postgres[id] = { needs: [`spock ${version}`] };
+  const result = await call('rehearse', 'LIVE_KEYS=/databases/db1; check_rebuilds');
+  expectExit(result, 0);
+  expect(result.output.includes('upgrade database db1 to Spock 5.0.13')).toBe(isAdvised);
+});
+
+test('Control Plane 1.0 rewrites a database that has lost nothing, so its etcd servers are recorded', async () => {
+  const { cluster, call } = await startHost();
+  cluster.overrides.set('GET /v1/version', [200, { version: 'v1.0.0' }]);
+  expectExit(await call('remove-host-2', 'record_remaining_voters host-2'), 0);
+  const { voters } = JSON.parse(cluster.etcd.get('plan-recovery/removed/db1') ?? '{}');
+  expect(voters).toContain('host-1');
+  expect(voters).not.toContain('host-2');
+});

@@ -12,6 +12,7 @@ test.concurrent("a cluster on Swarm is recovered, as in the manual's sample inci
 }) => {
   const output = await expectRecovery('three-servers-two-lost', 'return');
   expect(output).toMatch(fromTriage);
+  expect(output).toContain('if the image registry does not answer');
   await expect(renderSampleIncident(output)).toMatchFileSnapshot(
     '../../templates/manual/sample-incident.md',
   );

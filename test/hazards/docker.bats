@@ -11,6 +11,7 @@ load ../scripts/case
 
 refuses_swarm_state() {
   build_world "${three}"
+  if [[ "$1" == inactive ]]; then in_world leave_swarm host-1; fi
   set_state host/host-1/swarm "$1"
   refused "$2" "$3" "${prepare}"
 }
@@ -25,6 +26,27 @@ inactive|78|there is no stack file
 pending|75|again in a minute
 error|78|systemctl restart docker
 CASES
+
+@test "a revival that keeps failing leads to restarting Docker, and only then to a new Swarm" {
+  build_world "${three}"
+  fault 'docker swarm init*--force-new-cluster*' fail '1 Error response from daemon: context deadline exceeded'
+  recover host-1 --yes "${fenced[@]}"
+  assert_ended 75
+  assert_line --regexp 'Fix: .*systemctl restart docker.*last resort is a new Swarm'
+}
+
+@test "no revival is tried on a full Docker disk" {
+  build_world "${three}"
+  fault 'df */var/lib/docker*' answer 0
+  refused 75 'reviving the Swarm needs 200 MB' "${prepare}" "${fenced[@]}"
+}
+
+@test "a Swarm that Docker has dropped, but still has on disk, is not replaced" {
+  build_world "${three}"
+  set_state host/host-1/swarm inactive
+  refused 75 'Docker reports no Swarm, but' "${prepare}" "${fenced[@]}"
+  assert_fix 'systemctl restart docker'
+}
 
 @test "a revived Swarm keeps its network settings" {
   build_world "${three}"

@@ -39,7 +39,9 @@ world_with_replica() {
   refute_output --partial 'docker swarm init'
   assert_unchanged "${WORLD}/tmp/before"
 
-  answer host-1 return return host-2 host-3 '' no
+  assert_output --partial 'kept running? [not sure]'
+  answer host-1 return return host-2 host-3 'not sure' no
+  assert_output --partial 'kept running? [no]'
   assert_line --partial 'bash recover.sh --fenced host-2,host-3 --hold-promotions'
   assert_line --regexp 'app/n1 +is read-only until it can be compared with host-2'
   refute_output --partial 'promoting a replica'
@@ -225,7 +227,7 @@ world_with_replica() {
 @test "many databases share the rows of a screen" {
   run jq -Rnr --argjson all false -f "${TEST_HOME}/../templates/functions/20-interview/format-consequences.jq" \
     < <(for n in {1..50}; do printf '%s\n' "db${n}/n1 keeps running" "db${n}/n2 is DROPPED"; done)
-  assert_output $'  db1/n1, db2/n1 and 48 more  keeps running\n  db1/n2, db2/n2 and 48 more  is DROPPED'
+  assert_output $'  each of db1/n1, db2/n1 and 48 more  keeps running\n  each of db1/n2, db2/n2 and 48 more  is DROPPED'
 }
 
 @test "the operator is told to power on a client host that is off, once quorum is back" {

@@ -68,10 +68,11 @@ setup_file() {
   world_before "${script}"
   # Long names make the list as large as that of 900 instances, at a fraction of the time.
   instances=$(jq -nc '{kvs: [range(30) | {instance_id: "instance-\(.)", host_id: "node-2", node_name: "n1",
-    database_id: ("database-\(.)" + "x" * 2500)} | {key: (.instance_id | @base64), value: (tojson | @base64)}]}')
-  fault 'etcdctl *get *--prefix */instances/*' answer "${instances}"
+    database_id: ("database-\(.)" + "x" * 2500)} | {key: ("/instances/\(.instance_id)" | @base64), value: (tojson | @base64)}]}
+    | {responses: [{Response: {response_range: .}}]}')
+  fault 'etcdctl *txn -w json' answer "${instances}"
   applied "${script}"
-  assert_ran 'etcdctl .*get .*--prefix .*/instances/'
+  assert_ran 'etcdctl .*txn -w json'
 }
 
 # A router translates host-1's address to 10.0.0.5.

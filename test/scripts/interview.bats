@@ -92,3 +92,9 @@ answer() {
   assert_output --partial 'Not answering: host-3.'
   assert_output --regexp 'bash recover.sh --replace host-3.*Remove host-3. Type host-3:'
 }
+
+@test "a server that the recovery itself has stopped is not asked about" {
+  world_after "${five}/01-prepare-on-eu-1.sh"
+  type_on eu-1 "${five}/recover.sh"
+  assert_line --partial 'Not answering: eu-3'
+}

@@ -88,3 +88,16 @@ load case
   recovered host-2 'Log in to host-3' --swarm-token-file /root/manager-token
   assert_line --partial 'Retrying docker service update for up to 600 s'
 }
+
+@test "a missing image is named before the new machine needs it" {
+  world_after "${start}"
+  recovered host-1 'Log in to host-2' --replace host-2,host-3
+  assert_output --partial 'first pull or load these images on a new machine'
+  replace_machine host-2
+  set_state host/host-2/no-image yes
+  set_state registry no
+  recover host-2 --yes --swarm-token-file /root/manager-token
+  assert_refuses 75 'is not on this machine, and no registry serves it'
+  set_state host/host-2/no-image no
+  recovered host-2 'Log in to host-3' --swarm-token-file /root/manager-token
+}

@@ -56,6 +56,7 @@ load case
 
 @test "an etcd request that times out is named, and counts as a temporary failure" {
   world_before "${verify}"
+  fault 'curl */members' fail 7
   fault 'etcdctl *member list' hang
   refused 75 'etcdctl member list failed' "${verify}"
 }

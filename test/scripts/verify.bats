@@ -80,7 +80,7 @@ load case
   local error='{"name":"server_error","message":"context deadline exceeded"}'
   world_after "${verify}"
   fault 'curl */v1/databases' answer "${error}"
-  refused 75 'the databases' "${verify}"
+  refused 75 'the list of databases' "${verify}"
   clear_faults
   fault 'curl */v1/hosts' answer "${error}"
   refused 75 'does not list the hosts' "${verify}"

@@ -47,11 +47,10 @@ function describeScript({ path, script, similar }: Example, { plan, scripts }: R
     similar: abbreviateList(similar),
     steps: steps.map((step) => {
       const changes = step.changes.filter((change) => !isRare(change));
-      const places = new Map(changes.map(({ command, place }) => [nameCommand(command), place]));
-      return {
-        ...describeStep({ ...step, changes }),
-        commands: [...places].map(([command, place]) => linkToChange({ path, place, command })),
-      };
+      const commands = changes
+        .map(({ command, place }) => ({ path, place, command: nameCommand(command) }))
+        .filter(({ command }, index, all) => all.findIndex((each) => each.command === command) === index);
+      return { ...describeStep({ ...step, changes }), commands: commands.map(linkToChange) };
     }),
   };
 }

@@ -53,6 +53,7 @@ function toText(word: Word | undefined, scope: Scope): string {
   return text
     .replace('recovery <run_dir>', 'the recovery')
     .replace('<host>', 'each server in turn')
+    .replace(': <remaining_clients>', '')
     .replace('<restarts>', 'every host')
     .replace('<title>', 'Update each database')
     .replace(/\$RUN_DIR\S*/u, 'plan-recovery')

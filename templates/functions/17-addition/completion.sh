@@ -180,7 +180,8 @@ wait_until_received() {
   to=$(read_profiles "${node}" ".profiles[\"${subscriber}\"].instance")
   if ! catch_up "${database}" "${name}" "${provider}" "${from}" "${to}"; then
     die 75 "node ${subscriber} of database ${database} does not catch up with ${provider}" \
-      "check the Postgres log of ${to}, then run this script again"
+      "check the Postgres log of ${to}. If it shows no error, the connection may be dead: \
+$(describe_restarting_instance "${to}" || true). Then run this script again"
   fi
 }
 

@@ -30,12 +30,12 @@ test('the rows that only a crashed instance has reach the primary, and its direc
   sql('n1', `INSERT INTO shop.orders (item) VALUES ('"unsent"')`);
   nodes.stop('n1', 'immediate');
   nodes.start('n2');
-  shell('mv n1 pgdata.set-aside-20270101T030000Z');
+  shell('mv n1 pgdata.set-aside-TIME');
   const listFiles = "find pgdata.set-aside-* -printf '%p %s %T@\\n'";
   const before = shell(listFiles);
 
   shell(`${start}\n${exportRows}\n${stop}`);
-  expect(sql('n2', `${compare}\n${insert}`)).toMatch(/^\(2,.*unsent.*$/u);
+  expect(sql('n2', `${compare}\n${insert}`)).toBe('2|"unsent"');
   expect(sql('n2', 'SELECT item FROM shop.orders ORDER BY id')).toBe('"shared"\n"unsent"');
   expect(shell(listFiles)).toBe(before);
 });

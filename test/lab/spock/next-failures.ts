@@ -1,13 +1,13 @@
 // `ok` promises that the next ordinary failure loses nothing. These follow a recovery under load, without any script.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { hostOf, waitHealthy } from '../cluster.ts';
+import { type Cluster, hostOf, waitHealthy } from '../cluster.ts';
 import { until } from '../machines.ts';
 import { lose, returnHosts } from '../stage.ts';
 import { query, queryInstance, runInInstance, runTask } from './databases.ts';
 import { type Incident, type Site, startIncident } from './incident.ts';
 import { examineDatabase } from './oracle.ts';
-import { database, listReplicas, type Replica } from './shapes.ts';
+import { database, listDatabases, listReplicas, type Replica } from './shapes.ts';
 
 /** Returns what the oracle finds after each. */
 export async function playNextFailures(site: Site, recoveryHost: string): Promise<string[]> {
@@ -16,7 +16,7 @@ export async function playNextFailures(site: Site, recoveryHost: string): Promis
   const [first, second] = await listReplicas(cluster);
   if (first === undefined || second === undefined) throw new Error('two nodes need a replica');
   const failures = {
-    'a switchover': () => switchOver(incident, first),
+    'a switchover': () => switchOver(cluster, first),
     'an unplanned failover': () => failOver(incident, second),
     'the loss of the recovery host': () => loseRecoveryHost(incident, recoveryHost),
   };
@@ -24,7 +24,7 @@ export async function playNextFailures(site: Site, recoveryHost: string): Promis
   try {
     for (const [name, cause] of Object.entries(failures)) {
       await cause();
-      await waitForReplicas(incident);
+      await waitForReplicas(cluster);
       await withoutWrites(async () => {
         for (const each of databases) {
           const commits = nodes
@@ -44,7 +44,16 @@ export async function playNextFailures(site: Site, recoveryHost: string): Promis
   return findings;
 }
 
-async function switchOver({ cluster }: Incident, { node }: Replica): Promise<void> {
+/** Returns each primary to its node's first host, so that the gaps of successive incidents can be compared. */
+export async function resetPrimaries(cluster: Cluster): Promise<void> {
+  for (const replica of await listReplicas(cluster)) {
+    if (replica.host !== replica.node.host_ids[0]) continue;
+    await switchOver(cluster, replica);
+    await waitForReplicas(cluster);
+  }
+}
+
+async function switchOver(cluster: Cluster, { node }: Replica): Promise<void> {
   const path = `/v1/databases/${database.id}/nodes/${node.name}/switchover`;
   await runTask(cluster, database.id, 'POST', path, {});
 }
@@ -82,11 +91,11 @@ async function loseRecoveryHost(incident: Incident, recoveryHost: string): Promi
   await returnHosts(stage, cluster, [recoveryHost]);
 }
 
-async function waitForReplicas({ cluster, nodes }: Incident): Promise<void> {
+async function waitForReplicas(cluster: Cluster): Promise<void> {
   await waitHealthy(cluster, hostOf(cluster, 'host-1'));
   const isFollowing =
     "SELECT NOT pg_is_in_recovery() OR EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming')";
-  for (const { node } of nodes) {
+  for (const node of listDatabases(cluster).flatMap(({ nodes }) => nodes)) {
     for (const host of node.host_ids) {
       await until(`${node.name} on ${host} to stream`, 180, async () => {
         const [answer] = await queryInstance(cluster, node, host, isFollowing);

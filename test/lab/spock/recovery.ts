@@ -20,7 +20,7 @@ import type { Draw } from './draw.ts';
 import { plantDrift, settleDrift } from './drift.ts';
 import { describeOutages, findGaps, type Incident, startIncident } from './incident.ts';
 import type { Veteran } from './kept.ts';
-import { playNextFailures } from './next-failures.ts';
+import { playNextFailures, resetPrimaries } from './next-failures.ts';
 import { examineDatabase } from './oracle.ts';
 import { addEarlierWal, makeNodesEqual, ordinaryLoad } from './ordinary.ts';
 import { initializePgbench } from './pgbench.ts';
@@ -67,6 +67,7 @@ export async function playRecovery(
 ): Promise<void> {
   const { cluster, recoveryHosts } = veteran;
   const shape = draw.shape === 'finish' ? undefined : shapes[draw.shape];
+  if (hasRegions(cluster) && draw.shape !== 'finish') await resetPrimaries(cluster);
   const replicas = shape === undefined ? [] : await listReplicas(cluster);
   const databases = listDatabases(cluster);
   if (

@@ -1,0 +1,37 @@
+#!/usr/bin/env bats
+# Starting jq and logging in to etcd take most of the scripts' own time. Unlike that time, their counts are the same on any machine.
+load case
+
+count_starts_on() {
+  local home="${WORLD}/disk/$1/root" tool
+  mkdir -p "${home}/tools"
+  for tool in jq etcdctl; do
+    # shellcheck disable=SC2016  # expanded by the wrapper
+    printf '#!/bin/bash\necho "%s $*" >>/root/starts\nPATH="${PATH#*:}" exec %s "$@"\n' "${tool}" "${tool}" >"${home}/tools/${tool}"
+    chmod +x "${home}/tools/${tool}"
+  done
+}
+
+assert_starts_at_most() {
+  local tool="$1" limit="$2" count
+  count=$(cat -- "${WORLD}"/disk/*/root/starts | grep -c "^${tool} ")
+  ((count <= limit)) || fail "${tool} was started ${count} times, and may be started ${limit} times"
+}
+
+@test "a recovery and its --status start few programs" {
+  local host
+  compile_variant counting "${three}" '.recovery.tools.directory = "/root/tools"'
+  build_world counting
+  for host in host-{1,2,3}; do count_starts_on "${host}"; done
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-2 'Log in to host-3'
+  recovered host-3 'Log in to host-1'
+  recovered host-1 'The recovery is finished'
+  assert_starts_at_most jq 190
+
+  rm -- "${WORLD}"/disk/*/root/starts
+  recover host-1 --status
+  assert_success
+  assert_starts_at_most jq 45
+  assert_starts_at_most etcdctl 4
+}
