@@ -188,6 +188,7 @@ apply() {
 
 describe_consequences() {
   announce_consequence "${HOST}" 'rejoins as a voting member. Its Control Plane restarts, and its old etcd data is set aside'
+  add_irreversible 'rejoining, after which there is no rollback'
   announce_swarm_membership
   if is_new_node; then announce_node_replacement "${HOST}"; fi
   announce_returning_instances
@@ -2898,7 +2899,7 @@ announce_unfinished_promotions() {
     scope="${key##*/}"
     announce_consequence "${scope/://}" 'has a new primary. Any other node that is back starts to replicate from it'
   done
-  if [[ -n "${keys}" ]]; then add_irreversible 'setting the point from which that replication resumes'; fi
+  if [[ -n "${keys}" ]]; then add_irreversible 'making the other nodes follow the new primary'; fi
 }
 
 announce_promotion_work() {

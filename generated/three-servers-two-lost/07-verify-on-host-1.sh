@@ -3402,7 +3402,7 @@ announce_unfinished_promotions() {
     scope="${key##*/}"
     announce_consequence "${scope/://}" 'has a new primary. Any other node that is back starts to replicate from it'
   done
-  if [[ -n "${keys}" ]]; then add_irreversible 'setting the point from which that replication resumes'; fi
+  if [[ -n "${keys}" ]]; then add_irreversible 'making the other nodes follow the new primary'; fi
 }
 
 # == promote-script.sh

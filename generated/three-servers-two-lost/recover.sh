@@ -2661,7 +2661,7 @@ recall_answer() {
     '$1 > since && $2 == question { answer = $3 } END { print answer }' "/run/${PLAN}.answers" 2>/dev/null || true
 }
 
-forget_answers() { rm -f -- "/run/${PLAN}.answers"; }
+forget_answers() { : >"/run/${PLAN}.answers" || true; } 2>/dev/null
 
 # Says how to give the same answers as options, after those that were typed.
 show_equivalent_command() {

@@ -194,7 +194,8 @@ test.each([
   ['5.0.13', false],
 ])('with Spock %s, the rehearsal advises an upgrade: %s', async (version, isAdvised) => {
   const { cluster, call } = await startHost();
-  for (const { id } of cluster.database.instances) cluster.postgres[id] = { needs: [`spock ${version}`] };
+  for (const { id } of cluster.database.instances)
+    cluster.postgres[id] = { needs: [`spock ${version}`] };
   const result = await call('rehearse', 'LIVE_KEYS=/databases/db1; check_rebuilds');
   expectExit(result, 0);
   expect(result.output.includes('upgrade database db1 to Spock 5.0.13')).toBe(isAdvised);

@@ -7,7 +7,7 @@ load ../scripts/case
   world_before "${start}"
   fault 'curl *192.168.104.1:3000/v1/hosts' hang
   IFS=. read -r before _ <"${WORLD}/uptime"
-  run_function "${start}" 'wait_for 20 "the API" serving probe_api "${API_URL}"'
+  run_function "${start}" 'wait_for 20 "the API" "restart it" serving probe_api "${API_URL}"'
   assert_refuses 75 'timed out after 20 s'
   IFS=. read -r after _ <"${WORLD}/uptime"
   assert [ "$((after - before))" -ge 20 ]

@@ -13,6 +13,10 @@ const warnings: readonly (readonly [call: RegExp, words: RegExp])[] = [
   [/^etcdutl snapshot restore/u, /etcd +(is restored from|starts from)/u],
 ];
 
+/** It is shown without a question, and so permits none of the above. */
+const harmlessScreen =
+  /What happens:\n(?: {2}.* {2}(?:are verified|gets its Control Plane).*\n)+\n(?!Cannot|Type show)/u;
+
 function listPlacements(): readonly string[] {
   const { spec } = JSON.parse(readWorld('state/database/app.json') || '{}') as {
     readonly spec?: { readonly nodes: readonly { name: string; host_ids: readonly string[] }[] };
@@ -56,6 +60,7 @@ export function watchConsent(host: string) {
       confirmed = { screen: '', typed: '' };
     },
     check(output: string): void {
+      confirmed.screen ||= harmlessScreen.exec(output)?.[0] ?? '';
       const changes = readCalls(host).filter(({ isChange }) => isChange);
       for (const { command } of changes.slice(checkedCalls)) checkCall(command);
       const current = listPlacements();

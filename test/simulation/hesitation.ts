@@ -54,7 +54,7 @@ export function createHesitantOperator(notes: Notes, seed: number) {
 
     function chooseFate(lost: string): string {
       const fate = getTrueFate(notes, lost);
-      if (isAstray) return '';
+      if (isAstray) return 'return';
       if (!hesitates('wrong-answer', 20)) return fate;
       if (fate !== 'return') return 'return';
       regretsAnswer ||= !isExpendable(lost);
@@ -76,7 +76,7 @@ export function createHesitantOperator(notes: Notes, seed: number) {
       ...truthful,
       fate: chooseFate,
       fencing: isAstray ? () => 'no' : truthful.fencing,
-      partition: () => (hesitates('not-sure', 30) ? '' : 'no'),
+      partition: () => (hesitates('not-sure', 30) ? 'not sure' : 'no'),
       confirmation: decide,
     };
 

@@ -49,7 +49,9 @@ function describeScript({ path, script, similar }: Example, { plan, scripts }: R
       const changes = step.changes.filter((change) => !isRare(change));
       const commands = changes
         .map(({ command, place }) => ({ path, place, command: nameCommand(command) }))
-        .filter(({ command }, index, all) => all.findIndex((each) => each.command === command) === index);
+        .filter(
+          ({ command }, index, all) => all.findIndex((each) => each.command === command) === index,
+        );
       return { ...describeStep({ ...step, changes }), commands: commands.map(linkToChange) };
     }),
   };

@@ -6,7 +6,7 @@
 get_lease_wait() {
   local records="$1"
   local ttl marker modified now age restarted=0 margin=2
-  ttl=$(jq '[.patroni | to_entries[] | select(.key | endswith("/config")).value.ttl // 30] | max // 0' <<<"${records}")
+  ttl=$(jq '[.patroni | to_entries[] | select(.key | endswith("/config")) | .value.ttl // 30] | max // 0' <<<"${records}")
   for marker in "${RUN_DIR}/started" "${RUN_DIR}"/restarted.*; do
     if [[ ! -e "${marker}" ]]; then continue; fi
     modified=$(date -r "${marker}" +%s)

@@ -1,4 +1,4 @@
-# Prints INSTANCE SUBJECT ARGUMENT... for each question of a $round:
+# Prints INSTANCE SUBJECT ARGUMENT for each question of a $round:
 #   states     where each instance is. This comes before any sync event, which a node that is ahead of its provider
 #              would get past without receiving anything
 #   probes     each primary sends a sync event and closes a WAL segment, because counters prove nothing while it is idle.
@@ -20,6 +20,6 @@ read_answers | . as $db | (.nodes | length > 1) as $has_peers | .instances[] | .
   else
     "\($id) archived \(.first.segment | values)",
     (select($has_peers) | "\($id) received"),
-    (select(.spock and $db.run.purpose == "verdict") | "\($id) schema",
-      "\($id) irregularities \($db.run.incident_age) \($db.verdict.checked[$node] // "")")
+    (select(.spock and $db.run.purpose == "verdict")
+      | "\($id) irregularities \($db.verdict.checked[$node] // "")", "\($id) schema")
   end

@@ -31,10 +31,10 @@ observe_database() {
 # Prints the answers to the questions that follow from the facts and the answers so far.
 ask_round() {
   local database="$1" database_name="$2" round="$3" known="$4"
-  local listing instances subject argument checked sql
+  local listing instances subject argument age sql
   local -a questions=()
   listing=$(jq_list_questions -nr --arg round "${round}" <<<"${known}") || return
-  while read -r instances subject argument checked; do
+  while read -r instances subject argument; do
     case "${subject}" in
       state) sql=$(sql_instance_state) ;;
       readiness) sql=$(sql_instance_readiness) ;;
@@ -56,7 +56,10 @@ ask_round() {
       open_transactions) sql=$(sql_list_open_transactions) ;;
       contains:*) sql=$(sql_has_commits commits="${argument}") ;;
       archived) sql=$(sql_is_archived segment="${argument}") ;;
-      irregularities) sql=$(sql_find_irregularities incident_age="${argument}" checked="${checked}") ;;
+      irregularities)
+        age=$(get_incident_age) || return # Postgres counts back from its own clock, so this must be fresh
+        sql=$(sql_find_irregularities incident_age="${age}" checked="${argument}")
+        ;;
       schema) sql=$(sql_describe_schema) ;;
       *) continue ;;
     esac

@@ -61,14 +61,14 @@ settle_databases() {
 # Prints a report for each database. They share a context: {etcd, run}, followed by their earlier reports.
 inspect_databases() {
   local databases="$1" purpose="$2" records="$3" earlier="$4"
-  local voters age restart context batch failed='' source=''
-  voters=$(list_voting_members) && age=$(get_incident_age) || die_etcd_unreadable
+  local voters restart context batch failed='' source=''
+  voters=$(list_voting_members) || die_etcd_unreadable
   restart=$(describe_restarting_instance INSTANCE)
   if has_marker failed-before; then failed=$(<"${RUN_DIR}/failed-before"); fi
   if has_marker from-backup; then source='backup'; fi
   remember_instance_access "${records}"
   context=$(jq_build_context -c --arg purpose "${purpose}" --arg host "${HOST}" --arg data_dir "${DATA_DIR}" \
-    --arg voters "${voters}" --arg incident_age "${age}" --arg restart "${restart}" --arg source "${source}" \
+    --arg voters "${voters}" --arg restart "${restart}" --arg source "${source}" \
     --rawfile failed <(printf '%s' "${failed}") --arg approved "${OPTIONS[--approve]:-}" \
     --arg compared "${OPTIONS[--compare]:-},${OPTIONS['--source-of-truth']:-}" \
     --arg skips_rows "${OPTIONS['--skip-rows']:-}" <<<"${records}")

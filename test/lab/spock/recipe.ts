@@ -67,7 +67,7 @@ export function answerQuestion(
   destroyed: readonly string[],
   token: string,
 ): string | undefined {
-  const silentHost = /^(\S+) \(.*\) \[return\]:$/u.exec(line)?.[1];
+  const silentHost = /^(\S+) \(.*\) \[\w+\]:$/u.exec(line)?.[1];
   if (silentHost !== undefined) return destroyed.includes(silentHost) ? 'replace' : 'return';
   if (/^Could they have kept running.*:$/u.test(line)) return 'no';
   if (/^On which server .*:$/u.test(line)) return recipeSurvivor;
