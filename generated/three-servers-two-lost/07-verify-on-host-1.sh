@@ -3442,7 +3442,7 @@ run_promote_script() {
 get_lease_wait() {
   local records="$1"
   local ttl marker modified now age restarted=0 margin=2
-  ttl=$(jq '[.patroni | to_entries[] | select(.key | endswith("/config")).value.ttl // 30] | max // 0' <<<"${records}")
+  ttl=$(jq '[.patroni | to_entries[] | select(.key | endswith("/config")) | .value.ttl // 30] | max // 0' <<<"${records}")
   for marker in "${RUN_DIR}/started" "${RUN_DIR}"/restarted.*; do
     if [[ ! -e "${marker}" ]]; then continue; fi
     modified=$(date -r "${marker}" +%s)
@@ -3487,10 +3487,10 @@ observe_database() {
 # Prints the answers to the questions that follow from the facts and the answers so far.
 ask_round() {
   local database="$1" database_name="$2" round="$3" known="$4"
-  local listing instances subject argument checked sql
+  local listing instances subject argument age sql
   local -a questions=()
   listing=$(jq_list_questions -nr --arg round "${round}" <<<"${known}") || return
-  while read -r instances subject argument checked; do
+  while read -r instances subject argument; do
     case "${subject}" in
       state) sql=$(sql_instance_state) ;;
       readiness) sql=$(sql_instance_readiness) ;;
@@ -3512,7 +3512,10 @@ ask_round() {
       open_transactions) sql=$(sql_list_open_transactions) ;;
       contains:*) sql=$(sql_has_commits commits="${argument}") ;;
       archived) sql=$(sql_is_archived segment="${argument}") ;;
-      irregularities) sql=$(sql_find_irregularities incident_age="${argument}" checked="${checked}") ;;
+      irregularities)
+        age=$(get_incident_age) || return # Postgres counts back from its own clock, so this must be fresh
+        sql=$(sql_find_irregularities incident_age="${age}" checked="${argument}")
+        ;;
       schema) sql=$(sql_describe_schema) ;;
       *) continue ;;
     esac
@@ -3647,14 +3650,14 @@ settle_databases() {
 # Prints a report for each database. They share a context: {etcd, run}, followed by their earlier reports.
 inspect_databases() {
   local databases="$1" purpose="$2" records="$3" earlier="$4"
-  local voters age restart context batch failed='' source=''
-  voters=$(list_voting_members) && age=$(get_incident_age) || die_etcd_unreadable
+  local voters restart context batch failed='' source=''
+  voters=$(list_voting_members) || die_etcd_unreadable
   restart=$(describe_restarting_instance INSTANCE)
   if has_marker failed-before; then failed=$(<"${RUN_DIR}/failed-before"); fi
   if has_marker from-backup; then source='backup'; fi
   remember_instance_access "${records}"
   context=$(jq_build_context -c --arg purpose "${purpose}" --arg host "${HOST}" --arg data_dir "${DATA_DIR}" \
-    --arg voters "${voters}" --arg incident_age "${age}" --arg restart "${restart}" --arg source "${source}" \
+    --arg voters "${voters}" --arg restart "${restart}" --arg source "${source}" \
     --rawfile failed <(printf '%s' "${failed}") --arg approved "${OPTIONS[--approve]:-}" \
     --arg compared "${OPTIONS[--compare]:-},${OPTIONS['--source-of-truth']:-}" \
     --arg skips_rows "${OPTIONS['--skip-rows']:-}" <<<"${records}")
@@ -4012,7 +4015,7 @@ jq_assess_database() {
 # Reads the result of read_records, and adds what this run knows. The resources are left out, because of their keys.
 jq_build_context() {
   jq '
-    {etcd: del(.resources), run: {$purpose, $host, $data_dir, $voters, $incident_age, $restart,
+    {etcd: del(.resources), run: {$purpose, $host, $data_dir, $voters, $restart,
       is_from_backup: ($source == "backup"), failed_before: ($failed / "\n"), approved: ($approved / ","),
       compared: ($compared / "," | map(sub("=.*"; "")) | unique), may_read_rows: ($skips_rows == "")}}' "$@"
 }
@@ -4090,7 +4093,7 @@ SQL
 
 # == list-questions.jq
 
-# Prints INSTANCE SUBJECT ARGUMENT... for each question of a $round:
+# Prints INSTANCE SUBJECT ARGUMENT for each question of a $round:
 #   states     where each instance is. This comes before any sync event, which a node that is ahead of its provider
 #              would get past without receiving anything
 #   probes     each primary sends a sync event and closes a WAL segment, because counters prove nothing while it is idle.
@@ -4118,8 +4121,8 @@ jq_list_questions() {
       else
         "\($id) archived \(.first.segment | values)",
         (select($has_peers) | "\($id) received"),
-        (select(.spock and $db.run.purpose == "verdict") | "\($id) schema",
-          "\($id) irregularities \($db.run.incident_age) \($db.verdict.checked[$node] // "")")
+        (select(.spock and $db.run.purpose == "verdict")
+          | "\($id) irregularities \($db.verdict.checked[$node] // "")", "\($id) schema")
       end' "$@"
 }
 
