@@ -1206,7 +1206,7 @@ probe_api() {
   esac
 }
 
-# Sets HOST_ENTRIES to a JSON array, HOST_STATES to lines of ID STATE SWARM_NODE ADDRESS..., and REGISTERED_HOSTS, or fails.
+# Sets HOST_ENTRIES to a JSON array, HOST_STATES to lines of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS, or fails.
 read_host_entries() {
   local answer
   answer=$(api_query /v1/hosts -rc '.hosts | arrays

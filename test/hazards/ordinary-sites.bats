@@ -69,7 +69,7 @@ setup_file() {
   # Long names make the list as large as that of 900 instances, at a fraction of the time.
   instances=$(jq -nc '{kvs: [range(30) | {instance_id: "instance-\(.)", host_id: "node-2", node_name: "n1",
     database_id: ("database-\(.)" + "x" * 2500)} | {key: ("/instances/\(.instance_id)" | @base64), value: (tojson | @base64)}]}
-    | {responses: [{Response: {response_range: .}}]}')
+    | .kvs += [{key: ("/hosts/node-1" | @base64)}] | {responses: [{Response: {response_range: .}}]}')
   fault 'etcdctl *txn -w json' answer "${instances}"
   applied "${script}"
   assert_ran 'etcdctl .*txn -w json'
