@@ -1211,7 +1211,9 @@ read_host_entries() {
   local answer
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
     | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
+  # shellcheck disable=SC2034  # not every script reads the entries
   HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}")
+  # shellcheck disable=SC2034  # nor the names
   REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}")
   learn_new_addresses "${HOST_STATES}"
 }
@@ -1488,11 +1490,11 @@ probe_server_at() {
 
 # Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
 survey_servers() {
-  local hosts="$1" seconds="${2:-}"
+  local surveyed="$1" seconds="${2:-}"
   local answers host state revision voters
   declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
-  if [[ -z "${hosts}" ]]; then return; fi
-  answers=$(ask_each "${hosts}" describe_server "${seconds}")
+  if [[ -z "${surveyed}" ]]; then return; fi
+  answers=$(ask_each "${surveyed}" describe_server "${seconds}")
   while read -r host state revision voters; do
     STATE_OF["${host}"]="${state}"
     REVISION_OF["${host}"]="${revision:-unknown}"
@@ -2658,10 +2660,12 @@ die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RE
 
 # Prints one revision of these scripts' keys, Patroni's keys and the instances, or exits: see jq_decode_records. The
 # arguments are further prefixes. The key root is usually empty, and looking it up would take another login.
+# shellcheck disable=SC2120  # most callers need no further prefix
 read_records() {
   local root
   read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null && return
-  root=$(retry_once get_key_root) && read_records_below "${root}" "$@" || die_etcd_unreadable
+  root=$(retry_once get_key_root) || die_etcd_unreadable
+  read_records_below "${root}" "$@" || die_etcd_unreadable
 }
 
 read_records_below() {

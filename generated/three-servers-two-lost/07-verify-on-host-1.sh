@@ -1237,7 +1237,9 @@ read_host_entries() {
   local answer
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
     | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
+  # shellcheck disable=SC2034  # not every script reads the entries
   HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}")
+  # shellcheck disable=SC2034  # nor the names
   REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}")
   learn_new_addresses "${HOST_STATES}"
 }
@@ -1472,11 +1474,11 @@ probe_server_at() {
 
 # Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
 survey_servers() {
-  local hosts="$1" seconds="${2:-}"
+  local surveyed="$1" seconds="${2:-}"
   local answers host state revision voters
   declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
-  if [[ -z "${hosts}" ]]; then return; fi
-  answers=$(ask_each "${hosts}" describe_server "${seconds}")
+  if [[ -z "${surveyed}" ]]; then return; fi
+  answers=$(ask_each "${surveyed}" describe_server "${seconds}")
   while read -r host state revision voters; do
     STATE_OF["${host}"]="${state}"
     REVISION_OF["${host}"]="${revision:-unknown}"
@@ -2337,10 +2339,12 @@ die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RE
 
 # Prints one revision of these scripts' keys, Patroni's keys and the instances, or exits: see jq_decode_records. The
 # arguments are further prefixes. The key root is usually empty, and looking it up would take another login.
+# shellcheck disable=SC2120  # most callers need no further prefix
 read_records() {
   local root
   read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null && return
-  root=$(retry_once get_key_root) && read_records_below "${root}" "$@" || die_etcd_unreadable
+  root=$(retry_once get_key_root) || die_etcd_unreadable
+  read_records_below "${root}" "$@" || die_etcd_unreadable
 }
 
 read_records_below() {
@@ -3591,11 +3595,11 @@ report_remote_verifications() { :; }
 
 # Verifies these databases, or else all of them.
 verify_databases() {
-  local databases="${1:-}"
-  REPORTS=$(assess_databases "${databases}")
+  local chosen="${1:-}"
+  REPORTS=$(assess_databases "${chosen}")
   act_on_reports "${REPORTS}"
   if has_action restart "${REPORTS}"; then
-    REPORTS=$(assess_databases "${databases}")
+    REPORTS=$(assess_databases "${chosen}")
     act_on_reports "${REPORTS}"
   fi
   compare_doubtful_rows apply
@@ -3605,11 +3609,11 @@ verify_databases() {
 
 # Prints the report of each database, including any that a restored backup does not know.
 assess_databases() {
-  local databases="${1:-}"
+  local chosen="${1:-}"
   local unknown database advice
   wait_for "${DEADLINE_FRESH}" 'the list of databases' 'check the Control Plane log' '.*' list_databases 2>/dev/null
-  databases="${databases:-${LAST_STATE}}"
-  if [[ -n "${databases}" ]]; then settle_databases "${databases}" verdict "${DEADLINE_FRESH}"; fi
+  chosen="${chosen:-${LAST_STATE}}"
+  if [[ -n "${chosen}" ]]; then settle_databases "${chosen}" verdict "${DEADLINE_FRESH}"; fi
   has_marker from-backup || return 0
   unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
   for database in ${unknown}; do
@@ -3649,7 +3653,7 @@ settle_databases() {
 
 # Prints a report for each database. They share a context: {etcd, run}, followed by their earlier reports.
 inspect_databases() {
-  local databases="$1" purpose="$2" records="$3" earlier="$4"
+  local chosen="$1" purpose="$2" records="$3" earlier="$4"
   local voters restart context batch failed='' source=''
   voters=$(list_voting_members) || die_etcd_unreadable
   restart=$(describe_restarting_instance INSTANCE)
@@ -3661,7 +3665,7 @@ inspect_databases() {
     --rawfile failed <(printf '%s' "${failed}") --arg approved "${OPTIONS[--approve]:-}" \
     --arg compared "${OPTIONS[--compare]:-},${OPTIONS['--source-of-truth']:-}" \
     --arg skips_rows "${OPTIONS['--skip-rows']:-}" <<<"${records}")
-  tr ' ' '\n' <<<"${databases}" | paste -d ' ' - - - - | while read -r batch; do # four at a time
+  tr ' ' '\n' <<<"${chosen}" | paste -d ' ' - - - - | while read -r batch; do # four at a time
     ask_each "${batch}" inspect_database "${context} ${earlier}"
   done
 }
@@ -3720,11 +3724,11 @@ restart_worker() {
 # Has the repair script `apply` or `preview` each comparison that REPORTS asks for, and judges again with its verdict.
 compare_doubtful_rows() {
   local mode="$1"
-  local databases database status outcome
+  local doubtful database status outcome
   local -a arguments=()
   if [[ "${mode}" == 'apply' ]]; then arguments=(--apply); fi
-  databases=$(jq -r 'select(any(.actions[]; . == "compare")).id' <<<"${REPORTS}")
-  for database in ${databases}; do
+  doubtful=$(jq -r 'select(any(.actions[]; . == "compare")).id' <<<"${REPORTS}")
+  for database in ${doubtful}; do
     status=0
     # When: a node may have missed something
     run_repair_script "${database}" "${arguments[@]}" || status=$?
@@ -4050,7 +4054,7 @@ jq_format_database_table() {
 
 # What the next failure would depend on:
 #   etcd_hosts       those in its patroni.yaml. Nothing else of that file leaves the server
-#   ready_slots      the logical slots that would survive a promotion. An unfinished copy has no position, or is temporary
+#   ready_slots      the logical slots that would survive a promotion. An unfinished copy does not
 #   awaited_slots    the `setting` that holds changes back for `absent` standbys, and its value with only the `others`
 sql_instance_readiness() {
   cat <<'SQL'

@@ -406,6 +406,8 @@ test('refreshes Patroni for a member that joined after the last update', async (
   cluster.database.instances = cluster.database.instances.filter(
     ({ host_id }) => host_id !== 'host-2',
   );
+  for (const { id } of cluster.database.instances)
+    cluster.postgres[id] = { readiness: { etcd_hosts: ['host-1:2379', 'host-2:2379'] } };
   expectExit(
     await call('verify', 'verify_databases'),
     0,
@@ -557,7 +559,7 @@ test("an instance's address is read from etcd once, and again after an update", 
   const job = `job() { ${show}; cp "$SCRATCH"/{request,opening}.json; update_database db1 opening ''; ${show}; }`;
   const commands = `${job}; load_databases; ${show}; ${show}; start_job job db1; wait_for_jobs; ${show}`;
   expectExit(await call('re-add-host-2', commands), 0, /(?:5432\n){3}.*Sending.*\n6543\n6543\n/u);
-  expect(cluster.commands.filter((command) => command.endsWith(key))).toHaveLength(4);
+  expect(cluster.commands.filter((command) => command.endsWith('txn -w json'))).toHaveLength(4);
 });
 
 test('a copy that has failed is cancelled at once, with its cause, and the same command starts over', async () => {

@@ -67,9 +67,8 @@ commit_empty_transaction() {
 # A copy begins with a replication slot, which waits for every open transaction. Prints a clause about them, or nothing.
 describe_open_transactions() {
   local database="$1"
-  local directory instances sql
-  directory=$(get_database_directory "${database}")
-  instances=$(jq -r '.instances[]?.id' "${directory}/database.json")
+  local instances sql
+  instances=$(get_database "${database}" | jq -r '.instances[]?.id') || return 0
   sql=$(sql_list_open_transactions)
   ask_instances 30 "${database}" postgres "${instances}" open "${sql}" | jq -r '[to_entries[]
     | "\(.value.open[]?) on \(.key)"] | select(. != []) | ". A copy cannot begin until you end \(join(", and "))"'

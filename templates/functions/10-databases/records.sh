@@ -7,10 +7,12 @@ die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RE
 
 # Prints one revision of these scripts' keys, Patroni's keys and the instances, or exits: see jq_decode_records. The
 # arguments are further prefixes. The key root is usually empty, and looking it up would take another login.
+# shellcheck disable=SC2120  # most callers need no further prefix
 read_records() {
   local root
   read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null && return
-  root=$(retry_once get_key_root) && read_records_below "${root}" "$@" || die_etcd_unreadable
+  root=$(retry_once get_key_root) || die_etcd_unreadable
+  read_records_below "${root}" "$@" || die_etcd_unreadable
 }
 
 read_records_below() {

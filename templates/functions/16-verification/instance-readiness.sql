@@ -1,6 +1,6 @@
 -- What the next failure would depend on:
 --   etcd_hosts       those in its patroni.yaml. Nothing else of that file leaves the server
---   ready_slots      the logical slots that would survive a promotion. An unfinished copy has no position, or is temporary
+--   ready_slots      the logical slots that would survive a promotion. An unfinished copy does not
 --   awaited_slots    the `setting` that holds changes back for `absent` standbys, and its value with only the `others`
 WITH slots AS (SELECT * FROM pg_replication_slots WHERE database = current_database()),
   standbys AS (

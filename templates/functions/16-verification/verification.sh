@@ -2,11 +2,11 @@
 
 # Verifies these databases, or else all of them.
 verify_databases() {
-  local databases="${1:-}"
-  REPORTS=$(assess_databases "${databases}")
+  local chosen="${1:-}"
+  REPORTS=$(assess_databases "${chosen}")
   act_on_reports "${REPORTS}"
   if has_action restart "${REPORTS}"; then
-    REPORTS=$(assess_databases "${databases}")
+    REPORTS=$(assess_databases "${chosen}")
     act_on_reports "${REPORTS}"
   fi
   compare_doubtful_rows apply
@@ -16,11 +16,11 @@ verify_databases() {
 
 # Prints the report of each database, including any that a restored backup does not know.
 assess_databases() {
-  local databases="${1:-}"
+  local chosen="${1:-}"
   local unknown database advice
   wait_for "${DEADLINE_FRESH}" 'the list of databases' 'check the Control Plane log' '.*' list_databases 2>/dev/null
-  databases="${databases:-${LAST_STATE}}"
-  if [[ -n "${databases}" ]]; then settle_databases "${databases}" verdict "${DEADLINE_FRESH}"; fi
+  chosen="${chosen:-${LAST_STATE}}"
+  if [[ -n "${chosen}" ]]; then settle_databases "${chosen}" verdict "${DEADLINE_FRESH}"; fi
   has_marker from-backup || return 0
   unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
   for database in ${unknown}; do
@@ -60,7 +60,7 @@ settle_databases() {
 
 # Prints a report for each database. They share a context: {etcd, run}, followed by their earlier reports.
 inspect_databases() {
-  local databases="$1" purpose="$2" records="$3" earlier="$4"
+  local chosen="$1" purpose="$2" records="$3" earlier="$4"
   local voters restart context batch failed='' source=''
   voters=$(list_voting_members) || die_etcd_unreadable
   restart=$(describe_restarting_instance INSTANCE)
@@ -72,7 +72,7 @@ inspect_databases() {
     --rawfile failed <(printf '%s' "${failed}") --arg approved "${OPTIONS[--approve]:-}" \
     --arg compared "${OPTIONS[--compare]:-},${OPTIONS['--source-of-truth']:-}" \
     --arg skips_rows "${OPTIONS['--skip-rows']:-}" <<<"${records}")
-  tr ' ' '\n' <<<"${databases}" | paste -d ' ' - - - - | while read -r batch; do # four at a time
+  tr ' ' '\n' <<<"${chosen}" | paste -d ' ' - - - - | while read -r batch; do # four at a time
     ask_each "${batch}" inspect_database "${context} ${earlier}"
   done
 }
@@ -131,11 +131,11 @@ restart_worker() {
 # Has the repair script `apply` or `preview` each comparison that REPORTS asks for, and judges again with its verdict.
 compare_doubtful_rows() {
   local mode="$1"
-  local databases database status outcome
+  local doubtful database status outcome
   local -a arguments=()
   if [[ "${mode}" == 'apply' ]]; then arguments=(--apply); fi
-  databases=$(jq -r 'select(any(.actions[]; . == "compare")).id' <<<"${REPORTS}")
-  for database in ${databases}; do
+  doubtful=$(jq -r 'select(any(.actions[]; . == "compare")).id' <<<"${REPORTS}")
+  for database in ${doubtful}; do
     status=0
     # When: a node may have missed something
     run_repair_script "${database}" "${arguments[@]}" || status=$?

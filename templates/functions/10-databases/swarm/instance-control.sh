@@ -46,9 +46,11 @@ describe_restarting_instance() {
 # Runs the pg_waldump of the instance's own image, with its data mounted read-only.
 read_wal() {
   local instance="$1" directory="$2" options=("${@:3}")
-  local database image mount="type=bind,\"source=${directory//\"/\"\"}\",target=/opt/pgedge/data,readonly" # a CSV record
+  local database image
+  local mount="type=bind,\"source=${directory//\"/\"\"}\",target=/opt/pgedge/data,readonly" # a CSV record
   database=$(jq -r .database <<<"${instance}")
-  image=$(get_stored_value "/resource_state/${database}" | jq -ner --argjson instance "${instance}" 'input.state.resources
+  image=$(get_stored_value "/resource_state/${database}" | jq -ner --argjson instance "${instance}" '
+    input.state.resources
     | .["swarm.postgres_service_spec"][$instance.id].attributes.spec.TaskTemplate.ContainerSpec.Image') || return 2
   # Change: docker run --rm --network none ... (pg_waldump, with the data mounted read-only)
   docker_once run --rm --network none --mount "${mount}" --entrypoint pg_waldump "${image}" \
