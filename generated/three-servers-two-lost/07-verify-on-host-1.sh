@@ -203,7 +203,7 @@ has_finished_cluster_steps() {
   has_marker "${SELF##*/}.done" && ! is_corrected_inventory_pending
 }
 
-# Verifies again, and exits unless there is something to record, to restart or to compare.
+# Requires that verifying again finds something to record, to restart or to compare.
 exit_if_verified() {
   REPORTS=$(assess_databases)
   if is_dry_run && may_read_rows; then compare_doubtful_rows preview; fi

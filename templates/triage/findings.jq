@@ -87,7 +87,7 @@ def check_finding:
   (.name | split(".")[0]) as $about
   | if .status == 0 then finding("ok"; $about; .claim)
     elif $about == "registry" then
-      finding("note"; $about; "if the image registry does not answer, each container here may wait 30 s to start")
+      finding("note"; $about; "if the image registry does not answer, each start of Postgres here may wait 30 s")
       + {remedy: "in that case, point its name at 127.0.0.1 in /etc/hosts: see no-registry.md"}
     elif .status == 78 then finding("problem"; $about; .error) + {remedy: .fix}
     elif .status == null then finding("unknown"; $about; "timed out verifying that \(.claim)") + {remedy: "add --limit 60"}

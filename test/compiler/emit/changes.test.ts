@@ -62,15 +62,18 @@ test('a step is named after the function that it passes on, and conditions apply
   expect(formatChangeList(changes).split('\n')).toEqual([
     '#   stop:  [if it runs]',
     '#       scale cp_a=0 query-a  (on a)  @stop:4',
-    '#     ! kill <id>  [rarely, if it hangs]  @stop:7',
     '#   stop:',
     '#       scale cp_b=0 query-b  (on a)  @stop:4',
+    '#   ONLY ON RARER PATHS',
+    '#   stop:  [if it runs]',
+    '#     ! kill <id>  [rarely, if it hangs]  @stop:7',
+    '#   stop:',
     '#     ! kill <id>  [rarely, if it hangs]  @stop:7',
   ]);
   const header = `#\n# Changes, by step\n${formatChangeList(changes)}\n\n`;
-  const lines = [13, 16, 13, 16];
+  const lines = [16, 19, 16, 19];
   expect(readChangeList(header + library)).toEqual(
-    changes.map((each, index) => ({ ...each, line: lines[index] })),
+    [0, 2, 1, 3].map((index) => ({ ...changes[index], line: lines[index] })),
   );
 });
 
