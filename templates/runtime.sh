@@ -18,6 +18,7 @@ step() {
   else
     print_line "${title}"
     for line in "${plan[@]}"; do info "  ${line}"; done
+    CURRENT_STEP="${title}"
     "$@"
   fi
 }
@@ -42,21 +43,20 @@ run() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-# Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
+# Reports a command that failed unexpectedly.
 report_failure() {
   local status="$1" line="$2" failed_command="$3" etcd_request="$4"
   local output retry="run this script again: bash ${COMMAND_LINE}"
-  if ((status >= 64 && status <= 78)); then exit "${status}"; fi
+  if is_reported "${status}"; then exit "${status}"; fi
   if is_guided; then retry='run recover.sh again'; fi
   if [[ -n "${failed_command}" ]]; then
-    output=$(tail -n 20 -- "${SCRATCH}/output")
+    output=$(tail -n 20 -- "${SCRATCH}/output") || output=''
     if [[ -n "${output}" ]]; then info "${output}"; fi
+    die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
   elif [[ -n "${etcd_request}" ]]; then
     die 75 "etcdctl ${etcd_request} failed" "wait a minute, then ${retry}"
-  else
-    failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
   fi
-  die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
+  report_failed_read "${status}" "${line}"
 }
 
 report_interrupt() {
@@ -75,7 +75,9 @@ clean_up() {
   if ((status == 70)); then status=1; fi # see `die`
   stop_jobs
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
-  for hook in $(compgen -G "${SCRATCH}/exit-hook.*"); do "${hook##*.}"; done # see add_exit_hook
+  for hook in "${SCRATCH}"/exit-hook.*; do # see add_exit_hook
+    if [[ -e "${hook}" ]]; then "${hook##*.}"; fi
+  done
   stop_heartbeat
   log "exit status ${status}"
   rm -rf -- "${SCRATCH:?}"
@@ -89,7 +91,7 @@ enter_data_dir() {
   directory=$(get_existing_parent "${DATA_DIR}")
   LOCK_FD="${PLAN_LOCK_FD:-}" # a script that starts this one shares its lock
   if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
-  if ! flock --timeout 10 "${LOCK_FD}"; then
+  if ! take_lock 10 "${LOCK_FD}"; then
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
       "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
   fi
@@ -129,7 +131,8 @@ main() {
   COMMAND_LINE="${COMMAND_LINE# }"
   if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${COMMAND_LINE}"; fi
 
-  SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) # in memory, because it holds secrets
+  SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) \
+    || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
   LOG_FILE="${SCRATCH}/log"
   trap 'clean_up "$?"' EXIT
   trap 'report_failure "$?" "${LINENO}" "${running_command:-}" "${etcd_request:-}"' ERR

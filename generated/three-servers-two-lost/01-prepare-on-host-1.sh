@@ -276,7 +276,7 @@ announce_consequence() {
     add_to_summary "Consequence: ${subject} ${outcome}"
   elif ! is_held_to_confirmation; then
     return 0
-  elif grep -qxF -- "Confirmed: ${subject} ${outcome}" /dev/fd/8; then
+  elif has_match -xF -- "Confirmed: ${subject} ${outcome}" /dev/fd/8; then
     log "Confirmed: ${subject} ${outcome}"
   else
     info "This has changed since you confirmed: ${subject} ${outcome}"
@@ -297,7 +297,7 @@ announce_consequences() {
 # Succeeds if the operator has confirmed this script's own screen. That of phase 1 also covers phases 2 to 4, and every
 # screen covers the scripts that its script starts.
 is_held_to_confirmation() {
-  is_interviewing && ! is_step_of_another_script && grep -qxF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+  is_interviewing && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
 
 # Adds to what this run cannot undo.
@@ -335,7 +335,9 @@ require_renamable_data() {
   local path obstacles
   local -a renamed=(etcd certificates generated.config.json)
   obstacles=$(
-    find "${renamed[@]}" -type l 2>/dev/null || true
+    for path in "${renamed[@]}"; do
+      if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
+    done
     if [[ -L plan-recovery ]]; then echo plan-recovery; fi
     get_obstructing_mounts
   )
@@ -385,6 +387,94 @@ write_file() {
   sync -- "${path}.new"
   mv -T -- "${path}.new" "${path}"
   sync -- "${path%/*}"
+}
+
+# == failures.sh
+# "Could not tell" has one spelling: a failed status. A function that reads prints its answer or fails, and a predicate
+# that cannot answer aborts. Bash turns `set -e` off for all that a condition calls, so each read there has its own guard.
+
+# Does what `set -e` would have done. A subshell leaves the report to the shell that waits for its answer.
+abort() {
+  local status="$?"
+  if ((status == 0)); then status=1; fi
+  if ((BASHPID != ${JOB_PID:-$$})); then exit "${status}"; fi
+  report_failed_read "${status}" "${BASH_LINENO[0]}"
+}
+
+# Succeeds for the statuses with which `die` exits, once it has reported an error.
+is_reported() {
+  local status="$1"
+  ((status >= 64 && status <= 78))
+}
+
+# Exits, and says what could not be read and what is left undone.
+report_failed_read() {
+  local status="$1" line="$2"
+  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}"
+  local -a code
+  if is_reported "${status}"; then exit "${status}"; fi
+  if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
+  mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
+  if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
+  if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
+  add_to_summary "Unread: ${subject}"
+  die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
+    "run this script again, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+}
+
+# Takes the arguments of jq, and succeeds unless its result is false or null.
+is_true() {
+  local answer
+  answer=$(jq -c "$@") && [[ -n "${answer}" ]] || abort
+  [[ "${answer}" != 'false' && "${answer}" != 'null' ]]
+}
+
+# Takes the arguments of grep.
+has_match() {
+  grep -q "$@" && return 0
+  has_status 1 || abort
+  return 1
+}
+
+# Succeeds if the last command had this status, and otherwise fails with the one that it had.
+has_status() {
+  local actual="$?" expected="$1"
+  ((actual == expected)) || return "${actual}"
+}
+
+# A program that fails has answered only if it says why, and was not killed.
+has_answered() {
+  local status="$1" output="$2"
+  ((status == 0)) || { ((status < 128 && status != 124)) && [[ -n "${output}" ]]; }
+}
+
+# For a program whose failure is an answer, such as that a certificate is invalid.
+is_successful() {
+  local output status=0
+  output=$("$@" 2>&1) || status=$?
+  has_answered "${status}" "${output}" || fail_with "${status}" || abort
+  ((status == 0))
+}
+
+# Prints all that such a program says, whether it succeeds or not.
+get_response() {
+  local output status=0
+  output=$("$@" 2>&1) || status=$?
+  has_answered "${status}" "${output}" || return "${status}"
+  printf '%s\n' "${output}"
+}
+
+fail_with() {
+  local status="$1"
+  return "${status}"
+}
+
+# Fails if another process has held the lock of a descriptor for that many seconds.
+take_lock() {
+  local seconds="$1" descriptor="$2"
+  flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
+  has_status 3 || abort
+  return 1
 }
 
 # == heartbeat.sh
@@ -455,27 +545,31 @@ is_listed() {
 }
 
 # Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
+# Fails unless it has succeeded for every item.
 ask_each() {
   local list="$1" ask=("${@:2}")
-  local item others answer
+  local item others answer status=0
   read -r item others <<<"${list//$'\n'/ }"
   if [[ -z "${item}" ]]; then return 0; fi
   ask_each "${others}" "${ask[@]}" | {
-    answer=$("${ask[@]}" "${item}" </dev/null) || true
-    if [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
-    cat
+    answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
+    if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
+    cat && exit "${status}"
   }
 }
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address.
+# Prints the IP addresses of a host name or address. A name has none while the name server is down, as it may be.
 get_ip_addresses() {
   local address="$1"
+  local entries not_found=2 timed_out=124
   if [[ "${address}" =~ ^[0-9.]+$|: ]]; then
     printf '%s\n' "${address}"
+  elif entries=$(with_timeout 10 getent ahosts "${address}"); then
+    awk '!seen[$1]++ { print $1 }' <<<"${entries}"
   else
-    with_timeout 10 getent ahosts "${address}" | awk '!seen[$1]++ { print $1 }'
+    has_status "${not_found}" || has_status "${timed_out}"
   fi
 }
 
@@ -492,9 +586,11 @@ is_same_family() {
 
 has_address() {
   local address="$1"
-  local ip_address route
-  for ip_address in $(get_ip_addresses "${address}" || true); do
-    if route=$(ip -o route get "${ip_address}" 2>/dev/null) && [[ "${route}" == 'local '* ]]; then return 0; fi
+  local ip_addresses ip_address route
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
+    route=$(get_response ip -o route get "${ip_address}") || abort
+    if [[ "${route}" == 'local '* ]]; then return 0; fi
   done
   return 1
 }
@@ -506,22 +602,34 @@ get_url_at() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Opens a TCP connection to a URL or HOST:PORT, and closes it again.
-try_connection() {
+# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. bash has no exit status for a refusal.
+probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
+  local error status=0
   endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
   # shellcheck disable=SC2016  # expanded by the inner bash
-  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}"
+  error=$(timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>&1) || status=$?
+  case "${status} ${error}" in
+    '0 '*) echo open ;;
+    '1 '*'Connection refused'*) echo refused ;;
+    '1 '?* | '124 '*) echo silent ;;
+    *) return "${status}" ;;
+  esac
 }
 
 # Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
-is_listening() { try_connection "$@" 2>/dev/null; }
+is_listening() {
+  local port
+  port=$(probe_port "$@") || abort
+  [[ "${port}" == 'open' ]]
+}
 
-# A machine that is off neither accepts a connection nor refuses it. bash has no exit status for a refusal.
+# A machine that is off neither accepts a connection nor refuses it.
 is_machine_answering() {
   local endpoint="$1"
-  local error
-  error=$(try_connection "${endpoint}" 1.3 2>&1) || [[ "${error}" == *'Connection refused'* ]]
+  local port
+  port=$(probe_port "${endpoint}" 1.3) || abort
+  [[ "${port}" != 'silent' ]]
 }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
@@ -529,7 +637,7 @@ get_listening() { ask_each "${*:2}" name_if_listening "$1"; }
 
 name_if_listening() {
   local seconds="$1" endpoint="$2"
-  is_listening "${endpoint}" "${seconds}" && printf '%s\n' "${endpoint}"
+  if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi
 }
 
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
@@ -537,6 +645,12 @@ http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+}
+
+# Succeeds if the last request has failed because of the other side, and not because curl could not run or was killed.
+is_peer_failure() {
+  local status="$?"
+  ((status > 2 && status <= 124)) || return "${status}"
 }
 
 # == options.sh
@@ -664,9 +778,14 @@ advise() {
 # tell a reported error from a command that failed silently.
 die() {
   local status="$1" problem="$2" fix="$3"
+  report_error "${problem}" "${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+report_error() {
+  local problem="$1" fix="$2"
   info "ERROR: ${problem//$'\n'/ }"
   info "Fix: ${fix}"
-  exit "$((status == 1 ? 70 : status))"
 }
 
 # == processes.sh
@@ -728,8 +847,9 @@ ask_for_secret() {
   local line
   info "${request}:"
   while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_refusal "${line}"; do
-    # A key file begins with comments.
-    if [[ -t 0 && "${line}" != '#'* ]]; then info "That line lacks ${marker}. Paste it again, or type no to stop:"; fi
+    # A key file begins with comments, and Docker's message with a sentence.
+    if [[ ! -t 0 || "${line}" == '#'* ]] || read -rt 0; then continue; fi
+    info "That line lacks ${marker}. Paste it again, or type no to stop:"
   done
   if [[ "${line}" == *"${marker}"* ]]; then printf '%s' "${line}"; fi
 }
@@ -740,7 +860,7 @@ ask_for_secret() {
 # that advice can be pasted. Errors and progress reports only name commands.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
-  commands+="|$(get_service_commands)"
+  commands+="|$(get_service_commands)" || return
   commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
   if [[ -z "${SUDO_USER:-}" ]]; then
     cat
@@ -773,7 +893,7 @@ with_timeout() {
   # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
   if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
+  if is_reported "${status}"; then status=63; fi # those statuses are reserved for `die`
   return "${status}"
 }
 
@@ -785,15 +905,16 @@ retry_once() {
 }
 
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE.
+# Leaves the last state in LAST_STATE. A probe that fails has none.
 poll_until() {
   local limit="$1" subject="$2" expected="$3"
   local started elapsed next_report=5
-  local -A in_words=([false]='not yet' [no]='not yet' [null]='no answer')
-  started=$(get_uptime)
-  until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
-    LAST_STATE="${LAST_STATE:-unknown}"
-    elapsed=$(($(get_uptime) - started))
+  local -A in_words=([false]='not yet' [no]='not yet' [silent]='no answer')
+  started=$(get_uptime) || abort
+  while true; do
+    if ! LAST_STATE=$("${@:4}"); then LAST_STATE=''; elif [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; then return 0; fi
+    LAST_STATE="${LAST_STATE:-no answer}"
+    elapsed=$(($(get_uptime) - started)) || abort
     if ((elapsed >= limit)); then return 1; fi
     if ((elapsed >= next_report)); then
       info "Waiting for ${subject} (${elapsed} of ${limit} s): ${in_words["${LAST_STATE}"]:-${LAST_STATE}}"
@@ -857,7 +978,8 @@ require_reviewed_tools() {
     return
   fi
   debug 'Verifying the bundled tools'
-  if ! found=$(cd -- "${folder}" && sha256sum -- "${architecture}"/* 2>&1) || [[ "${found}" != "${expected}" ]]; then
+  found=$(cd -- "${folder}" && get_response sha256sum -- "${architecture}"/*)
+  if [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
       "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
   fi
@@ -889,7 +1011,7 @@ require_etcd_tools() {
   for name in "$@"; do
     if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "${fix}"; fi
     if [[ "${name}" == 'etcd' ]]; then argument='--version'; else argument='version'; fi
-    version=$(command "${name}" "${argument}" 2>&1) || true
+    version=$(get_response command "${name}" "${argument}")
     if [[ "${version,,}" != "${name} version: 3.6."* ]]; then
       die 69 "${name} 3.6 is required, found: ${version%%$'\n'*}" "${fix}"
     fi
@@ -901,7 +1023,7 @@ require_version() {
   local minimum="$1" name="$2"
   local version
   version=$(get_tool_version "${@:2}")
-  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+  if [[ -n "${version}" ]] && ! is_successful sort -V -c <<<"${minimum}"$'\n'"${version}"; then
     die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
   fi
 }
@@ -916,7 +1038,7 @@ get_tool_version() {
 require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
-  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
+  if ! is_successful df --output=avail / || ! is_successful find / -maxdepth 0 -printf ''; then
     die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
@@ -925,7 +1047,7 @@ require_base_tools() {
 require_gnu_tar() {
   local version
   require_commands tar
-  version=$(tar --version 2>&1) || true
+  version=$(get_response tar --version)
   if [[ "${version}" != *'GNU tar'* ]]; then
     die 69 "GNU tar is required, found: ${version%%$'\n'*}" "install it in one of ${PATH}"
   fi
@@ -1033,7 +1155,7 @@ covers_address() {
   local verdict check='-checkhost'
   if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
   # Before OpenSSL 3.2, the exit status does not show a mismatch.
-  verdict=$(openssl x509 -noout "${check}" "${address}" -in "${certificate}" 2>&1) || true
+  verdict=$(get_response openssl x509 -noout "${check}" "${address}" -in "${certificate}") || abort
   [[ "${verdict}" == *'does match'* ]]
 }
 
@@ -1128,9 +1250,9 @@ is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
 list_moves() {
   local host
-  for host in $(printf '%s\n' "${!FORMER_ADDRESS_OF[@]}" | sort); do
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
     echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done
+  done | sort
 }
 
 # Copies standard input, with the new address of each moved host on the lines that match a pattern.
@@ -1153,18 +1275,19 @@ list_translated_addresses() {
   local address
   if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
   while read -r address _ || [[ -n "${address}" ]]; do
-    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || true; fi
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
   done </etc/plan-nat-addresses
 }
 
 # Succeeds if a host name or address is on an interface of this machine, or is translated to one.
 is_own_address() {
   local address="$1"
-  local translated ip_address
+  local translated ip_addresses ip_address
   if has_address "${address}"; then return 0; fi
-  translated=$(list_translated_addresses)
+  translated=$(list_translated_addresses) || abort
   if [[ -z "${translated}" ]]; then return 1; fi
-  for ip_address in $(get_ip_addresses "${address}" || true); do
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
     if is_listed "${ip_address}" "${translated}"; then return 0; fi
   done
   return 1
@@ -1178,9 +1301,9 @@ describe_declaring_translation() {
 # The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
 # While the Control Plane is stopped, a refused connection is the sign that this one does.
 require_hairpin() {
-  local status=0 timed_out=124
-  is_listening "${API_URL}" || status="$?"
-  if ((status == timed_out)) || { ((status != 0)) && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+  local port
+  port=$(probe_port "${API_URL}")
+  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
     die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
       "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
   fi
@@ -1200,15 +1323,16 @@ api_request() {
   http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
 }
 
-# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
+# Prints serving, uninitialized or silent. /v1/version would not do: it also answers without data or quorum.
 probe_api() {
   local url="$1" seconds="${2:-5}"
   local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
+    || return
   case "${http_status}" in
     200) echo serving ;;
     409) echo uninitialized ;;
-    *) echo unknown ;;
+    *) echo silent ;;
   esac
 }
 
@@ -1272,7 +1396,7 @@ start_temporary_etcd() {
     --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760
     --heartbeat-interval 20 --election-timeout 200
   )
-  megabytes=$(du -sm -- "${directory}" | cut -f 1) # etcd reads its whole database before it answers
+  megabytes=$(du -sm -- "${directory}" | cut -f 1) || abort # etcd reads its whole database before it answers
   debug "run: etcd ${arguments[*]}"
   etcd "${arguments[@]}" >"${log_file}" 2>&1 &
   ETCD_PID="$!"
@@ -1299,7 +1423,7 @@ probe_temporary_etcd() {
     echo denied
   else
     debug "${error}"
-    echo unknown
+    return 1
   fi
 }
 
@@ -1335,7 +1459,9 @@ require_free_loopback_ports() {
 
 get_snapshot_revision() {
   local file="$1"
-  with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot status -w json -- "${file}" | jq -e '.revision | numbers'
+  local report
+  report=$(with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot status -w json -- "${file}") || return
+  jq -ne 'input.revision | numbers' <<<"${report}"
 }
 
 # Restores a snapshot as a new cluster whose only member is this host. The random token gives it a cluster ID that no
@@ -1344,8 +1470,8 @@ restore_snapshot() {
   local file="$1" directory="$2"
   local size cluster_token
   local -a options=("${@:3}")
-  cluster_token="${PLAN}.$(openssl rand -hex 6)"
-  size=$(stat -L -c %s -- "${file}")
+  cluster_token="${PLAN}.$(openssl rand -hex 6)" || return
+  size=$(stat -L -c %s -- "${file}") || return
   # A raw copy of member/snap/db has no checksum.
   if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
   run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
@@ -1361,15 +1487,15 @@ etcd_http_request() {
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
 }
 
-# Prints yes, no or unknown: whether the member at a client URL has a leader.
+# Prints yes, no or silent: whether the member at a client URL has a leader.
 probe_leader() {
   local client_url="$1"
   local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || is_peer_failure || return
   case "${health}" in
     *'"health":"true"'*) echo yes ;;
     *'RAFT NO LEADER'*) echo no ;;
-    *) echo unknown ;;
+    *) echo silent ;;
   esac
 }
 
@@ -1407,12 +1533,12 @@ probe_server() {
   # Its certificate may not cover its new address yet.
   if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
   for address in ${addresses}; do
-    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
-    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
-    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}")
+    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
+    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}") || return
+    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}") || return
+    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
     if [[ -n "${listening}" ]]; then
-      probe_server_at "${api_url}" "${client_url}" "${peer_url}"
+      probe_server_at "${api_url}" "${client_url}" "${peer_url}" || return
       return
     fi
   done
@@ -1421,19 +1547,19 @@ probe_server() {
 
 probe_server_at() {
   local api_url="$1" client_url="$2" peer_url="$3"
-  local has_leader api_state='unknown' voters revision
-  has_leader=$(probe_leader "${client_url}")
-  if [[ "${has_leader}" == 'unknown' ]]; then api_state=$(probe_api "${api_url}" 2); fi
+  local has_leader api_state='silent' voters revision
+  has_leader=$(probe_leader "${client_url}") || return
+  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
 
   if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
     echo serving
   elif voters=$(get_known_voters "${peer_url}"); then
-    if [[ "${has_leader}" == 'unknown' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(get_revision_from_peer "${peer_url}") || revision='unknown'
+    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
     fi
     echo "running ${revision} ${voters}"
   else
-    echo "${api_state}"
+    echo "${api_state/silent/unknown}"
   fi
 }
 
@@ -1454,7 +1580,8 @@ survey_servers() {
 
 describe_server() {
   local seconds="$1" host="$2"
-  echo "${host} $(probe_server "${host}" "${seconds}" || echo unknown)"
+  printf '%s ' "${host}"
+  probe_server "${host}" "${seconds}"
 }
 
 # Prints the surveyed servers that are in a state, apart from this host.
@@ -1506,9 +1633,10 @@ load_credentials() {
   export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
   export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
   export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
-    "${directory}/generated.config.json" 2>/dev/null) || return
-  export ETCDCTL_USER
+  export ETCDCTL_USER=''
+  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
+  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
+    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
@@ -1518,11 +1646,12 @@ require_valid_certificates() {
   local name verdict certified_key public_key
   local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   for name in etcd-user etcd-server; do
-    if ! verdict=$(openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt" 2>&1); then
+    verdict=$(get_response openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt")
+    if [[ "${verdict}" != *': OK' ]]; then
       die 78 "${name}.crt is not valid: ${verdict}" "correct the clock (date), or ${restore}"
     fi
     certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
-    public_key=$(openssl pkey -pubout -in "${directory}/${name}.key" 2>/dev/null) || public_key='unreadable'
+    public_key=$(get_response openssl pkey -pubout -in "${directory}/${name}.key")
     if [[ "${public_key}" != "${certified_key}" ]]; then
       die 78 "${name}.key does not match ${name}.crt" "${restore}"
     fi
@@ -1568,10 +1697,10 @@ require_host_address() {
 
 # A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
 require_machine_id() {
-  local actual recorded
+  local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
-  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
-  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
+  if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
   if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
     die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
       "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
@@ -1603,11 +1732,11 @@ docker_retry() {
   local output error deadline now spec_before LAST_STATE reported=''
   # A service is pinned to a manager that has just joined. From another region, that can block changes for minutes.
   if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
-  spec_before=$(get_spec_before_update "$@")
-  deadline=$(($(get_uptime) + limit))
-  until output=$(docker_once "$@" 2>"${error_file}"); do
-    error=$(tail -n 1 -- "${error_file}")
-    now=$(get_uptime)
+  spec_before=$(get_spec_before_update "$@") || return
+  deadline=$(($(get_uptime) + limit)) || return
+  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
+    error=$(tail -n 1 -- "${error_file}") || return
+    now=$(get_uptime) || return
     if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
       die 75 "docker $* failed: ${error:-no answer}" \
         'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
@@ -1659,24 +1788,27 @@ get_service_spec() {
   docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
-# Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.
+# Prints a service's replica count. It does not wait for the Swarm to find a leader.
 probe_replicas() {
   local service="$1"
-  with_timeout 3 'docker' service inspect "${service}" \
-    | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers' || echo unknown
+  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
 } 2>/dev/null
 
 # Prints all nodes as a JSON array.
 get_nodes() {
   local listing
   local -a ids
-  listing=$(docker_retry node ls --quiet)
+  listing=$(docker_retry node ls --quiet) || return
   mapfile -t ids <<<"${listing}"
   docker_retry node inspect "${ids[@]}"
 }
 
+# Prints elected or none. Without a leader, Docker says so or hangs.
 probe_swarm_leader() {
-  if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
+  local error status=0 timed_out=124
+  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
+  ((status == timed_out)) || has_answered "${status}" "${error}" || return "${status}"
+  if ((status == 0)); then echo elected; else echo none; fi
 }
 
 # == swarm/gate.sh
@@ -1721,10 +1853,10 @@ inspect_own_container() {
 list_tls_files() {
   local container mounts config
   container=$(inspect_own_container) || return
-  mounts=$(jq -c '.Mounts // []' <<<"${container}")
-  config=$(get_config_path "${container}")
+  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
+  config=$(get_config_path "${container}") || return
   {
-    jq -r '.Config.Env[]?' <<<"${container}" | filter_tls_variables
+    jq -r '.Config.Env[]?' <<<"${container}" | filter_tls_variables || return
     if [[ -n "${config}" ]]; then list_configured_files "${config}"; fi
   } | map_container_paths "${mounts}"
 }
@@ -1763,11 +1895,12 @@ set_service_address() {
 has_stale_swarm_address() {
   local address docker_root
   is_relocating || return 1
-  address=$(get_docker_info .Swarm.NodeAddr)
+  address=$(get_docker_info .Swarm.NodeAddr) || abort
   if [[ -z "${address}" ]]; then
-    docker_root=$(get_docker_info .DockerRootDir)
+    docker_root=$(get_docker_info .DockerRootDir) || abort
+    if [[ ! -s "${docker_root}/swarm/docker-state.json" ]]; then return 1; fi
     address=$(jq -r 'first(.AdvertiseAddr, .LocalAddr | select(. != ""))' "${docker_root}/swarm/docker-state.json") \
-      || return 1
+      || abort
     if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
   fi
   is_ip_address "${address}" && ! is_own_address "${address}"
@@ -1786,21 +1919,22 @@ get_pinned_node() {
   get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
 }
 
-# Prints the state of the node that a service runs on: ready, down or unknown.
+# Prints the state of the node that a service runs on, such as ready or down.
 probe_service_node() {
   local service="$1"
   local node task
   node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
-    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || node=''
-  if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
-    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
+  if [[ -z "${node}" ]]; then # placed by a label
+    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
   fi
   probe_node "${node}"
 } 2>/dev/null
 
 probe_node() {
   local node="$1"
-  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep . || echo unknown
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
 } 2>/dev/null
 
 # Pins a service to the node of a replacement machine, and drops the node that it replaces.
@@ -1818,11 +1952,12 @@ pin_service() {
   done <<<"${constraints}"
   # Change: docker service update ... --constraint-add node.id==<node> ${service}
   run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
-  if [[ -n "${old_node}" ]]; then # a new Swarm does not know it
+  if [[ -n "${old_node}" ]] && is_successful docker_once node inspect "${old_node}"; then # a new Swarm does not know it
     # Irreversible: docker node demote <old node>
     run docker_once node demote "${old_node}" || true
     # Irreversible: docker node rm --force <old node>
-    run docker_once node rm --force "${old_node}" || true
+    run docker_once node rm --force "${old_node}" \
+      || warn "could not remove the former Swarm node. Run: docker node demote ${old_node}; docker node rm --force ${old_node}"
   fi
 }
 
@@ -1837,30 +1972,30 @@ get_spec_before_update() {
   fi
 }
 
-# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
 probe_docker_result() {
   local spec_before="$1" command="${*:2}" target="${*: -1}"
   local is_done='false' name
   if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
   elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
   elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
     name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
   elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
   elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true)
+    is_done=$(probe_service_existence "${target}" false true) || return
   fi
   case "${is_done}" in
     true) echo 'done' ;;
     false) echo repeatable ;;
-    *) echo unknown ;;
+    *) return 1 ;;
   esac
 } 2>/dev/null
 
-# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+# Prints one answer if a service exists and the other if it does not.
 probe_service_existence() {
   local service="$1" if_present="$2" if_absent="$3"
   local error
@@ -1868,6 +2003,8 @@ probe_service_existence() {
     echo "${if_present}"
   elif [[ "${error,,}" == *'no such service'* ]]; then
     echo "${if_absent}"
+  else
+    return 1
   fi
 }
 
@@ -1935,18 +2072,19 @@ require_planned_ports() {
 get_config_path() {
   local container="$1"
   local path mounts
-  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}")
+  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}") || return
   if [[ -z "${path}" ]]; then return 0; fi
-  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
   map_container_paths "${mounts}" <<<"${path}"
 }
 
 has_data_dir_among() {
   local sources="$1"
   local data_dir source resolved
-  data_dir=$(realpath -m -- "${DATA_DIR}")
+  data_dir=$(realpath -m -- "${DATA_DIR}") || abort
   while IFS= read -r source; do
-    if resolved=$(realpath -m -- "${source}") && [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
+    resolved=$(realpath -m -- "${source:-/nonexistent}") || abort
+    if [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
   done <<<"${sources}"
   return 1
 }
@@ -1966,7 +2104,7 @@ cancel_tasks() {
   if [[ -z "${tasks}" ]]; then
     echo stopped
   else
-    run docker_once service scale --detach "${SERVICE}=0"
+    run docker_once service scale --detach "${SERVICE}=0" || return
     echo scheduled
   fi
 }
@@ -1981,17 +2119,19 @@ kill_containers() {
     stopped get_service_state
 }
 
-# Prints `stopped` if this Swarm controls another host and keeps its Control Plane stopped.
+# Prints `stopped` if this Swarm controls another host and keeps its Control Plane stopped. Without a leader it is silent.
 probe_remote_service() {
   local host="$1"
   local replicas node_state
-  replicas=$(probe_replicas "${SERVICE_OF["${host}"]}")
-  if [[ "${replicas}" != 0 ]]; then
+  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
+    echo silent
+  elif [[ "${replicas}" != 0 ]]; then
     echo "its replica count is ${replicas}"
-    return
+  elif node_state=$(probe_service_node "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
+    echo stopped
+  else
+    echo "its node is ${node_state:-silent}"
   fi
-  node_state=$(probe_service_node "${SERVICE_OF["${host}"]}")
-  if [[ "${node_state}" == 'ready' ]]; then echo stopped; else echo "its node is ${node_state}"; fi
 }
 
 # The mark tells other hosts that a recovery is in progress. It is a node label.
@@ -2108,7 +2248,7 @@ has_opened_own_gate() {
 # Succeeds if the recovery in RUN_DIR is in one of these states.
 is_in_state() {
   local state
-  state=$(get_recovery_state "${RUN_DIR}")
+  state=$(get_recovery_state "${RUN_DIR}") || abort
   is_one_of "${state}" "$@"
 }
 
@@ -2117,7 +2257,7 @@ is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; 
 # Succeeds if the furthest stage of the recovery in RUN_DIR is one of these.
 has_stage() {
   local stage
-  stage=$(get_recovery_stage "${RUN_DIR}")
+  stage=$(get_recovery_stage "${RUN_DIR}") || abort
   is_one_of "${stage}" "$@"
 }
 
@@ -2186,9 +2326,10 @@ require_restored_cluster_down() {
 # Prints another server that has a leader in the cluster which a recovery, PLAN-N, has restored, or nothing.
 find_server_of_recovery() {
   local name="$1"
-  local host published
+  local serving host published
   survey_servers "${OTHER_SERVERS[*]}"
-  for host in $(get_other_servers_in serving); do
+  serving=$(get_other_servers_in serving)
+  for host in ${serving}; do
     if published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_published_recovery_id 2>/dev/null) \
       && [[ "${published%.*}" == "${name}" ]]; then
       echo "${host}"
@@ -2235,10 +2376,11 @@ is_unfinished_run() {
   local directory="$1"
   local state
   if [[ ! -e "${directory}/before/etcd" ]]; then return 1; fi
-  state=$(get_recovery_state "${directory}")
+  state=$(get_recovery_state "${directory}") || abort
   if [[ "${state}" == 'cleared' ]]; then
     # Earlier releases did not record that a host had rejoined.
-    [[ ! -d etcd/member/wal ]] || jq -e '.etcd_mode == "client"' generated.config.json >/dev/null
+    [[ ! -d etcd/member/wal ]] \
+      || { [[ -s generated.config.json ]] && is_true '.etcd_mode == "client"' generated.config.json; }
   else
     is_one_of "${state}" restored rolling-back
   fi
@@ -2307,7 +2449,9 @@ copy_atomically() {
 # Prints a digest of an etcd directory. A rename keeps it; a write, a copy or a missing file changes it.
 get_data_digest() {
   local directory="$1"
-  { find "${directory}/member" -type f -printf '%f %i %s %T@\n' 2>/dev/null || true; } | sort | sha256sum
+  if [[ -d "${directory}/member" ]]; then
+    find "${directory}/member" -ignore_readdir_race -type f -printf '%f %i %s %T@\n'
+  fi | sort | sha256sum
 }
 
 is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
@@ -2505,7 +2649,7 @@ confirm_fencing() {
 # Leaves out survivors that an earlier attempt has stopped: powering them off would take their databases down.
 # A server that has just moved may have left a machine behind, whatever answers at its new address.
 get_servers_to_fence() {
-  local host service_state='unknown'
+  local host service_state='silent'
   for host in "${SERVERS[@]}"; do
     if has_moved "${host}" && ! is_listed "${host}" "${RECORDED_MOVES}"; then
       echo "${host}"
@@ -2519,9 +2663,10 @@ get_servers_to_fence() {
 # Exits if another running server has, or might have, newer data than this revision.
 require_highest_revision() {
   local revision="$1"
-  local host first=''
+  local running host first=''
   if has_marker id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
-  for host in $(get_other_servers_in running); do
+  running=$(get_other_servers_in running)
+  for host in ${running}; do
     if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
       die 75 "could not read the revision of ${host}, which may have newer data" \
         "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
@@ -2647,8 +2792,8 @@ reject_backup() {
 # Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
 has_valid_trailer() {
   local file="$1" expected actual
-  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
-  actual=$(head -c -32 -- "${file}" | hash_stream) || return
+  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || abort
+  actual=$(head -c -32 -- "${file}" | hash_stream) || abort
   [[ "${actual}" == "${expected}" ]]
 }
 
@@ -2756,7 +2901,7 @@ verify_archived_snapshot() {
 require_snapshot_checksum() {
   local file="$1" directory="$2" actual="$3"
   local expected
-  expected=$(jq -r '.files."snapshot.db"' "${directory}/manifest.json")
+  expected=$(jq -r '.files."snapshot.db"' "${directory}/manifest.json") || return
   if [[ "${actual}" != "${expected}" ]]; then
     reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
   fi
@@ -2795,12 +2940,12 @@ extract_snapshot() {
   elif is_plain_archive "${directory}"; then # two readers at once are faster, unless each has to decode
     stream_snapshot "${file}" "${directory}" >"${target}" &
     extraction="$!"
-    verify_archived_snapshot "${file}" "${directory}"
+    verify_archived_snapshot "${file}" "${directory}" || return
     wait "${extraction}"
   else
     stream_snapshot "${file}" "${directory}" >"${target}" \
       || reject_backup "${file}" "is truncated or damaged, or cannot be extracted: $(<"${SCRATCH}/output")"
-    checksum=$(hash_stream <"${target}")
+    checksum=$(hash_stream <"${target}") || return
     require_snapshot_checksum "${file}" "${directory}" "${checksum}"
   fi
 }
@@ -2812,7 +2957,7 @@ extract_snapshot() {
 # Prints archive, snapshot, or the program that decodes the file.
 get_backup_format() {
   local file="$1" magic
-  magic=$(head -c 13 -- "${file}" | od -An -v -tx1 | tr -d ' \n')
+  magic=$(head -c 13 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
   case "${magic}" in
     6d616e69666573742e6a736f6e) echo archive ;;                   # manifest.json
     6167652d656e6372* | 2d2d2d2d2d424547494e204147) echo 'age' ;; # age-encr, -----BEGIN AG
@@ -2976,10 +3121,11 @@ require_valid_api_certificates() {
 has_expired_certificate() {
   local file="$1"
   local count text
-  count=$(grep -c 'BEGIN CERTIFICATE' -- "${file}") || return
-  text=$(openssl x509 -noout -text -in "${file}" 2>/dev/null) || return
+  [[ -f "${file}" ]] && is_successful openssl x509 -noout -in "${file}" || return
+  count=$(awk '/BEGIN CERTIFICATE/ { count++ } END { print count + 0 }' "${file}") || abort
+  text=$(openssl x509 -noout -text -in "${file}") || abort
   if ((count > 1)) && [[ "${text}" == *CA:TRUE* ]]; then return 1; fi
-  ! openssl x509 -noout -checkend 0 -in "${file}" >/dev/null
+  ! is_successful openssl x509 -noout -checkend 0 -in "${file}"
 }
 
 # Installs the opened archive's files and mounted directories, except for those that this machine has.
@@ -3098,7 +3244,8 @@ mute_gossip() {
 # Before 4.17, Linux ignores the protocol and port of a rule, and would drop every packet.
 has_port_rules() {
   local release
-  release=$(uname -r) && [[ "${release}" =~ ^([0-9]+)\.([0-9]+) ]] || return
+  release=$(uname -r) || abort
+  [[ "${release}" =~ ^([0-9]+)\.([0-9]+) ]] || return
   ((BASH_REMATCH[1] > 4 || (BASH_REMATCH[1] == 4 && BASH_REMATCH[2] >= 17)))
 }
 
@@ -3113,7 +3260,8 @@ unmute_gossip() {
 is_gossip_muted() {
   local rules
   if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
-  rules=$(ip rule list pref 1 2>/dev/null) && [[ "${rules}" == *7946*blackhole* ]]
+  rules=$(get_response ip rule list pref 1) || abort
+  [[ "${rules}" == *7946*blackhole* ]]
 }
 
 # == images.sh
@@ -3121,13 +3269,16 @@ is_gossip_muted() {
 
 has_image() {
   local image="$1"
-  docker_once image inspect "${image}" >/dev/null 2>&1
+  is_successful docker_once image inspect "${image}"
 }
 
 # The daemon asks, because it has the proxy and the registry settings that a pull would use.
 is_in_registry() {
   local image="$1" seconds="${2:-30}"
-  http_request "${seconds}" -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" "http://docker/distribution/${image}/json"
+  http_request "${seconds}" -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" \
+    "http://docker/distribution/${image}/json" && return 0
+  is_peer_failure || abort
+  return 1
 }
 
 # == revival.sh
@@ -3233,9 +3384,9 @@ count_other_managers() {
   local -a other_managers
   # shellcheck disable=SC2016  # a jq variable
   listing=$(get_docker_info '.Swarm | .NodeID as $own
-    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")')
+    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
   read -ra other_managers <<<"${listing}"
-  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) # allows for one lost packet
+  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
   echo "${reachable} ${#other_managers[@]}"
 }
 
@@ -3249,14 +3400,15 @@ is_manager_majority() {
 require_safe_revival() {
   local docker_root free
   docker_root=$(get_docker_info .DockerRootDir)
-  if free=$(df --output=avail --block-size=1M -- "${docker_root}" | tail -n 1) && ((free < 200)); then
+  if [[ -d "${docker_root}" ]]; then free=$(df --output=avail --block-size=1M -- "${docker_root}" | tail -n 1); fi
+  if ((${free:-200} < 200)); then
     die 75 "reviving the Swarm needs 200 MB, but ${docker_root} has ${free// /} MB free" \
       'make room, for example by truncating a container log, then run this script again'
   elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
     || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
     die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
       'revive the Swarm yourself, unless it is autolocked: docker swarm init --force-new-cluster; then run this script again'
-  elif grep -q ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
+  elif has_match ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
     die 78 'this Swarm is autolocked, so it cannot be revived' \
       'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
   fi
@@ -3356,9 +3508,10 @@ stop_database_container() {
 # Docker advertises only IP addresses. Debian resolves a machine's own name to loopback, so fall back to the
 # address from which it reaches a server.
 get_advertise_address() {
-  local address ip_address
+  local address ip_addresses ip_address
   for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
-    for ip_address in $(get_ip_addresses "${address}" || true); do
+    ip_addresses=$(get_ip_addresses "${address}")
+    for ip_address in ${ip_addresses}; do
       if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
       if [[ "${address}" == "${ADDRESS}" ]]; then
         echo "${ip_address}"
@@ -3382,9 +3535,11 @@ get_source_address() {
 
 # Prints the settings that Docker knows now, as JSON.
 get_swarm_settings() {
-  local docker_root state
-  docker_root=$(get_docker_info .DockerRootDir)
-  state=$(jq -c objects "${docker_root}/swarm/docker-state.json" 2>/dev/null) || state=''
+  local docker_root state=''
+  docker_root=$(get_docker_info .DockerRootDir) || return
+  if [[ -r "${docker_root}/swarm/docker-state.json" ]]; then
+    state=$(jq -Rsc 'fromjson? | objects' "${docker_root}/swarm/docker-state.json") || return
+  fi
   jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
 }
 
@@ -3395,7 +3550,7 @@ load_swarm_settings() {
     {
       get_archived_swarm_settings
       get_recorded .swarm
-      cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings" 2>/dev/null || true
+      if [[ -e "${RUN_DIR:-${SCRATCH}}/swarm-settings" ]]; then cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings"; fi
       get_swarm_settings
     } | jq -sc add
   )
@@ -3560,7 +3715,7 @@ require_planned_environment() {
   # Gating a service sets the etcd mode. Values are not shown, because they may be passwords.
   running=$(get_recorded '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
   if ! has_archive_files || [[ -z "${running}" ]]; then return; fi
-  if changed=$(grep -vxFf <(printf '%s\n' "${environment}") <<<"${running}" | cut -d = -f 1 | paste -sd ' '); then
+  if changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}" | cut -d = -f 1 | paste -sd ' '); then
     warn "the stack file does not set ${changed} as in the Control Plane that was running"
   fi
 }
@@ -4156,7 +4311,7 @@ has_been_restored() {
   local directory stage
   for directory in "plan-recovery/${PLAN}"-*; do
     if has_any_file "${directory}"/{undone,undo-on-*.done,quorum-intact}; then continue; fi
-    stage=$(get_recovery_stage "${directory}") # a later attempt may have superseded it
+    stage=$(get_recovery_stage "${directory}") || abort # a later attempt may have superseded it
     if is_one_of "${stage}" started finished; then return 0; fi
   done
   return 1
@@ -4204,8 +4359,9 @@ load_backup() {
   read -r BACKUP_REVISION backup_ca backup_host <<<"${summary}"
   BACKUP_VOTERS=$(jq -r '.voters[]?' "${directory}/manifest.json")
 
-  if own_ca=$(get_ca_fingerprint certificates/ca.crt 2>/dev/null) && [[ "${own_ca}" != "${backup_ca}" ]]; then
-    die_of_other_cluster
+  if is_successful openssl x509 -noout -in certificates/ca.crt; then
+    own_ca=$(get_ca_fingerprint certificates/ca.crt)
+    if [[ "${own_ca}" != "${backup_ca}" ]]; then die_of_other_cluster; fi
   fi
   if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
     CREDENTIALS_DIR="${directory}"
@@ -4265,7 +4421,7 @@ require_local_data() {
   local fingerprint
   if ! compgen -G 'etcd/member/wal/*.wal' >/dev/null; then die_with_backups 'etcd/ has no write-ahead log'; fi
   fingerprint=$(get_ca_fingerprint certificates/ca.crt)
-  if ! grep -aqsF "PGEDGE-${fingerprint}" etcd/member/snap/db; then
+  if [[ ! -f etcd/member/snap/db ]] || ! has_match -aF "PGEDGE-${fingerprint}" etcd/member/snap/db; then
     die_with_backups 'etcd/member/snap/db is damaged, or belongs to a different cluster than certificates/'
   fi
   require_free_space etcd 3 # a copy, the snapshot and the restored data
@@ -4365,7 +4521,9 @@ prepare_snapshot() {
   if [[ "${SOURCE}" == 'local' ]]; then
     # When: no backup is restored
     salvage_snapshot "${candidate}"
-    if ! revision=$(get_snapshot_revision "${candidate}"); then die_with_backups 'the snapshot of etcd/ is damaged'; fi
+    revision=$(get_response get_snapshot_revision "${candidate}")
+    revision="${revision##*$'\n'}" # etcdutl may log before it
+    if [[ ! "${revision}" =~ ^[0-9]+$ ]]; then die_with_backups 'the snapshot of etcd/ is damaged'; fi
   fi
   if [[ "${SOURCE}" == 'backup' ]] || [[ -n "${BACKUP_FILE}" && "${BACKUP_REVISION}" -gt "${revision}" ]]; then
     run rm -f -- "${candidate}"
@@ -4429,13 +4587,14 @@ read_records() {
 
 read_records_below() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
-  local requests response value
+  local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
   response=$(printf '\n%s\n\n' "${requests}" | etcdctl_timed txn -w json) || return
-  for value in $(grep -o '"H4sI[^"]*' <<<"${response}" | tr -d '"' || true); do # gzip's signature in base64
-    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}'
-  done | jq_decode_records -nce --arg root "${root}" <(echo "${response}") -
+  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
+  for value in ${values//\"/}; do
+    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
+  done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
 }
 
 # == decode-records.jq
@@ -4479,9 +4638,9 @@ forecast_nodes() {
     --arg current "${IS_DATA_CURRENT}" <<<"${state}")
   lines=$(jq -r '.lines[]' <<<"${forecast}")
   announce_consequences "${lines}"
-  if jq -e .promotes <<<"${forecast}" >/dev/null; then add_irreversible 'promoting a replica'; fi
+  if is_true .promotes <<<"${forecast}"; then add_irreversible 'promoting a replica'; fi
   # One server of two cannot have gone on alone.
-  if ((${#SERVERS[@]} > 2)) && jq -e .trusts_leaders <<<"${forecast}" >/dev/null; then
+  if ((${#SERVERS[@]} > 2)) && is_true .trusts_leaders <<<"${forecast}"; then
     request_option --hold-promotions ''
   fi
 }
@@ -4492,10 +4651,10 @@ read_state_to_restore() (
   local file="${RESTORED_FILE}" copy="${SCRATCH}/preview" copies=1 size free
   size=$(stat -L -c %s -- "${file}") || return
   if [[ "${file}" == "${BACKUP_FILE}" ]]; then
-    size=$(jq ".size // ${size}" "${SCRATCH}/backup/manifest.json")
+    size=$(jq ".size // ${size}" "${SCRATCH}/backup/manifest.json") || return
     copies=2 # it has to be extracted first
   fi
-  free=$(df -k --output=avail "${SCRATCH}" | tail -n 1)
+  free=$(df -k --output=avail "${SCRATCH}" | tail -n 1) || return
   # Besides the data, etcd reserves 128 MB for its write-ahead log.
   if ((size > 256 * 1024 * 1024 || free < copies * size / 1024 + 160 * 1024)); then return 1; fi
   if [[ "${file}" == "${BACKUP_FILE}" ]]; then
@@ -4505,7 +4664,7 @@ read_state_to_restore() (
   trap stop_temporary_etcd EXIT
   IS_SNAPSHOT_VERIFIED='yes' restore_snapshot "${file}" "${copy}" || return
   start_temporary_etcd "${copy}.log" "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" || return
-  load_key_root
+  load_key_root || return
   { read_records && get_stored_value "/host_statuses/${HOST}"; } \
     | jq -sc '{instances: .[0].instances, keys: .[0].patroni, written_at: .[1].updated_at}'
 )
@@ -4600,6 +4759,7 @@ step() {
   else
     print_line "${title}"
     for line in "${plan[@]}"; do info "  ${line}"; done
+    CURRENT_STEP="${title}"
     "$@"
   fi
 }
@@ -4624,21 +4784,20 @@ run() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-# Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
+# Reports a command that failed unexpectedly.
 report_failure() {
   local status="$1" line="$2" failed_command="$3" etcd_request="$4"
   local output retry="run this script again: bash ${COMMAND_LINE}"
-  if ((status >= 64 && status <= 78)); then exit "${status}"; fi
+  if is_reported "${status}"; then exit "${status}"; fi
   if is_guided; then retry='run recover.sh again'; fi
   if [[ -n "${failed_command}" ]]; then
-    output=$(tail -n 20 -- "${SCRATCH}/output")
+    output=$(tail -n 20 -- "${SCRATCH}/output") || output=''
     if [[ -n "${output}" ]]; then info "${output}"; fi
+    die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
   elif [[ -n "${etcd_request}" ]]; then
     die 75 "etcdctl ${etcd_request} failed" "wait a minute, then ${retry}"
-  else
-    failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
   fi
-  die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
+  report_failed_read "${status}" "${line}"
 }
 
 report_interrupt() {
@@ -4657,7 +4816,9 @@ clean_up() {
   if ((status == 70)); then status=1; fi # see `die`
   stop_jobs
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
-  for hook in $(compgen -G "${SCRATCH}/exit-hook.*"); do "${hook##*.}"; done # see add_exit_hook
+  for hook in "${SCRATCH}"/exit-hook.*; do # see add_exit_hook
+    if [[ -e "${hook}" ]]; then "${hook##*.}"; fi
+  done
   stop_heartbeat
   log "exit status ${status}"
   rm -rf -- "${SCRATCH:?}"
@@ -4671,7 +4832,7 @@ enter_data_dir() {
   directory=$(get_existing_parent "${DATA_DIR}")
   LOCK_FD="${PLAN_LOCK_FD:-}" # a script that starts this one shares its lock
   if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
-  if ! flock --timeout 10 "${LOCK_FD}"; then
+  if ! take_lock 10 "${LOCK_FD}"; then
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
       "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
   fi
@@ -4711,7 +4872,8 @@ main() {
   COMMAND_LINE="${COMMAND_LINE# }"
   if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${COMMAND_LINE}"; fi
 
-  SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) # in memory, because it holds secrets
+  SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) \
+    || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
   LOG_FILE="${SCRATCH}/log"
   trap 'clean_up "$?"' EXIT
   trap 'report_failure "$?" "${LINENO}" "${running_command:-}" "${etcd_request:-}"' ERR

@@ -144,7 +144,7 @@ swap_data() {
 # Succeeds if the operator has confirmed this script's own screen. That of phase 1 also covers phases 2 to 4, and every
 # screen covers the scripts that its script starts.
 is_held_to_confirmation() {
-  is_interviewing && ! is_step_of_another_script && grep -qxF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+  is_interviewing && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
 
 # Prints a step or a command of a dry run. recover.sh keeps it until the operator types `show`, or out of --status.
@@ -176,7 +176,9 @@ require_renamable_data() {
   local path obstacles
   local -a renamed=(etcd certificates generated.config.json)
   obstacles=$(
-    find "${renamed[@]}" -type l 2>/dev/null || true
+    for path in "${renamed[@]}"; do
+      if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
+    done
     if [[ -L plan-recovery ]]; then echo plan-recovery; fi
     get_obstructing_mounts
   )
@@ -212,6 +214,87 @@ write_file() {
   sync -- "${path}.new"
   mv -T -- "${path}.new" "${path}"
   sync -- "${path%/*}"
+}
+
+# == failures.sh
+# "Could not tell" has one spelling: a failed status. A function that reads prints its answer or fails, and a predicate
+# that cannot answer aborts. Bash turns `set -e` off for all that a condition calls, so each read there has its own guard.
+
+# Does what `set -e` would have done. A subshell leaves the report to the shell that waits for its answer.
+abort() {
+  local status="$?"
+  if ((status == 0)); then status=1; fi
+  if ((BASHPID != ${JOB_PID:-$$})); then exit "${status}"; fi
+  report_failed_read "${status}" "${BASH_LINENO[0]}"
+}
+
+# Succeeds for the statuses with which `die` exits, once it has reported an error.
+is_reported() {
+  local status="$1"
+  ((status >= 64 && status <= 78))
+}
+
+# Exits, and says what could not be read and what is left undone.
+report_failed_read() {
+  local status="$1" line="$2"
+  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}"
+  local -a code
+  if is_reported "${status}"; then exit "${status}"; fi
+  if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
+  mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
+  if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
+  if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
+  add_to_summary "Unread: ${subject}"
+  die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
+    "run this script again, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+}
+
+# Takes the arguments of grep.
+has_match() {
+  grep -q "$@" && return 0
+  has_status 1 || abort
+  return 1
+}
+
+# Succeeds if the last command had this status, and otherwise fails with the one that it had.
+has_status() {
+  local actual="$?" expected="$1"
+  ((actual == expected)) || return "${actual}"
+}
+
+# A program that fails has answered only if it says why, and was not killed.
+has_answered() {
+  local status="$1" output="$2"
+  ((status == 0)) || { ((status < 128 && status != 124)) && [[ -n "${output}" ]]; }
+}
+
+# For a program whose failure is an answer, such as that a certificate is invalid.
+is_successful() {
+  local output status=0
+  output=$("$@" 2>&1) || status=$?
+  has_answered "${status}" "${output}" || fail_with "${status}" || abort
+  ((status == 0))
+}
+
+# Prints all that such a program says, whether it succeeds or not.
+get_response() {
+  local output status=0
+  output=$("$@" 2>&1) || status=$?
+  has_answered "${status}" "${output}" || return "${status}"
+  printf '%s\n' "${output}"
+}
+
+fail_with() {
+  local status="$1"
+  return "${status}"
+}
+
+# Fails if another process has held the lock of a descriptor for that many seconds.
+take_lock() {
+  local seconds="$1" descriptor="$2"
+  flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
+  has_status 3 || abort
+  return 1
 }
 
 # == heartbeat.sh
@@ -282,27 +365,31 @@ is_listed() {
 }
 
 # Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
+# Fails unless it has succeeded for every item.
 ask_each() {
   local list="$1" ask=("${@:2}")
-  local item others answer
+  local item others answer status=0
   read -r item others <<<"${list//$'\n'/ }"
   if [[ -z "${item}" ]]; then return 0; fi
   ask_each "${others}" "${ask[@]}" | {
-    answer=$("${ask[@]}" "${item}" </dev/null) || true
-    if [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
-    cat
+    answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
+    if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
+    cat && exit "${status}"
   }
 }
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address.
+# Prints the IP addresses of a host name or address. A name has none while the name server is down, as it may be.
 get_ip_addresses() {
   local address="$1"
+  local entries not_found=2 timed_out=124
   if [[ "${address}" =~ ^[0-9.]+$|: ]]; then
     printf '%s\n' "${address}"
+  elif entries=$(with_timeout 10 getent ahosts "${address}"); then
+    awk '!seen[$1]++ { print $1 }' <<<"${entries}"
   else
-    with_timeout 10 getent ahosts "${address}" | awk '!seen[$1]++ { print $1 }'
+    has_status "${not_found}" || has_status "${timed_out}"
   fi
 }
 
@@ -319,9 +406,11 @@ is_same_family() {
 
 has_address() {
   local address="$1"
-  local ip_address route
-  for ip_address in $(get_ip_addresses "${address}" || true); do
-    if route=$(ip -o route get "${ip_address}" 2>/dev/null) && [[ "${route}" == 'local '* ]]; then return 0; fi
+  local ip_addresses ip_address route
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
+    route=$(get_response ip -o route get "${ip_address}") || abort
+    if [[ "${route}" == 'local '* ]]; then return 0; fi
   done
   return 1
 }
@@ -333,23 +422,34 @@ get_url_at() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Opens a TCP connection to a URL or HOST:PORT, and closes it again.
-try_connection() {
+# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. bash has no exit status for a refusal.
+probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
+  local error status=0
   endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
   # shellcheck disable=SC2016  # expanded by the inner bash
-  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}"
+  error=$(timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>&1) || status=$?
+  case "${status} ${error}" in
+    '0 '*) echo open ;;
+    '1 '*'Connection refused'*) echo refused ;;
+    '1 '?* | '124 '*) echo silent ;;
+    *) return "${status}" ;;
+  esac
 }
 
 # Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
-is_listening() { try_connection "$@" 2>/dev/null; }
+is_listening() {
+  local port
+  port=$(probe_port "$@") || abort
+  [[ "${port}" == 'open' ]]
+}
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
 get_listening() { ask_each "${*:2}" name_if_listening "$1"; }
 
 name_if_listening() {
   local seconds="$1" endpoint="$2"
-  is_listening "${endpoint}" "${seconds}" && printf '%s\n' "${endpoint}"
+  if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi
 }
 
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
@@ -357,6 +457,12 @@ http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+}
+
+# Succeeds if the last request has failed because of the other side, and not because curl could not run or was killed.
+is_peer_failure() {
+  local status="$?"
+  ((status > 2 && status <= 124)) || return "${status}"
 }
 
 # == options.sh
@@ -458,9 +564,14 @@ advise() {
 # tell a reported error from a command that failed silently.
 die() {
   local status="$1" problem="$2" fix="$3"
+  report_error "${problem}" "${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+report_error() {
+  local problem="$1" fix="$2"
   info "ERROR: ${problem//$'\n'/ }"
   info "Fix: ${fix}"
-  exit "$((status == 1 ? 70 : status))"
 }
 
 # == processes.sh
@@ -495,7 +606,7 @@ freeze_process_tree() {
 # that advice can be pasted. Errors and progress reports only name commands.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
-  commands+="|$(get_service_commands)"
+  commands+="|$(get_service_commands)" || return
   commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
   if [[ -z "${SUDO_USER:-}" ]]; then
     cat
@@ -528,20 +639,28 @@ with_timeout() {
   # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
   if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
+  if is_reported "${status}"; then status=63; fi # those statuses are reserved for `die`
   return "${status}"
 }
 
+# Prints the output of a query. One timeout on a busy host is no reason to stop.
+retry_once() {
+  local output
+  output=$("$@" 2>/dev/null) || output=$("$@") || return
+  printf '%s\n' "${output}"
+}
+
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE.
+# Leaves the last state in LAST_STATE. A probe that fails has none.
 poll_until() {
   local limit="$1" subject="$2" expected="$3"
   local started elapsed next_report=5
-  local -A in_words=([false]='not yet' [no]='not yet' [null]='no answer')
-  started=$(get_uptime)
-  until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
-    LAST_STATE="${LAST_STATE:-unknown}"
-    elapsed=$(($(get_uptime) - started))
+  local -A in_words=([false]='not yet' [no]='not yet' [silent]='no answer')
+  started=$(get_uptime) || abort
+  while true; do
+    if ! LAST_STATE=$("${@:4}"); then LAST_STATE=''; elif [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; then return 0; fi
+    LAST_STATE="${LAST_STATE:-no answer}"
+    elapsed=$(($(get_uptime) - started)) || abort
     if ((elapsed >= limit)); then return 1; fi
     if ((elapsed >= next_report)); then
       info "Waiting for ${subject} (${elapsed} of ${limit} s): ${in_words["${LAST_STATE}"]:-${LAST_STATE}}"
@@ -593,7 +712,8 @@ require_reviewed_tools() {
     return
   fi
   debug 'Verifying the bundled tools'
-  if ! found=$(cd -- "${folder}" && sha256sum -- "${architecture}"/* 2>&1) || [[ "${found}" != "${expected}" ]]; then
+  found=$(cd -- "${folder}" && get_response sha256sum -- "${architecture}"/*)
+  if [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
       "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
   fi
@@ -625,7 +745,7 @@ require_etcd_tools() {
   for name in "$@"; do
     if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "${fix}"; fi
     if [[ "${name}" == 'etcd' ]]; then argument='--version'; else argument='version'; fi
-    version=$(command "${name}" "${argument}" 2>&1) || true
+    version=$(get_response command "${name}" "${argument}")
     if [[ "${version,,}" != "${name} version: 3.6."* ]]; then
       die 69 "${name} 3.6 is required, found: ${version%%$'\n'*}" "${fix}"
     fi
@@ -637,7 +757,7 @@ require_version() {
   local minimum="$1" name="$2"
   local version
   version=$(get_tool_version "${@:2}")
-  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+  if [[ -n "${version}" ]] && ! is_successful sort -V -c <<<"${minimum}"$'\n'"${version}"; then
     die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
   fi
 }
@@ -652,7 +772,7 @@ get_tool_version() {
 require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
-  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
+  if ! is_successful df --output=avail / || ! is_successful find / -maxdepth 0 -printf ''; then
     die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
@@ -841,9 +961,9 @@ is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
 list_moves() {
   local host
-  for host in $(printf '%s\n' "${!FORMER_ADDRESS_OF[@]}" | sort); do
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
     echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done
+  done | sort
 }
 
 # Copies standard input, with the new address of each moved host on the lines that match a pattern.
@@ -866,18 +986,19 @@ list_translated_addresses() {
   local address
   if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
   while read -r address _ || [[ -n "${address}" ]]; do
-    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || true; fi
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
   done </etc/plan-nat-addresses
 }
 
 # Succeeds if a host name or address is on an interface of this machine, or is translated to one.
 is_own_address() {
   local address="$1"
-  local translated ip_address
+  local translated ip_addresses ip_address
   if has_address "${address}"; then return 0; fi
-  translated=$(list_translated_addresses)
+  translated=$(list_translated_addresses) || abort
   if [[ -z "${translated}" ]]; then return 1; fi
-  for ip_address in $(get_ip_addresses "${address}" || true); do
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
     if is_listed "${ip_address}" "${translated}"; then return 0; fi
   done
   return 1
@@ -891,9 +1012,9 @@ describe_declaring_translation() {
 # The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
 # While the Control Plane is stopped, a refused connection is the sign that this one does.
 require_hairpin() {
-  local status=0 timed_out=124
-  is_listening "${API_URL}" || status="$?"
-  if ((status == timed_out)) || { ((status != 0)) && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+  local port
+  port=$(probe_port "${API_URL}")
+  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
     die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
       "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
   fi
@@ -913,15 +1034,16 @@ api_request() {
   http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
 }
 
-# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
+# Prints serving, uninitialized or silent. /v1/version would not do: it also answers without data or quorum.
 probe_api() {
   local url="$1" seconds="${2:-5}"
   local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
+    || return
   case "${http_status}" in
     200) echo serving ;;
     409) echo uninitialized ;;
-    *) echo unknown ;;
+    *) echo silent ;;
   esac
 }
 
@@ -933,8 +1055,8 @@ restore_snapshot() {
   local file="$1" directory="$2"
   local size cluster_token
   local -a options=("${@:3}")
-  cluster_token="${PLAN}.$(openssl rand -hex 6)"
-  size=$(stat -L -c %s -- "${file}")
+  cluster_token="${PLAN}.$(openssl rand -hex 6)" || return
+  size=$(stat -L -c %s -- "${file}") || return
   # A raw copy of member/snap/db has no checksum.
   if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
   run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
@@ -950,15 +1072,15 @@ etcd_http_request() {
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
 }
 
-# Prints yes, no or unknown: whether the member at a client URL has a leader.
+# Prints yes, no or silent: whether the member at a client URL has a leader.
 probe_leader() {
   local client_url="$1"
   local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || is_peer_failure || return
   case "${health}" in
     *'"health":"true"'*) echo yes ;;
     *'RAFT NO LEADER'*) echo no ;;
-    *) echo unknown ;;
+    *) echo silent ;;
   esac
 }
 
@@ -996,12 +1118,12 @@ probe_server() {
   # Its certificate may not cover its new address yet.
   if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
   for address in ${addresses}; do
-    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
-    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
-    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}")
+    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
+    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}") || return
+    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}") || return
+    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
     if [[ -n "${listening}" ]]; then
-      probe_server_at "${api_url}" "${client_url}" "${peer_url}"
+      probe_server_at "${api_url}" "${client_url}" "${peer_url}" || return
       return
     fi
   done
@@ -1010,19 +1132,19 @@ probe_server() {
 
 probe_server_at() {
   local api_url="$1" client_url="$2" peer_url="$3"
-  local has_leader api_state='unknown' voters revision
-  has_leader=$(probe_leader "${client_url}")
-  if [[ "${has_leader}" == 'unknown' ]]; then api_state=$(probe_api "${api_url}" 2); fi
+  local has_leader api_state='silent' voters revision
+  has_leader=$(probe_leader "${client_url}") || return
+  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
 
   if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
     echo serving
   elif voters=$(get_known_voters "${peer_url}"); then
-    if [[ "${has_leader}" == 'unknown' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(get_revision_from_peer "${peer_url}") || revision='unknown'
+    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
     fi
     echo "running ${revision} ${voters}"
   else
-    echo "${api_state}"
+    echo "${api_state/silent/unknown}"
   fi
 }
 
@@ -1043,7 +1165,8 @@ survey_servers() {
 
 describe_server() {
   local seconds="$1" host="$2"
-  echo "${host} $(probe_server "${host}" "${seconds}" || echo unknown)"
+  printf '%s ' "${host}"
+  probe_server "${host}" "${seconds}"
 }
 
 # Prints the surveyed servers that are in a state, apart from this host.
@@ -1090,9 +1213,10 @@ load_credentials() {
   export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
   export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
   export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
-    "${directory}/generated.config.json" 2>/dev/null) || return
-  export ETCDCTL_USER
+  export ETCDCTL_USER=''
+  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
+  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
+    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
@@ -1120,10 +1244,10 @@ require_host_address() {
 
 # A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
 require_machine_id() {
-  local actual recorded
+  local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
-  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
-  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
+  if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
   if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
     die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
       "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
@@ -1140,11 +1264,11 @@ docker_retry() {
   local output error deadline now spec_before LAST_STATE reported=''
   # A service is pinned to a manager that has just joined. From another region, that can block changes for minutes.
   if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
-  spec_before=$(get_spec_before_update "$@")
-  deadline=$(($(get_uptime) + limit))
-  until output=$(docker_once "$@" 2>"${error_file}"); do
-    error=$(tail -n 1 -- "${error_file}")
-    now=$(get_uptime)
+  spec_before=$(get_spec_before_update "$@") || return
+  deadline=$(($(get_uptime) + limit)) || return
+  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
+    error=$(tail -n 1 -- "${error_file}") || return
+    now=$(get_uptime) || return
     if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
       die 75 "docker $* failed: ${error:-no answer}" \
         'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
@@ -1172,34 +1296,38 @@ get_service_spec() {
   docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
-# Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.
+# Prints a service's replica count. It does not wait for the Swarm to find a leader.
 probe_replicas() {
   local service="$1"
-  with_timeout 3 'docker' service inspect "${service}" \
-    | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers' || echo unknown
+  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
 } 2>/dev/null
 
+# Prints elected or none. Without a leader, Docker says so or hangs.
 probe_swarm_leader() {
-  if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
+  local error status=0 timed_out=124
+  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
+  ((status == timed_out)) || has_answered "${status}" "${error}" || return "${status}"
+  if ((status == 0)); then echo elected; else echo none; fi
 }
 
 # == swarm/placement.sh
 
-# Prints the state of the node that a service runs on: ready, down or unknown.
+# Prints the state of the node that a service runs on, such as ready or down.
 probe_service_node() {
   local service="$1"
   local node task
   node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
-    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || node=''
-  if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
-    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
+  if [[ -z "${node}" ]]; then # placed by a label
+    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
   fi
   probe_node "${node}"
 } 2>/dev/null
 
 probe_node() {
   local node="$1"
-  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep . || echo unknown
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
 } 2>/dev/null
 
 # == swarm/repetition.sh
@@ -1213,30 +1341,30 @@ get_spec_before_update() {
   fi
 }
 
-# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
 probe_docker_result() {
   local spec_before="$1" command="${*:2}" target="${*: -1}"
   local is_done='false' name
   if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
   elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
   elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
     name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
   elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
   elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true)
+    is_done=$(probe_service_existence "${target}" false true) || return
   fi
   case "${is_done}" in
     true) echo 'done' ;;
     false) echo repeatable ;;
-    *) echo unknown ;;
+    *) return 1 ;;
   esac
 } 2>/dev/null
 
-# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+# Prints one answer if a service exists and the other if it does not.
 probe_service_existence() {
   local service="$1" if_present="$2" if_absent="$3"
   local error
@@ -1244,6 +1372,8 @@ probe_service_existence() {
     echo "${if_present}"
   elif [[ "${error,,}" == *'no such service'* ]]; then
     echo "${if_absent}"
+  else
+    return 1
   fi
 }
 
@@ -1272,17 +1402,19 @@ require_service_stopped() {
   fi
 }
 
-# Prints `stopped` if this Swarm controls another host and keeps its Control Plane stopped.
+# Prints `stopped` if this Swarm controls another host and keeps its Control Plane stopped. Without a leader it is silent.
 probe_remote_service() {
   local host="$1"
   local replicas node_state
-  replicas=$(probe_replicas "${SERVICE_OF["${host}"]}")
-  if [[ "${replicas}" != 0 ]]; then
+  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
+    echo silent
+  elif [[ "${replicas}" != 0 ]]; then
     echo "its replica count is ${replicas}"
-    return
+  elif node_state=$(probe_service_node "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
+    echo stopped
+  else
+    echo "its node is ${node_state:-silent}"
   fi
-  node_state=$(probe_service_node "${SERVICE_OF["${host}"]}")
-  if [[ "${node_state}" == 'ready' ]]; then echo stopped; else echo "its node is ${node_state}"; fi
 }
 
 # ==== 5. State ========================================================================================================
@@ -1346,7 +1478,7 @@ lock_etcd_database() {
   local descriptor
   if [[ ! -e "${file}" ]]; then return; fi
   exec {descriptor}<"${file}"
-  if ! flock --timeout "${DEADLINE_STOP}" "${descriptor}"; then
+  if ! take_lock "${DEADLINE_STOP}" "${descriptor}"; then
     die 78 "a process has ${DATA_DIR}/${file} open" 'stop it (fuser -v lists it), then run this script again'
   fi
 }
@@ -1442,7 +1574,7 @@ get_current_run() {
 # Succeeds if the recovery in RUN_DIR is in one of these states.
 is_in_state() {
   local state
-  state=$(get_recovery_state "${RUN_DIR}")
+  state=$(get_recovery_state "${RUN_DIR}") || abort
   is_one_of "${state}" "$@"
 }
 
@@ -1451,7 +1583,7 @@ is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; 
 # Succeeds if the furthest stage of the recovery in RUN_DIR is one of these.
 has_stage() {
   local stage
-  stage=$(get_recovery_stage "${RUN_DIR}")
+  stage=$(get_recovery_stage "${RUN_DIR}") || abort
   is_one_of "${stage}" "$@"
 }
 
@@ -1538,7 +1670,9 @@ copy_atomically() {
 # Prints a digest of an etcd directory. A rename keeps it; a write, a copy or a missing file changes it.
 get_data_digest() {
   local directory="$1"
-  { find "${directory}/member" -type f -printf '%f %i %s %T@\n' 2>/dev/null || true; } | sort | sha256sum
+  if [[ -d "${directory}/member" ]]; then
+    find "${directory}/member" -ignore_readdir_race -type f -printf '%f %i %s %T@\n'
+  fi | sort | sha256sum
 }
 
 is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
@@ -1643,9 +1777,10 @@ require_known_server() {
 # Exits if another running server has, or might have, newer data than this revision.
 require_highest_revision() {
   local revision="$1"
-  local host first=''
+  local running host first=''
   if has_marker id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
-  for host in $(get_other_servers_in running); do
+  running=$(get_other_servers_in running)
+  for host in ${running}; do
     if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
       die 75 "could not read the revision of ${host}, which may have newer data" \
         "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
@@ -1735,6 +1870,7 @@ step() {
   else
     print_line "${title}"
     for line in "${plan[@]}"; do info "  ${line}"; done
+    CURRENT_STEP="${title}"
     "$@"
   fi
 }
@@ -1759,21 +1895,20 @@ run() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-# Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
+# Reports a command that failed unexpectedly.
 report_failure() {
   local status="$1" line="$2" failed_command="$3" etcd_request="$4"
   local output retry="run this script again: bash ${COMMAND_LINE}"
-  if ((status >= 64 && status <= 78)); then exit "${status}"; fi
+  if is_reported "${status}"; then exit "${status}"; fi
   if is_guided; then retry='run recover.sh again'; fi
   if [[ -n "${failed_command}" ]]; then
-    output=$(tail -n 20 -- "${SCRATCH}/output")
+    output=$(tail -n 20 -- "${SCRATCH}/output") || output=''
     if [[ -n "${output}" ]]; then info "${output}"; fi
+    die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
   elif [[ -n "${etcd_request}" ]]; then
     die 75 "etcdctl ${etcd_request} failed" "wait a minute, then ${retry}"
-  else
-    failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
   fi
-  die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
+  report_failed_read "${status}" "${line}"
 }
 
 report_interrupt() {
@@ -1792,7 +1927,9 @@ clean_up() {
   if ((status == 70)); then status=1; fi # see `die`
   stop_jobs
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
-  for hook in $(compgen -G "${SCRATCH}/exit-hook.*"); do "${hook##*.}"; done # see add_exit_hook
+  for hook in "${SCRATCH}"/exit-hook.*; do # see add_exit_hook
+    if [[ -e "${hook}" ]]; then "${hook##*.}"; fi
+  done
   stop_heartbeat
   log "exit status ${status}"
   rm -rf -- "${SCRATCH:?}"
@@ -1806,7 +1943,7 @@ enter_data_dir() {
   directory=$(get_existing_parent "${DATA_DIR}")
   LOCK_FD="${PLAN_LOCK_FD:-}" # a script that starts this one shares its lock
   if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
-  if ! flock --timeout 10 "${LOCK_FD}"; then
+  if ! take_lock 10 "${LOCK_FD}"; then
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
       "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
   fi
@@ -1846,7 +1983,8 @@ main() {
   COMMAND_LINE="${COMMAND_LINE# }"
   if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${COMMAND_LINE}"; fi
 
-  SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) # in memory, because it holds secrets
+  SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) \
+    || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
   LOG_FILE="${SCRATCH}/log"
   trap 'clean_up "$?"' EXIT
   trap 'report_failure "$?" "${LINENO}" "${running_command:-}" "${etcd_request:-}"' ERR

@@ -43,7 +43,7 @@
 #       POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  @create_swarm_object:6
 #       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  @repin_database_services:10
 #   report_database_drift:  [rarely, if a backup is restored]
-#       etcdctl put plan-recovery/repairs/<instance> ...  @note_unknown_instances:11
+#       etcdctl put plan-recovery/repairs/<instance> ...  @note_unknown_instances:12
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -173,6 +173,7 @@ apply() {
 }
 
 describe_consequences() {
+  local holds
   announce_swarm_action
   if [[ "${SWARM_ACTION}" == 'revive' ]]; then
     announce_consequence Swarm 'splits in two if its silent managers are running behind a network partition'
@@ -180,7 +181,8 @@ describe_consequences() {
   fi
   announce_consequence "${HOST}" 'serves the restored cluster. Nothing is restored again'
   if ! has_started; then add_irreversible 'starting the restored cluster: it accepts writes, which a rollback would lose'; fi
-  announce_held_nodes "$(compgen -G 'plan-recovery/holds/*' || true)"
+  holds=$(list_local_holds)
+  announce_held_nodes "${holds}"
 }
 
 # Docker stops the old container in the background, and its API must not be taken for that of the new one.
@@ -253,7 +255,8 @@ run_child_script() {
   PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" </dev/null >&3 &
   echo "$!" >"${pid_file}"
   wait "$!" || status=$?
-  rm -f -- "${pid_file}"
+  rm -f -- "${pid_file}" || abort
+  if ((status == 137)); then die 75 "${script##*/} was killed, and could not finish" 'run this script again'; fi
   return "${status}"
 }
 
@@ -277,7 +280,7 @@ announce_consequence() {
     add_to_summary "Consequence: ${subject} ${outcome}"
   elif ! is_held_to_confirmation; then
     return 0
-  elif grep -qxF -- "Confirmed: ${subject} ${outcome}" /dev/fd/8; then
+  elif has_match -xF -- "Confirmed: ${subject} ${outcome}" /dev/fd/8; then
     log "Confirmed: ${subject} ${outcome}"
   else
     info "This has changed since you confirmed: ${subject} ${outcome}"
@@ -289,7 +292,7 @@ announce_consequence() {
 # Succeeds if the operator has confirmed this script's own screen. That of phase 1 also covers phases 2 to 4, and every
 # screen covers the scripts that its script starts.
 is_held_to_confirmation() {
-  is_interviewing && ! is_step_of_another_script && grep -qxF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+  is_interviewing && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
 
 # Adds to what this run cannot undo.
@@ -327,7 +330,9 @@ require_renamable_data() {
   local path obstacles
   local -a renamed=(etcd certificates generated.config.json)
   obstacles=$(
-    find "${renamed[@]}" -type l 2>/dev/null || true
+    for path in "${renamed[@]}"; do
+      if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
+    done
     if [[ -L plan-recovery ]]; then echo plan-recovery; fi
     get_obstructing_mounts
   )
@@ -363,6 +368,94 @@ write_file() {
   sync -- "${path}.new"
   mv -T -- "${path}.new" "${path}"
   sync -- "${path%/*}"
+}
+
+# == failures.sh
+# "Could not tell" has one spelling: a failed status. A function that reads prints its answer or fails, and a predicate
+# that cannot answer aborts. Bash turns `set -e` off for all that a condition calls, so each read there has its own guard.
+
+# Does what `set -e` would have done. A subshell leaves the report to the shell that waits for its answer.
+abort() {
+  local status="$?"
+  if ((status == 0)); then status=1; fi
+  if ((BASHPID != ${JOB_PID:-$$})); then exit "${status}"; fi
+  report_failed_read "${status}" "${BASH_LINENO[0]}"
+}
+
+# Succeeds for the statuses with which `die` exits, once it has reported an error.
+is_reported() {
+  local status="$1"
+  ((status >= 64 && status <= 78))
+}
+
+# Exits, and says what could not be read and what is left undone.
+report_failed_read() {
+  local status="$1" line="$2"
+  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}"
+  local -a code
+  if is_reported "${status}"; then exit "${status}"; fi
+  if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
+  mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
+  if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
+  if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
+  add_to_summary "Unread: ${subject}"
+  die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
+    "run this script again, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+}
+
+# Takes the arguments of jq, and succeeds unless its result is false or null.
+is_true() {
+  local answer
+  answer=$(jq -c "$@") && [[ -n "${answer}" ]] || abort
+  [[ "${answer}" != 'false' && "${answer}" != 'null' ]]
+}
+
+# Takes the arguments of grep.
+has_match() {
+  grep -q "$@" && return 0
+  has_status 1 || abort
+  return 1
+}
+
+# Succeeds if the last command had this status, and otherwise fails with the one that it had.
+has_status() {
+  local actual="$?" expected="$1"
+  ((actual == expected)) || return "${actual}"
+}
+
+# A program that fails has answered only if it says why, and was not killed.
+has_answered() {
+  local status="$1" output="$2"
+  ((status == 0)) || { ((status < 128 && status != 124)) && [[ -n "${output}" ]]; }
+}
+
+# For a program whose failure is an answer, such as that a certificate is invalid.
+is_successful() {
+  local output status=0
+  output=$("$@" 2>&1) || status=$?
+  has_answered "${status}" "${output}" || fail_with "${status}" || abort
+  ((status == 0))
+}
+
+# Prints all that such a program says, whether it succeeds or not.
+get_response() {
+  local output status=0
+  output=$("$@" 2>&1) || status=$?
+  has_answered "${status}" "${output}" || return "${status}"
+  printf '%s\n' "${output}"
+}
+
+fail_with() {
+  local status="$1"
+  return "${status}"
+}
+
+# Fails if another process has held the lock of a descriptor for that many seconds.
+take_lock() {
+  local seconds="$1" descriptor="$2"
+  flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
+  has_status 3 || abort
+  return 1
 }
 
 # == heartbeat.sh
@@ -433,27 +526,31 @@ is_listed() {
 }
 
 # Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
+# Fails unless it has succeeded for every item.
 ask_each() {
   local list="$1" ask=("${@:2}")
-  local item others answer
+  local item others answer status=0
   read -r item others <<<"${list//$'\n'/ }"
   if [[ -z "${item}" ]]; then return 0; fi
   ask_each "${others}" "${ask[@]}" | {
-    answer=$("${ask[@]}" "${item}" </dev/null) || true
-    if [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
-    cat
+    answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
+    if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
+    cat && exit "${status}"
   }
 }
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address.
+# Prints the IP addresses of a host name or address. A name has none while the name server is down, as it may be.
 get_ip_addresses() {
   local address="$1"
+  local entries not_found=2 timed_out=124
   if [[ "${address}" =~ ^[0-9.]+$|: ]]; then
     printf '%s\n' "${address}"
+  elif entries=$(with_timeout 10 getent ahosts "${address}"); then
+    awk '!seen[$1]++ { print $1 }' <<<"${entries}"
   else
-    with_timeout 10 getent ahosts "${address}" | awk '!seen[$1]++ { print $1 }'
+    has_status "${not_found}" || has_status "${timed_out}"
   fi
 }
 
@@ -470,9 +567,11 @@ is_same_family() {
 
 has_address() {
   local address="$1"
-  local ip_address route
-  for ip_address in $(get_ip_addresses "${address}" || true); do
-    if route=$(ip -o route get "${ip_address}" 2>/dev/null) && [[ "${route}" == 'local '* ]]; then return 0; fi
+  local ip_addresses ip_address route
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
+    route=$(get_response ip -o route get "${ip_address}") || abort
+    if [[ "${route}" == 'local '* ]]; then return 0; fi
   done
   return 1
 }
@@ -484,23 +583,34 @@ get_url_at() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Opens a TCP connection to a URL or HOST:PORT, and closes it again.
-try_connection() {
+# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. bash has no exit status for a refusal.
+probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
+  local error status=0
   endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
   # shellcheck disable=SC2016  # expanded by the inner bash
-  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}"
+  error=$(timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>&1) || status=$?
+  case "${status} ${error}" in
+    '0 '*) echo open ;;
+    '1 '*'Connection refused'*) echo refused ;;
+    '1 '?* | '124 '*) echo silent ;;
+    *) return "${status}" ;;
+  esac
 }
 
 # Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
-is_listening() { try_connection "$@" 2>/dev/null; }
+is_listening() {
+  local port
+  port=$(probe_port "$@") || abort
+  [[ "${port}" == 'open' ]]
+}
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
 get_listening() { ask_each "${*:2}" name_if_listening "$1"; }
 
 name_if_listening() {
   local seconds="$1" endpoint="$2"
-  is_listening "${endpoint}" "${seconds}" && printf '%s\n' "${endpoint}"
+  if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi
 }
 
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
@@ -508,6 +618,12 @@ http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+}
+
+# Succeeds if the last request has failed because of the other side, and not because curl could not run or was killed.
+is_peer_failure() {
+  local status="$?"
+  ((status > 2 && status <= 124)) || return "${status}"
 }
 
 # == options.sh
@@ -636,9 +752,14 @@ advise() {
 # tell a reported error from a command that failed silently.
 die() {
   local status="$1" problem="$2" fix="$3"
+  report_error "${problem}" "${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+report_error() {
+  local problem="$1" fix="$2"
   info "ERROR: ${problem//$'\n'/ }"
   info "Fix: ${fix}"
-  exit "$((status == 1 ? 70 : status))"
 }
 
 # == processes.sh
@@ -673,7 +794,7 @@ freeze_process_tree() {
 # that advice can be pasted. Errors and progress reports only name commands.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
-  commands+="|$(get_service_commands)"
+  commands+="|$(get_service_commands)" || return
   commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
   if [[ -z "${SUDO_USER:-}" ]]; then
     cat
@@ -706,7 +827,7 @@ with_timeout() {
   # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
   if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
+  if is_reported "${status}"; then status=63; fi # those statuses are reserved for `die`
   return "${status}"
 }
 
@@ -718,15 +839,16 @@ retry_once() {
 }
 
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE.
+# Leaves the last state in LAST_STATE. A probe that fails has none.
 poll_until() {
   local limit="$1" subject="$2" expected="$3"
   local started elapsed next_report=5
-  local -A in_words=([false]='not yet' [no]='not yet' [null]='no answer')
-  started=$(get_uptime)
-  until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
-    LAST_STATE="${LAST_STATE:-unknown}"
-    elapsed=$(($(get_uptime) - started))
+  local -A in_words=([false]='not yet' [no]='not yet' [silent]='no answer')
+  started=$(get_uptime) || abort
+  while true; do
+    if ! LAST_STATE=$("${@:4}"); then LAST_STATE=''; elif [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; then return 0; fi
+    LAST_STATE="${LAST_STATE:-no answer}"
+    elapsed=$(($(get_uptime) - started)) || abort
     if ((elapsed >= limit)); then return 1; fi
     if ((elapsed >= next_report)); then
       info "Waiting for ${subject} (${elapsed} of ${limit} s): ${in_words["${LAST_STATE}"]:-${LAST_STATE}}"
@@ -778,7 +900,8 @@ require_reviewed_tools() {
     return
   fi
   debug 'Verifying the bundled tools'
-  if ! found=$(cd -- "${folder}" && sha256sum -- "${architecture}"/* 2>&1) || [[ "${found}" != "${expected}" ]]; then
+  found=$(cd -- "${folder}" && get_response sha256sum -- "${architecture}"/*)
+  if [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
       "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
   fi
@@ -808,7 +931,7 @@ require_version() {
   local minimum="$1" name="$2"
   local version
   version=$(get_tool_version "${@:2}")
-  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+  if [[ -n "${version}" ]] && ! is_successful sort -V -c <<<"${minimum}"$'\n'"${version}"; then
     die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
   fi
 }
@@ -823,7 +946,7 @@ get_tool_version() {
 require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
-  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
+  if ! is_successful df --output=avail / || ! is_successful find / -maxdepth 0 -printf ''; then
     die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
@@ -1034,9 +1157,9 @@ is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
 list_moves() {
   local host
-  for host in $(printf '%s\n' "${!FORMER_ADDRESS_OF[@]}" | sort); do
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
     echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done
+  done | sort
 }
 
 # Copies standard input, with the new address of each moved host on the lines that match a pattern.
@@ -1059,18 +1182,19 @@ list_translated_addresses() {
   local address
   if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
   while read -r address _ || [[ -n "${address}" ]]; do
-    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || true; fi
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
   done </etc/plan-nat-addresses
 }
 
 # Succeeds if a host name or address is on an interface of this machine, or is translated to one.
 is_own_address() {
   local address="$1"
-  local translated ip_address
+  local translated ip_addresses ip_address
   if has_address "${address}"; then return 0; fi
-  translated=$(list_translated_addresses)
+  translated=$(list_translated_addresses) || abort
   if [[ -z "${translated}" ]]; then return 1; fi
-  for ip_address in $(get_ip_addresses "${address}" || true); do
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
     if is_listed "${ip_address}" "${translated}"; then return 0; fi
   done
   return 1
@@ -1084,9 +1208,9 @@ describe_declaring_translation() {
 # The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
 # While the Control Plane is stopped, a refused connection is the sign that this one does.
 require_hairpin() {
-  local status=0 timed_out=124
-  is_listening "${API_URL}" || status="$?"
-  if ((status == timed_out)) || { ((status != 0)) && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+  local port
+  port=$(probe_port "${API_URL}")
+  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
     die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
       "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
   fi
@@ -1112,27 +1236,30 @@ api_get() {
   api_request 15 -f "${RECOVERY_API}${path}"
 }
 
-# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
+# Prints the result of a jq program on the body of a GET. If there is none, it logs why, and fails as for an HTTP error.
 api_query() {
   local path="$1" jq_arguments=("${@:2}")
-  local body result
+  local body result status=0
   body=$(api_get "${path}") || return
-  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
+  result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
+  has_answered "${status}" "${result}" || return "${status}"
+  if ((status != 0)) || [[ -z "${result}" ]]; then
     debug "Unexpected response to GET ${path}${result:+: ${result}}"
-    return 1
+    return 22
   fi
   printf '%s\n' "${result}"
 }
 
-# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
+# Prints serving, uninitialized or silent. /v1/version would not do: it also answers without data or quorum.
 probe_api() {
   local url="$1" seconds="${2:-5}"
   local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
+    || return
   case "${http_status}" in
     200) echo serving ;;
     409) echo uninitialized ;;
-    *) echo unknown ;;
+    *) echo silent ;;
   esac
 }
 
@@ -1142,15 +1269,15 @@ read_host_entries() {
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
     | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
   # shellcheck disable=SC2034  # not every script reads the entries
-  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}")
+  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
   # shellcheck disable=SC2034  # nor the names
-  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}")
+  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
   learn_new_addresses "${HOST_STATES}"
 }
 
 load_host_entries() {
   if ! read_host_entries; then
-    die 75 "the API at ${RECOVERY_API} does not list the hosts" \
+    die 75 "could not read the hosts from the API at ${RECOVERY_API}" \
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
@@ -1161,20 +1288,8 @@ is_registered() {
   is_listed "${host}" "${REGISTERED_HOSTS}"
 }
 
-# Reads that many states, and prints the first that is not `healthy`, or else that word.
-find_unhealthy() {
-  local count="$1"
-  local index
-  local -a health_states
-  mapfile -t health_states
-  for ((index = 0; index < count; index++)); do
-    if [[ "${health_states[index]:-}" != 'healthy' ]]; then
-      echo "${health_states[index]:-unknown}"
-      return
-    fi
-  done
-  echo healthy
-}
+# Reads states, and prints the first that is not `healthy`, or else that word.
+find_unhealthy() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
 
 # == etcd-client.sh
 
@@ -1206,7 +1321,7 @@ require_only_voter() {
 }
 
 # Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
-probe_etcd_health() { ask_each "$*" probe_member_health | find_unhealthy "$#"; }
+probe_etcd_health() { ask_each "$*" probe_member_health | find_unhealthy; }
 
 # Like `etcdctl endpoint health`, this checks the alarms, the leader and a read, but it needs no login.
 probe_member_health() {
@@ -1258,15 +1373,15 @@ etcd_http_request() {
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
 }
 
-# Prints yes, no or unknown: whether the member at a client URL has a leader.
+# Prints yes, no or silent: whether the member at a client URL has a leader.
 probe_leader() {
   local client_url="$1"
   local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || is_peer_failure || return
   case "${health}" in
     *'"health":"true"'*) echo yes ;;
     *'RAFT NO LEADER'*) echo no ;;
-    *) echo unknown ;;
+    *) echo silent ;;
   esac
 }
 
@@ -1304,12 +1419,12 @@ probe_server() {
   # Its certificate may not cover its new address yet.
   if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
   for address in ${addresses}; do
-    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
-    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
-    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}")
+    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
+    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}") || return
+    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}") || return
+    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
     if [[ -n "${listening}" ]]; then
-      probe_server_at "${api_url}" "${client_url}" "${peer_url}"
+      probe_server_at "${api_url}" "${client_url}" "${peer_url}" || return
       return
     fi
   done
@@ -1318,19 +1433,19 @@ probe_server() {
 
 probe_server_at() {
   local api_url="$1" client_url="$2" peer_url="$3"
-  local has_leader api_state='unknown' voters revision
-  has_leader=$(probe_leader "${client_url}")
-  if [[ "${has_leader}" == 'unknown' ]]; then api_state=$(probe_api "${api_url}" 2); fi
+  local has_leader api_state='silent' voters revision
+  has_leader=$(probe_leader "${client_url}") || return
+  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
 
   if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
     echo serving
   elif voters=$(get_known_voters "${peer_url}"); then
-    if [[ "${has_leader}" == 'unknown' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(get_revision_from_peer "${peer_url}") || revision='unknown'
+    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
     fi
     echo "running ${revision} ${voters}"
   else
-    echo "${api_state}"
+    echo "${api_state/silent/unknown}"
   fi
 }
 
@@ -1351,7 +1466,8 @@ survey_servers() {
 
 describe_server() {
   local seconds="$1" host="$2"
-  echo "${host} $(probe_server "${host}" "${seconds}" || echo unknown)"
+  printf '%s ' "${host}"
+  probe_server "${host}" "${seconds}"
 }
 
 # Prints the surveyed servers that are in a state, apart from this host.
@@ -1398,9 +1514,10 @@ load_credentials() {
   export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
   export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
   export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
-    "${directory}/generated.config.json" 2>/dev/null) || return
-  export ETCDCTL_USER
+  export ETCDCTL_USER=''
+  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
+  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
+    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
@@ -1428,10 +1545,10 @@ require_host_address() {
 
 # A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
 require_machine_id() {
-  local actual recorded
+  local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
-  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
-  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
+  if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
   if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
     die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
       "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
@@ -1448,11 +1565,11 @@ docker_retry() {
   local output error deadline now spec_before LAST_STATE reported=''
   # A service is pinned to a manager that has just joined. From another region, that can block changes for minutes.
   if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
-  spec_before=$(get_spec_before_update "$@")
-  deadline=$(($(get_uptime) + limit))
-  until output=$(docker_once "$@" 2>"${error_file}"); do
-    error=$(tail -n 1 -- "${error_file}")
-    now=$(get_uptime)
+  spec_before=$(get_spec_before_update "$@") || return
+  deadline=$(($(get_uptime) + limit)) || return
+  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
+    error=$(tail -n 1 -- "${error_file}") || return
+    now=$(get_uptime) || return
     if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
       die 75 "docker $* failed: ${error:-no answer}" \
         'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
@@ -1490,24 +1607,27 @@ get_service_spec() {
   docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
-# Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.
+# Prints a service's replica count. It does not wait for the Swarm to find a leader.
 probe_replicas() {
   local service="$1"
-  with_timeout 3 'docker' service inspect "${service}" \
-    | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers' || echo unknown
+  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
 } 2>/dev/null
 
 # Prints all nodes as a JSON array.
 get_nodes() {
   local listing
   local -a ids
-  listing=$(docker_retry node ls --quiet)
+  listing=$(docker_retry node ls --quiet) || return
   mapfile -t ids <<<"${listing}"
   docker_retry node inspect "${ids[@]}"
 }
 
+# Prints elected or none. Without a leader, Docker says so or hangs.
 probe_swarm_leader() {
-  if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
+  local error status=0 timed_out=124
+  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
+  ((status == timed_out)) || has_answered "${status}" "${error}" || return "${status}"
+  if ((status == 0)); then echo elected; else echo none; fi
 }
 
 # Requires that the Swarm has a leader.
@@ -1580,21 +1700,22 @@ get_deployed_hosts() {
 
 # == swarm/placement.sh
 
-# Prints the state of the node that a service runs on: ready, down or unknown.
+# Prints the state of the node that a service runs on, such as ready or down.
 probe_service_node() {
   local service="$1"
   local node task
   node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
-    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || node=''
-  if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
-    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
+  if [[ -z "${node}" ]]; then # placed by a label
+    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
   fi
   probe_node "${node}"
 } 2>/dev/null
 
 probe_node() {
   local node="$1"
-  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep . || echo unknown
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
 } 2>/dev/null
 
 # == swarm/repetition.sh
@@ -1608,30 +1729,30 @@ get_spec_before_update() {
   fi
 }
 
-# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
 probe_docker_result() {
   local spec_before="$1" command="${*:2}" target="${*: -1}"
   local is_done='false' name
   if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
   elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
   elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
     name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
   elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
   elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true)
+    is_done=$(probe_service_existence "${target}" false true) || return
   fi
   case "${is_done}" in
     true) echo 'done' ;;
     false) echo repeatable ;;
-    *) echo unknown ;;
+    *) return 1 ;;
   esac
 } 2>/dev/null
 
-# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+# Prints one answer if a service exists and the other if it does not.
 probe_service_existence() {
   local service="$1" if_present="$2" if_absent="$3"
   local error
@@ -1639,6 +1760,8 @@ probe_service_existence() {
     echo "${if_present}"
   elif [[ "${error,,}" == *'no such service'* ]]; then
     echo "${if_absent}"
+  else
+    return 1
   fi
 }
 
@@ -1684,17 +1807,19 @@ require_no_service_error() {
   fi
 }
 
-# Prints `stopped` if this Swarm controls another host and keeps its Control Plane stopped.
+# Prints `stopped` if this Swarm controls another host and keeps its Control Plane stopped. Without a leader it is silent.
 probe_remote_service() {
   local host="$1"
   local replicas node_state
-  replicas=$(probe_replicas "${SERVICE_OF["${host}"]}")
-  if [[ "${replicas}" != 0 ]]; then
+  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
+    echo silent
+  elif [[ "${replicas}" != 0 ]]; then
     echo "its replica count is ${replicas}"
-    return
+  elif node_state=$(probe_service_node "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
+    echo stopped
+  else
+    echo "its node is ${node_state:-silent}"
   fi
-  node_state=$(probe_service_node "${SERVICE_OF["${host}"]}")
-  if [[ "${node_state}" == 'ready' ]]; then echo stopped; else echo "its node is ${node_state}"; fi
 }
 
 # == waiting.sh
@@ -1788,7 +1913,7 @@ lock_etcd_database() {
   local descriptor
   if [[ ! -e "${file}" ]]; then return; fi
   exec {descriptor}<"${file}"
-  if ! flock --timeout "${DEADLINE_STOP}" "${descriptor}"; then
+  if ! take_lock "${DEADLINE_STOP}" "${descriptor}"; then
     die 78 "a process has ${DATA_DIR}/${file} open" 'stop it (fuser -v lists it), then run this script again'
   fi
 }
@@ -1893,7 +2018,7 @@ get_current_run() {
 # Succeeds if the recovery in RUN_DIR is in one of these states.
 is_in_state() {
   local state
-  state=$(get_recovery_state "${RUN_DIR}")
+  state=$(get_recovery_state "${RUN_DIR}") || abort
   is_one_of "${state}" "$@"
 }
 
@@ -1902,7 +2027,7 @@ is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; 
 # Succeeds if the furthest stage of the recovery in RUN_DIR is one of these.
 has_stage() {
   local stage
-  stage=$(get_recovery_stage "${RUN_DIR}")
+  stage=$(get_recovery_stage "${RUN_DIR}") || abort
   is_one_of "${stage}" "$@"
 }
 
@@ -1971,7 +2096,9 @@ require_matching_incident() {
 # Prints a digest of an etcd directory. A rename keeps it; a write, a copy or a missing file changes it.
 get_data_digest() {
   local directory="$1"
-  { find "${directory}/member" -type f -printf '%f %i %s %T@\n' 2>/dev/null || true; } | sort | sha256sum
+  if [[ -d "${directory}/member" ]]; then
+    find "${directory}/member" -ignore_readdir_race -type f -printf '%f %i %s %T@\n'
+  fi | sort | sha256sum
 }
 
 is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
@@ -2069,9 +2196,10 @@ require_known_server() {
 # Exits if another running server has, or might have, newer data than this revision.
 require_highest_revision() {
   local revision="$1"
-  local host first=''
+  local running host first=''
   if has_marker id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
-  for host in $(get_other_servers_in running); do
+  running=$(get_other_servers_in running)
+  for host in ${running}; do
     if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
       die 75 "could not read the revision of ${host}, which may have newer data" \
         "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
@@ -2192,7 +2320,8 @@ mute_gossip() {
 # Before 4.17, Linux ignores the protocol and port of a rule, and would drop every packet.
 has_port_rules() {
   local release
-  release=$(uname -r) && [[ "${release}" =~ ^([0-9]+)\.([0-9]+) ]] || return
+  release=$(uname -r) || abort
+  [[ "${release}" =~ ^([0-9]+)\.([0-9]+) ]] || return
   ((BASH_REMATCH[1] > 4 || (BASH_REMATCH[1] == 4 && BASH_REMATCH[2] >= 17)))
 }
 
@@ -2207,7 +2336,8 @@ unmute_gossip() {
 is_gossip_muted() {
   local rules
   if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
-  rules=$(ip rule list pref 1 2>/dev/null) && [[ "${rules}" == *7946*blackhole* ]]
+  rules=$(get_response ip rule list pref 1) || abort
+  [[ "${rules}" == *7946*blackhole* ]]
 }
 
 # == revival.sh
@@ -2239,9 +2369,9 @@ require_swarm_quorum() {
 # Succeeds if this machine is a manager, and most of the others do not answer.
 has_too_few_managers() {
   local DOCKER_INFO counts
-  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1
-  jq -ne input.Swarm.ControlAvailable <<<"${DOCKER_INFO}" >/dev/null 2>&1 || return 1
-  counts=$(count_other_managers)
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
+  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}" || return 1
+  counts=$(count_other_managers) || abort
   ! is_manager_majority "${counts% *}" "${counts#* }"
 }
 
@@ -2249,7 +2379,7 @@ has_too_few_managers() {
 needs_revival() {
   local leader
   has_too_few_managers || return 1
-  leader=$(probe_swarm_leader)
+  leader=$(probe_swarm_leader) || abort
   [[ "${leader}" != 'elected' ]]
 }
 
@@ -2260,9 +2390,9 @@ count_other_managers() {
   local -a other_managers
   # shellcheck disable=SC2016  # a jq variable
   listing=$(get_docker_info '.Swarm | .NodeID as $own
-    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")')
+    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
   read -ra other_managers <<<"${listing}"
-  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) # allows for one lost packet
+  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
   echo "${reachable} ${#other_managers[@]}"
 }
 
@@ -2276,14 +2406,15 @@ is_manager_majority() {
 require_safe_revival() {
   local docker_root free
   docker_root=$(get_docker_info .DockerRootDir)
-  if free=$(df --output=avail --block-size=1M -- "${docker_root}" | tail -n 1) && ((free < 200)); then
+  if [[ -d "${docker_root}" ]]; then free=$(df --output=avail --block-size=1M -- "${docker_root}" | tail -n 1); fi
+  if ((${free:-200} < 200)); then
     die 75 "reviving the Swarm needs 200 MB, but ${docker_root} has ${free// /} MB free" \
       'make room, for example by truncating a container log, then run this script again'
   elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
     || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
     die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
       'revive the Swarm yourself, unless it is autolocked: docker swarm init --force-new-cluster; then run this script again'
-  elif grep -q ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
+  elif has_match ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
     die 78 'this Swarm is autolocked, so it cannot be revived' \
       'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
   fi
@@ -2348,18 +2479,20 @@ close_manager_connections() {
 # A revival sometimes leaves Docker without its network agent, for good (moby/moby#36860). The Control Plane uses the
 # host's network and works, but the databases on this host are cut off from all others.
 require_overlay_networking() {
-  if ! poll_until "${DEADLINE_ETCD}" "Docker's overlay networking" 'up|unknown' probe_overlay_networking; then
+  if ! poll_until "${DEADLINE_ETCD}" "Docker's overlay networking" 'up|unsupported' probe_overlay_networking; then
     die 75 "Docker's overlay networking is down, and the databases need it: nothing listens on port 7946" \
       'systemctl restart docker, wait a minute, then run this script again'
-  elif [[ "${LAST_STATE}" == 'unknown' ]]; then
+  elif [[ "${LAST_STATE}" == 'unsupported' ]]; then
     warn "could not check Docker's overlay networking. If nothing listens on port 7946, restart Docker"
   fi
 }
 
 probe_overlay_networking() {
-  local sockets
-  if ! sockets=$(ss --no-header --listening --tcp --numeric 'sport = :7946' 2>/dev/null); then
-    echo unknown
+  local sockets status=0
+  sockets=$(ss --no-header --listening --tcp --numeric 'sport = :7946' 2>&1) || status=$?
+  has_answered "${status}" "${sockets}" || return
+  if ((status != 0)); then
+    echo unsupported
   elif [[ -n "${sockets}" ]]; then
     echo up
   else
@@ -2370,9 +2503,10 @@ probe_overlay_networking() {
 # Docker advertises only IP addresses. Debian resolves a machine's own name to loopback, so fall back to the
 # address from which it reaches a server.
 get_advertise_address() {
-  local address ip_address
+  local address ip_addresses ip_address
   for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
-    for ip_address in $(get_ip_addresses "${address}" || true); do
+    ip_addresses=$(get_ip_addresses "${address}")
+    for ip_address in ${ip_addresses}; do
       if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
       if [[ "${address}" == "${ADDRESS}" ]]; then
         echo "${ip_address}"
@@ -2396,9 +2530,11 @@ get_source_address() {
 
 # Prints the settings that Docker knows now, as JSON.
 get_swarm_settings() {
-  local docker_root state
-  docker_root=$(get_docker_info .DockerRootDir)
-  state=$(jq -c objects "${docker_root}/swarm/docker-state.json" 2>/dev/null) || state=''
+  local docker_root state=''
+  docker_root=$(get_docker_info .DockerRootDir) || return
+  if [[ -r "${docker_root}/swarm/docker-state.json" ]]; then
+    state=$(jq -Rsc 'fromjson? | objects' "${docker_root}/swarm/docker-state.json") || return
+  fi
   jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
 }
 
@@ -2409,7 +2545,7 @@ load_swarm_settings() {
     {
       get_archived_swarm_settings
       get_recorded .swarm
-      cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings" 2>/dev/null || true
+      if [[ -e "${RUN_DIR:-${SCRATCH}}/swarm-settings" ]]; then cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings"; fi
       get_swarm_settings
     } | jq -sc add
   )
@@ -2590,8 +2726,7 @@ list_unknown_databases() {
   local known deployed
   known=$(list_databases) || return
   deployed=$(list_deployed_databases) || return
-  jq -nr --rawfile known <(printf '%s' "${known}") --rawfile deployed <(printf '%s' "${deployed}") \
-    '$deployed / "\n" - $known / "\n" - [""] | unique[]'
+  jq -Rsr --rawfile known /dev/fd/4 '. / "\n" - $known / "\n" - [""] | unique[]' 4<<<"${known}" <<<"${deployed}"
 }
 
 # Prints the database of each instance on this host. A scope is DATABASE:NODE.
@@ -2602,7 +2737,7 @@ list_local_instances() {
   local file
   list_patroni_configs | while IFS= read -r file; do
     if [[ -f "${file}" ]]; then
-      awk '/^(scope|name): / { gsub(/"/, ""); value[$1] = $2 } END { print value["scope:"], value["name:"] }' "${file}"
+      awk '/^(scope|name): / { gsub(/"/, ""); value[$1] = $2 } END { print value["scope:"], value["name:"] }' "${file}" || return
     fi
   done
 }
@@ -2611,8 +2746,9 @@ list_local_instances() {
 note_unknown_instances() {
   local instances unknown scope instance note
   instances=$(read_records | jq -c .instances)
-  unknown=$(list_local_instances | jq -Rr --slurpfile known <(printf '%s' "${instances}") '
-    (. / " ") as [$scope, $id] | select(IN($scope; $known[0][].scope) and (IN($id; $known[0][].id) | not))')
+  unknown=$(list_local_instances | jq -Rr --slurpfile known /dev/fd/4 '
+    (. / " ") as [$scope, $id] | select(IN($scope; $known[0][].scope) and (IN($id; $known[0][].id) | not))' \
+    4<<<"${instances}")
   if [[ -z "${unknown}" ]]; then return 0; fi
   while read -r scope instance; do
     note="${instance} on ${HOST} is not in the backup, and may have been the primary of ${scope}: keep a copy of its \
@@ -2675,13 +2811,14 @@ read_records() {
 
 read_records_below() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
-  local requests response value
+  local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
   response=$(printf '\n%s\n\n' "${requests}" | etcdctl_timed txn -w json) || return
-  for value in $(grep -o '"H4sI[^"]*' <<<"${response}" | tr -d '"' || true); do # gzip's signature in base64
-    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}'
-  done | jq_decode_records -nce --arg root "${root}" <(echo "${response}") -
+  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
+  for value in ${values//\"/}; do
+    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
+  done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
 }
 
 # == swarm/database-instances.sh
@@ -2701,7 +2838,7 @@ list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
 
 # Prints the databases that have a service in the Swarm or an instance on this host's disk.
 list_deployed_databases() {
-  list_patroni_databases
+  list_patroni_databases || return
   get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
 }
 
@@ -2725,7 +2862,7 @@ restore_database_services() {
   # shellcheck disable=SC2016  # jq variables
   nodes=$(api_query /v1/hosts -c --arg ids "${node_ids}" '
     .hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
-    ') || die 75 "the API at ${RECOVERY_API} does not list the hosts" 'run this script again in a minute'
+    ') || die 75 "could not read the hosts from the API at ${RECOVERY_API}" 'run this script again in a minute'
   for database in ${databases}; do
     restore_database "${database}" "${nodes}"
   done
@@ -2756,7 +2893,7 @@ restore_database() {
   networks=$(docker_retry network ls --format '{{.Name}}')
   services=$(get_service_names)
   requests=$(jq_build_swarm_requests -r --argjson nodes "${nodes}" --arg stopped "${stopped}" \
-    --rawfile networks <(printf '%s' "${networks}") --rawfile services <(printf '%s' "${services}") <<<"${resources}")
+    --rawfile networks /dev/fd/4 --rawfile services /dev/fd/5 4<<<"${networks}" 5<<<"${services}" <<<"${resources}")
   if [[ -z "${requests}" ]]; then return 0; fi
   while read -r kind name body; do
     create_swarm_object "${kind}" "${name}" <<<"${body}"
@@ -2841,17 +2978,15 @@ jq_build_swarm_requests() {
 # itself has shown which one has the most commits.
 #
 # Sets: EXIT_HOOKS
-# State in plan-recovery/, on disk or in etcd: holds, stopped
+# State in plan-recovery/, on disk or in etcd: holds
 
 # == consequences.sh
 # What the promote script may do, for its own screen and for those of the scripts that start it.
 
-# Takes scopes, or the paths of their holds.
 announce_held_nodes() {
   local holds="$1"
-  local hold scope
-  for hold in ${holds}; do
-    scope="${hold##*/}"
+  local scope
+  for scope in ${holds}; do
     announce_consequence "${scope/://}" 'has no primary. Its most advanced instance is promoted, unless it has to wait for one'
   done
   if [[ -n "${holds}" ]]; then add_irreversible 'promoting a replica'; fi
@@ -2863,7 +2998,7 @@ announce_held_nodes() {
 # A held node accepts no writes while etcd is asked, so this host's files come first.
 start_promotions() {
   local records
-  records=$(compgen -G 'plan-recovery/holds/*' || compgen -G 'plan-recovery/stopped/*' || list_promotion_keys)
+  if has_any_file plan-recovery/{holds,stopped}/*; then records='local'; else records=$(list_promotion_keys); fi
   if [[ -n "${records}" ]]; then run_promote_script --apply; fi
 }
 
@@ -2875,12 +3010,27 @@ list_promotion_keys() {
 run_promote_script() {
   local arguments=("$@")
   local script="${SELF%/*}/${PROMOTE_SCRIPT}" status=0
-  local -a options
+  local given
+  local -a options=()
   if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
-  mapfile -t options < <(list_given_options --address --moved --incident --verbose --also)
+  given=$(list_given_options --address --moved --incident --verbose --also)
+  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script promote "${script}" "${arguments[@]}" "${options[@]}" || status=$?
   if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`
+}
+
+# == promotion-hold.sh
+# Keeps Patroni from promoting an instance on the word of an etcd that may predate a failover.
+#
+# A node is held while its leader key names a member that does not exist. Every instance then runs as a replica and
+# serves reads, and none is promoted or rewound. The key has no lease, so a hold outlasts reboots.
+
+list_local_holds() {
+  local file
+  for file in plan-recovery/holds/*:*; do
+    if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
+  done
 }
 
 # ---- runtime: the same in every script
@@ -2903,6 +3053,7 @@ step() {
   else
     print_line "${title}"
     for line in "${plan[@]}"; do info "  ${line}"; done
+    CURRENT_STEP="${title}"
     "$@"
   fi
 }
@@ -2927,21 +3078,20 @@ run() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-# Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
+# Reports a command that failed unexpectedly.
 report_failure() {
   local status="$1" line="$2" failed_command="$3" etcd_request="$4"
   local output retry="run this script again: bash ${COMMAND_LINE}"
-  if ((status >= 64 && status <= 78)); then exit "${status}"; fi
+  if is_reported "${status}"; then exit "${status}"; fi
   if is_guided; then retry='run recover.sh again'; fi
   if [[ -n "${failed_command}" ]]; then
-    output=$(tail -n 20 -- "${SCRATCH}/output")
+    output=$(tail -n 20 -- "${SCRATCH}/output") || output=''
     if [[ -n "${output}" ]]; then info "${output}"; fi
+    die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
   elif [[ -n "${etcd_request}" ]]; then
     die 75 "etcdctl ${etcd_request} failed" "wait a minute, then ${retry}"
-  else
-    failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
   fi
-  die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
+  report_failed_read "${status}" "${line}"
 }
 
 report_interrupt() {
@@ -2960,7 +3110,9 @@ clean_up() {
   if ((status == 70)); then status=1; fi # see `die`
   stop_jobs
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
-  for hook in $(compgen -G "${SCRATCH}/exit-hook.*"); do "${hook##*.}"; done # see add_exit_hook
+  for hook in "${SCRATCH}"/exit-hook.*; do # see add_exit_hook
+    if [[ -e "${hook}" ]]; then "${hook##*.}"; fi
+  done
   stop_heartbeat
   log "exit status ${status}"
   rm -rf -- "${SCRATCH:?}"
@@ -2974,7 +3126,7 @@ enter_data_dir() {
   directory=$(get_existing_parent "${DATA_DIR}")
   LOCK_FD="${PLAN_LOCK_FD:-}" # a script that starts this one shares its lock
   if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
-  if ! flock --timeout 10 "${LOCK_FD}"; then
+  if ! take_lock 10 "${LOCK_FD}"; then
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
       "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
   fi
@@ -3014,7 +3166,8 @@ main() {
   COMMAND_LINE="${COMMAND_LINE# }"
   if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${COMMAND_LINE}"; fi
 
-  SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) # in memory, because it holds secrets
+  SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) \
+    || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
   LOG_FILE="${SCRATCH}/log"
   trap 'clean_up "$?"' EXIT
   trap 'report_failure "$?" "${LINENO}" "${running_command:-}" "${etcd_request:-}"' ERR

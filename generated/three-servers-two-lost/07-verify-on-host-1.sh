@@ -293,7 +293,8 @@ run_child_script() {
   PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" </dev/null >&3 &
   echo "$!" >"${pid_file}"
   wait "$!" || status=$?
-  rm -f -- "${pid_file}"
+  rm -f -- "${pid_file}" || abort
+  if ((status == 137)); then die 75 "${script##*/} was killed, and could not finish" 'run this script again'; fi
   return "${status}"
 }
 
@@ -323,7 +324,7 @@ announce_consequence() {
     add_to_summary "Consequence: ${subject} ${outcome}"
   elif ! is_held_to_confirmation; then
     return 0
-  elif grep -qxF -- "Confirmed: ${subject} ${outcome}" /dev/fd/8; then
+  elif has_match -xF -- "Confirmed: ${subject} ${outcome}" /dev/fd/8; then
     log "Confirmed: ${subject} ${outcome}"
   else
     info "This has changed since you confirmed: ${subject} ${outcome}"
@@ -335,7 +336,7 @@ announce_consequence() {
 # Succeeds if the operator has confirmed this script's own screen. That of phase 1 also covers phases 2 to 4, and every
 # screen covers the scripts that its script starts.
 is_held_to_confirmation() {
-  is_interviewing && ! is_step_of_another_script && grep -qxF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+  is_interviewing && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
 
 # Adds to what this run cannot undo.
@@ -374,6 +375,94 @@ write_file() {
   sync -- "${path}.new"
   mv -T -- "${path}.new" "${path}"
   sync -- "${path%/*}"
+}
+
+# == failures.sh
+# "Could not tell" has one spelling: a failed status. A function that reads prints its answer or fails, and a predicate
+# that cannot answer aborts. Bash turns `set -e` off for all that a condition calls, so each read there has its own guard.
+
+# Does what `set -e` would have done. A subshell leaves the report to the shell that waits for its answer.
+abort() {
+  local status="$?"
+  if ((status == 0)); then status=1; fi
+  if ((BASHPID != ${JOB_PID:-$$})); then exit "${status}"; fi
+  report_failed_read "${status}" "${BASH_LINENO[0]}"
+}
+
+# Succeeds for the statuses with which `die` exits, once it has reported an error.
+is_reported() {
+  local status="$1"
+  ((status >= 64 && status <= 78))
+}
+
+# Exits, and says what could not be read and what is left undone.
+report_failed_read() {
+  local status="$1" line="$2"
+  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}"
+  local -a code
+  if is_reported "${status}"; then exit "${status}"; fi
+  if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
+  mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
+  if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
+  if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
+  add_to_summary "Unread: ${subject}"
+  die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
+    "run this script again, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+}
+
+# Takes the arguments of jq, and succeeds unless its result is false or null.
+is_true() {
+  local answer
+  answer=$(jq -c "$@") && [[ -n "${answer}" ]] || abort
+  [[ "${answer}" != 'false' && "${answer}" != 'null' ]]
+}
+
+# Takes the arguments of grep.
+has_match() {
+  grep -q "$@" && return 0
+  has_status 1 || abort
+  return 1
+}
+
+# Succeeds if the last command had this status, and otherwise fails with the one that it had.
+has_status() {
+  local actual="$?" expected="$1"
+  ((actual == expected)) || return "${actual}"
+}
+
+# A program that fails has answered only if it says why, and was not killed.
+has_answered() {
+  local status="$1" output="$2"
+  ((status == 0)) || { ((status < 128 && status != 124)) && [[ -n "${output}" ]]; }
+}
+
+# For a program whose failure is an answer, such as that a certificate is invalid.
+is_successful() {
+  local output status=0
+  output=$("$@" 2>&1) || status=$?
+  has_answered "${status}" "${output}" || fail_with "${status}" || abort
+  ((status == 0))
+}
+
+# Prints all that such a program says, whether it succeeds or not.
+get_response() {
+  local output status=0
+  output=$("$@" 2>&1) || status=$?
+  has_answered "${status}" "${output}" || return "${status}"
+  printf '%s\n' "${output}"
+}
+
+fail_with() {
+  local status="$1"
+  return "${status}"
+}
+
+# Fails if another process has held the lock of a descriptor for that many seconds.
+take_lock() {
+  local seconds="$1" descriptor="$2"
+  flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
+  has_status 3 || abort
+  return 1
 }
 
 # == heartbeat.sh
@@ -455,27 +544,31 @@ has_same_items() {
 }
 
 # Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
+# Fails unless it has succeeded for every item.
 ask_each() {
   local list="$1" ask=("${@:2}")
-  local item others answer
+  local item others answer status=0
   read -r item others <<<"${list//$'\n'/ }"
   if [[ -z "${item}" ]]; then return 0; fi
   ask_each "${others}" "${ask[@]}" | {
-    answer=$("${ask[@]}" "${item}" </dev/null) || true
-    if [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
-    cat
+    answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
+    if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
+    cat && exit "${status}"
   }
 }
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address.
+# Prints the IP addresses of a host name or address. A name has none while the name server is down, as it may be.
 get_ip_addresses() {
   local address="$1"
+  local entries not_found=2 timed_out=124
   if [[ "${address}" =~ ^[0-9.]+$|: ]]; then
     printf '%s\n' "${address}"
+  elif entries=$(with_timeout 10 getent ahosts "${address}"); then
+    awk '!seen[$1]++ { print $1 }' <<<"${entries}"
   else
-    with_timeout 10 getent ahosts "${address}" | awk '!seen[$1]++ { print $1 }'
+    has_status "${not_found}" || has_status "${timed_out}"
   fi
 }
 
@@ -492,9 +585,11 @@ is_same_family() {
 
 has_address() {
   local address="$1"
-  local ip_address route
-  for ip_address in $(get_ip_addresses "${address}" || true); do
-    if route=$(ip -o route get "${ip_address}" 2>/dev/null) && [[ "${route}" == 'local '* ]]; then return 0; fi
+  local ip_addresses ip_address route
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
+    route=$(get_response ip -o route get "${ip_address}") || abort
+    if [[ "${route}" == 'local '* ]]; then return 0; fi
   done
   return 1
 }
@@ -506,22 +601,34 @@ get_url_at() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Opens a TCP connection to a URL or HOST:PORT, and closes it again.
-try_connection() {
+# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. bash has no exit status for a refusal.
+probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
+  local error status=0
   endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
   # shellcheck disable=SC2016  # expanded by the inner bash
-  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}"
+  error=$(timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>&1) || status=$?
+  case "${status} ${error}" in
+    '0 '*) echo open ;;
+    '1 '*'Connection refused'*) echo refused ;;
+    '1 '?* | '124 '*) echo silent ;;
+    *) return "${status}" ;;
+  esac
 }
 
 # Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
-is_listening() { try_connection "$@" 2>/dev/null; }
+is_listening() {
+  local port
+  port=$(probe_port "$@") || abort
+  [[ "${port}" == 'open' ]]
+}
 
-# A machine that is off neither accepts a connection nor refuses it. bash has no exit status for a refusal.
+# A machine that is off neither accepts a connection nor refuses it.
 is_machine_answering() {
   local endpoint="$1"
-  local error
-  error=$(try_connection "${endpoint}" 1.3 2>&1) || [[ "${error}" == *'Connection refused'* ]]
+  local port
+  port=$(probe_port "${endpoint}" 1.3) || abort
+  [[ "${port}" != 'silent' ]]
 }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
@@ -529,7 +636,7 @@ get_listening() { ask_each "${*:2}" name_if_listening "$1"; }
 
 name_if_listening() {
   local seconds="$1" endpoint="$2"
-  is_listening "${endpoint}" "${seconds}" && printf '%s\n' "${endpoint}"
+  if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi
 }
 
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
@@ -537,6 +644,12 @@ http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+}
+
+# Succeeds if the last request has failed because of the other side, and not because curl could not run or was killed.
+is_peer_failure() {
+  local status="$?"
+  ((status > 2 && status <= 124)) || return "${status}"
 }
 
 # == options.sh
@@ -671,9 +784,14 @@ advise() {
 # tell a reported error from a command that failed silently.
 die() {
   local status="$1" problem="$2" fix="$3"
+  report_error "${problem}" "${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+report_error() {
+  local problem="$1" fix="$2"
   info "ERROR: ${problem//$'\n'/ }"
   info "Fix: ${fix}"
-  exit "$((status == 1 ? 70 : status))"
 }
 
 # == processes.sh
@@ -722,7 +840,7 @@ fill_sql() {
 # that advice can be pasted. Errors and progress reports only name commands.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
-  commands+="|$(get_service_commands)"
+  commands+="|$(get_service_commands)" || return
   commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
   if [[ -z "${SUDO_USER:-}" ]]; then
     cat
@@ -755,7 +873,7 @@ with_timeout() {
   # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
   if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
+  if is_reported "${status}"; then status=63; fi # those statuses are reserved for `die`
   return "${status}"
 }
 
@@ -767,15 +885,16 @@ retry_once() {
 }
 
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE.
+# Leaves the last state in LAST_STATE. A probe that fails has none.
 poll_until() {
   local limit="$1" subject="$2" expected="$3"
   local started elapsed next_report=5
-  local -A in_words=([false]='not yet' [no]='not yet' [null]='no answer')
-  started=$(get_uptime)
-  until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
-    LAST_STATE="${LAST_STATE:-unknown}"
-    elapsed=$(($(get_uptime) - started))
+  local -A in_words=([false]='not yet' [no]='not yet' [silent]='no answer')
+  started=$(get_uptime) || abort
+  while true; do
+    if ! LAST_STATE=$("${@:4}"); then LAST_STATE=''; elif [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; then return 0; fi
+    LAST_STATE="${LAST_STATE:-no answer}"
+    elapsed=$(($(get_uptime) - started)) || abort
     if ((elapsed >= limit)); then return 1; fi
     if ((elapsed >= next_report)); then
       info "Waiting for ${subject} (${elapsed} of ${limit} s): ${in_words["${LAST_STATE}"]:-${LAST_STATE}}"
@@ -796,7 +915,7 @@ wait_for() {
 is_before() {
   local deadline="$1"
   local now
-  now=$(get_uptime)
+  now=$(get_uptime) || abort
   ((now < deadline))
 }
 
@@ -835,7 +954,8 @@ require_reviewed_tools() {
     return
   fi
   debug 'Verifying the bundled tools'
-  if ! found=$(cd -- "${folder}" && sha256sum -- "${architecture}"/* 2>&1) || [[ "${found}" != "${expected}" ]]; then
+  found=$(cd -- "${folder}" && get_response sha256sum -- "${architecture}"/*)
+  if [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
       "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
   fi
@@ -865,7 +985,7 @@ require_version() {
   local minimum="$1" name="$2"
   local version
   version=$(get_tool_version "${@:2}")
-  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+  if [[ -n "${version}" ]] && ! is_successful sort -V -c <<<"${minimum}"$'\n'"${version}"; then
     die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
   fi
 }
@@ -880,7 +1000,7 @@ get_tool_version() {
 require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
-  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
+  if ! is_successful df --output=avail / || ! is_successful find / -maxdepth 0 -printf ''; then
     die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
@@ -962,7 +1082,7 @@ get_corrected_inventory() {
   if ! has_moves; then return 0; fi
   for file in "${SELF%/*}"/{,../}inventory.json; do
     if [[ -f "${file}" ]]; then
-      replace_former_addresses . <"${file}"
+      replace_former_addresses . <"${file}" || return
       return
     fi
   done
@@ -970,7 +1090,7 @@ get_corrected_inventory() {
 
 is_corrected_inventory_pending() {
   local corrected
-  corrected=$(get_corrected_inventory)
+  corrected=$(get_corrected_inventory) || abort
   [[ -n "${corrected}" ]] && ! cmp -s -- - plan-recovery/inventory.json <<<"${corrected}"
 }
 
@@ -1093,7 +1213,7 @@ learn_client_addresses() {
   local host_states="$1"
   local host addresses known url
   for host in "${CLIENTS[@]}"; do
-    addresses=$(grep "^${host} " <<<"${host_states}" | cut -d ' ' -f 4-) || continue
+    addresses=$(sed -n "s/^${host} [^ ]* [^ ]* //p" <<<"${host_states}")
     known="${ADDRESSES_OF["${host}"]}" url="${API_URL_OF["${host}"]}"
     if ! are_new_addresses "${addresses}" "${known}" || is_listening "${url}"; then continue; fi
     if is_listening "${url/"${known%% *}"/${addresses%% *}}"; then move_host "${host}" "${addresses%% *}"; fi
@@ -1130,9 +1250,9 @@ is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
 list_moves() {
   local host
-  for host in $(printf '%s\n' "${!FORMER_ADDRESS_OF[@]}" | sort); do
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
     echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done
+  done | sort
 }
 
 # Copies standard input, with the new address of each moved host on the lines that match a pattern.
@@ -1155,18 +1275,19 @@ list_translated_addresses() {
   local address
   if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
   while read -r address _ || [[ -n "${address}" ]]; do
-    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || true; fi
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
   done </etc/plan-nat-addresses
 }
 
 # Succeeds if a host name or address is on an interface of this machine, or is translated to one.
 is_own_address() {
   local address="$1"
-  local translated ip_address
+  local translated ip_addresses ip_address
   if has_address "${address}"; then return 0; fi
-  translated=$(list_translated_addresses)
+  translated=$(list_translated_addresses) || abort
   if [[ -z "${translated}" ]]; then return 1; fi
-  for ip_address in $(get_ip_addresses "${address}" || true); do
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
     if is_listed "${ip_address}" "${translated}"; then return 0; fi
   done
   return 1
@@ -1180,9 +1301,9 @@ describe_declaring_translation() {
 # The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
 # While the Control Plane is stopped, a refused connection is the sign that this one does.
 require_hairpin() {
-  local status=0 timed_out=124
-  is_listening "${API_URL}" || status="$?"
-  if ((status == timed_out)) || { ((status != 0)) && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+  local port
+  port=$(probe_port "${API_URL}")
+  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
     die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
       "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
   fi
@@ -1208,27 +1329,30 @@ api_get() {
   api_request 15 -f "${RECOVERY_API}${path}"
 }
 
-# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
+# Prints the result of a jq program on the body of a GET. If there is none, it logs why, and fails as for an HTTP error.
 api_query() {
   local path="$1" jq_arguments=("${@:2}")
-  local body result
+  local body result status=0
   body=$(api_get "${path}") || return
-  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
+  result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
+  has_answered "${status}" "${result}" || return "${status}"
+  if ((status != 0)) || [[ -z "${result}" ]]; then
     debug "Unexpected response to GET ${path}${result:+: ${result}}"
-    return 1
+    return 22
   fi
   printf '%s\n' "${result}"
 }
 
-# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
+# Prints serving, uninitialized or silent. /v1/version would not do: it also answers without data or quorum.
 probe_api() {
   local url="$1" seconds="${2:-5}"
   local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
+    || return
   case "${http_status}" in
     200) echo serving ;;
     409) echo uninitialized ;;
-    *) echo unknown ;;
+    *) echo silent ;;
   esac
 }
 
@@ -1238,15 +1362,15 @@ read_host_entries() {
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
     | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
   # shellcheck disable=SC2034  # not every script reads the entries
-  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}")
+  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
   # shellcheck disable=SC2034  # nor the names
-  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}")
+  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
   learn_new_addresses "${HOST_STATES}"
 }
 
 load_host_entries() {
   if ! read_host_entries; then
-    die 75 "the API at ${RECOVERY_API} does not list the hosts" \
+    die 75 "could not read the hosts from the API at ${RECOVERY_API}" \
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
@@ -1271,38 +1395,27 @@ wait_for_healthy_hosts() {
 probe_hosts() {
   local since="$1"
   local statuses
-  statuses=$(api_query /v1/hosts -r '.hosts[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
-  ask_each "${*:2}" probe_host_health "${since}" "${statuses}" | find_unhealthy "$(($# - 1))"
+  statuses=$(api_query /v1/hosts -r '.hosts[] | "\(.id) \(.status.state) \(.status.updated_at)"') || return
+  ask_each "${*:2}" probe_host_health "${since}" "${statuses}" | find_unhealthy
 }
 
 probe_host_health() {
   local since="$1" statuses="$2" host="$3"
-  local state updated_at reported api_state
-  read -r _ state updated_at < <(grep "^${host} " <<<"${statuses}" || true) || state='unknown'
+  local entry state updated_at reported api_state
+  entry=$(sed -n "s/^${host} //p" <<<"${statuses}") || return
+  read -r state updated_at <<<"${entry}"
   if [[ "${state}" != 'healthy' ]]; then
-    echo "${host} is ${state}"
+    echo "${host} is ${state:-not listed}"
   elif reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then
     echo healthy
   else
-    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 3)
+    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 3) || return
     if [[ "${api_state}" == 'serving' ]]; then echo healthy; else echo "${host} has not reported since ${updated_at}"; fi
   fi
 }
 
-# Reads that many states, and prints the first that is not `healthy`, or else that word.
-find_unhealthy() {
-  local count="$1"
-  local index
-  local -a health_states
-  mapfile -t health_states
-  for ((index = 0; index < count; index++)); do
-    if [[ "${health_states[index]:-}" != 'healthy' ]]; then
-      echo "${health_states[index]:-unknown}"
-      return
-    fi
-  done
-  echo healthy
-}
+# Reads states, and prints the first that is not `healthy`, or else that word.
+find_unhealthy() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
 
 # == etcd-client.sh
 
@@ -1323,7 +1436,7 @@ get_members() {
 }
 
 # Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
-probe_etcd_health() { ask_each "$*" probe_member_health | find_unhealthy "$#"; }
+probe_etcd_health() { ask_each "$*" probe_member_health | find_unhealthy; }
 
 # Like `etcdctl endpoint health`, this checks the alarms, the leader and a read, but it needs no login.
 probe_member_health() {
@@ -1396,15 +1509,15 @@ etcd_http_request() {
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
 }
 
-# Prints yes, no or unknown: whether the member at a client URL has a leader.
+# Prints yes, no or silent: whether the member at a client URL has a leader.
 probe_leader() {
   local client_url="$1"
   local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || is_peer_failure || return
   case "${health}" in
     *'"health":"true"'*) echo yes ;;
     *'RAFT NO LEADER'*) echo no ;;
-    *) echo unknown ;;
+    *) echo silent ;;
   esac
 }
 
@@ -1442,12 +1555,12 @@ probe_server() {
   # Its certificate may not cover its new address yet.
   if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
   for address in ${addresses}; do
-    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
-    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
-    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}")
+    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
+    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}") || return
+    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}") || return
+    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
     if [[ -n "${listening}" ]]; then
-      probe_server_at "${api_url}" "${client_url}" "${peer_url}"
+      probe_server_at "${api_url}" "${client_url}" "${peer_url}" || return
       return
     fi
   done
@@ -1456,19 +1569,19 @@ probe_server() {
 
 probe_server_at() {
   local api_url="$1" client_url="$2" peer_url="$3"
-  local has_leader api_state='unknown' voters revision
-  has_leader=$(probe_leader "${client_url}")
-  if [[ "${has_leader}" == 'unknown' ]]; then api_state=$(probe_api "${api_url}" 2); fi
+  local has_leader api_state='silent' voters revision
+  has_leader=$(probe_leader "${client_url}") || return
+  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
 
   if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
     echo serving
   elif voters=$(get_known_voters "${peer_url}"); then
-    if [[ "${has_leader}" == 'unknown' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(get_revision_from_peer "${peer_url}") || revision='unknown'
+    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
     fi
     echo "running ${revision} ${voters}"
   else
-    echo "${api_state}"
+    echo "${api_state/silent/unknown}"
   fi
 }
 
@@ -1489,7 +1602,8 @@ survey_servers() {
 
 describe_server() {
   local seconds="$1" host="$2"
-  echo "${host} $(probe_server "${host}" "${seconds}" || echo unknown)"
+  printf '%s ' "${host}"
+  probe_server "${host}" "${seconds}"
 }
 
 # Prints the surveyed servers that are in a state, apart from this host.
@@ -1516,9 +1630,11 @@ survey_non_members() {
 
 # Prints NAME CLIENT_URLS for each voting member. The peer port needs no login, but a client host may not reach it.
 list_voting_members() {
-  etcd_http_request 5 --http1.1 "${PEER_URL_OF["${RECOVERY_HOST}"]}/members" \
-    | jq -ner '[input[] | select(.name and (.isLearner | not)) | "\(.name) \(.clientURLs | join(","))"][]' 2>/dev/null \
-    || etcdctl_timed member list | awk -F ', ' '$2 == "started" && $NF == "false" { print $3, $5 }'
+  local voters
+  voters=$(etcd_http_request 5 --http1.1 "${PEER_URL_OF["${RECOVERY_HOST}"]}/members" \
+    | jq -ner '[input[] | select(.name and (.isLearner | not)) | "\(.name) \(.clientURLs | join(","))"][]' 2>/dev/null) \
+    || voters=$(etcdctl_timed member list | awk -F ', ' '$2 == "started" && $NF == "false" { print $3, $5 }') || return
+  echo "${voters}"
 }
 
 # Sets VOTERS to the voting members.
@@ -1571,9 +1687,10 @@ load_credentials() {
   export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
   export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
   export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
-    "${directory}/generated.config.json" 2>/dev/null) || return
-  export ETCDCTL_USER
+  export ETCDCTL_USER=''
+  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
+  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
+    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
@@ -1601,10 +1718,10 @@ require_host_address() {
 
 # A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
 require_machine_id() {
-  local actual recorded
+  local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
-  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
-  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
+  if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
   if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
     die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
       "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
@@ -1624,7 +1741,7 @@ is_old_machine_up() {
   is_machine_answering "${api_url}" || return
   if describe_ready_node "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then return 0; fi
   is_listening "${api_url}" 1.3 || return
-  state=$(probe_api "${api_url}" 2)
+  state=$(probe_api "${api_url}" 2) || abort
   [[ "${state}" != 'uninitialized' ]]
 }
 
@@ -1638,11 +1755,11 @@ docker_retry() {
   local output error deadline now spec_before LAST_STATE reported=''
   # A service is pinned to a manager that has just joined. From another region, that can block changes for minutes.
   if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
-  spec_before=$(get_spec_before_update "$@")
-  deadline=$(($(get_uptime) + limit))
-  until output=$(docker_once "$@" 2>"${error_file}"); do
-    error=$(tail -n 1 -- "${error_file}")
-    now=$(get_uptime)
+  spec_before=$(get_spec_before_update "$@") || return
+  deadline=$(($(get_uptime) + limit)) || return
+  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
+    error=$(tail -n 1 -- "${error_file}") || return
+    now=$(get_uptime) || return
     if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
       die 75 "docker $* failed: ${error:-no answer}" \
         'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
@@ -1675,8 +1792,12 @@ get_service_spec() {
   docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
+# Prints elected or none. Without a leader, Docker says so or hangs.
 probe_swarm_leader() {
-  if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
+  local error status=0 timed_out=124
+  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
+  ((status == timed_out)) || has_answered "${status}" "${error}" || return "${status}"
+  if ((status == 0)); then echo elected; else echo none; fi
 }
 
 # Requires that the Swarm has a leader.
@@ -1728,28 +1849,29 @@ get_deployed_hosts() {
 
 # == swarm/placement.sh
 
-# Prints the state of the node that a service runs on: ready, down or unknown.
+# Prints the state of the node that a service runs on, such as ready or down.
 probe_service_node() {
   local service="$1"
   local node task
   node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
-    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || node=''
-  if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
-    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
+  if [[ -z "${node}" ]]; then # placed by a label
+    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
   fi
   probe_node "${node}"
 } 2>/dev/null
 
 probe_node() {
   local node="$1"
-  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep . || echo unknown
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
 } 2>/dev/null
 
 # Fails unless the Swarm hears from the old machine of a host.
 describe_ready_node() {
   local host="$1"
   local state
-  state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}")
+  state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # only a manager with a leader can ask
   [[ "${state}" == 'ready' ]] && echo 'its old node is ready in the Swarm'
 }
 
@@ -1764,30 +1886,30 @@ get_spec_before_update() {
   fi
 }
 
-# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
 probe_docker_result() {
   local spec_before="$1" command="${*:2}" target="${*: -1}"
   local is_done='false' name
   if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
   elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
   elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
     name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
   elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
   elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true)
+    is_done=$(probe_service_existence "${target}" false true) || return
   fi
   case "${is_done}" in
     true) echo 'done' ;;
     false) echo repeatable ;;
-    *) echo unknown ;;
+    *) return 1 ;;
   esac
 } 2>/dev/null
 
-# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+# Prints one answer if a service exists and the other if it does not.
 probe_service_existence() {
   local service="$1" if_present="$2" if_absent="$3"
   local error
@@ -1795,6 +1917,8 @@ probe_service_existence() {
     echo "${if_present}"
   elif [[ "${error,,}" == *'no such service'* ]]; then
     echo "${if_absent}"
+  else
+    return 1
   fi
 }
 
@@ -1877,7 +2001,7 @@ has_opened_own_gate() {
 # Succeeds if the furthest stage of the recovery in RUN_DIR is one of these.
 has_stage() {
   local stage
-  stage=$(get_recovery_stage "${RUN_DIR}")
+  stage=$(get_recovery_stage "${RUN_DIR}") || abort
   is_one_of "${stage}" "$@"
 }
 
@@ -1911,7 +2035,7 @@ require_restored_cluster() {
   local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
   if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
-  if ! RECOVERY_ID=$(get_published_recovery_id 2>"${SCRATCH}/error"); then
+  if ! { RECOVERY_ID=$(get_published_recovery_id); } 2>"${SCRATCH}/error"; then
     require_accepted_login "$(<"${SCRATCH}/error")"
     die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
   fi
@@ -2021,11 +2145,11 @@ require_ready_node() {
 probe_new_task() {
   local service="$1" old_task="$2"
   local task
-  task=$(get_running_task "${service}")
+  task=$(get_running_task "${service}") || return
   if [[ -z "${task}" || "${task}" == "${old_task}" ]]; then
     echo stopping
   else
-    docker_once inspect --format '{{.Status.State}}' "${task}" 2>/dev/null | grep . || echo unknown
+    docker_once inspect --format '{{.Status.State}}' "${task}" 2>/dev/null | grep .
   fi
 }
 
@@ -2034,9 +2158,9 @@ probe_new_task() {
 # Succeeds if this machine is a manager, and most of the others do not answer.
 has_too_few_managers() {
   local DOCKER_INFO counts
-  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1
-  jq -ne input.Swarm.ControlAvailable <<<"${DOCKER_INFO}" >/dev/null 2>&1 || return 1
-  counts=$(count_other_managers)
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
+  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}" || return 1
+  counts=$(count_other_managers) || abort
   ! is_manager_majority "${counts% *}" "${counts#* }"
 }
 
@@ -2056,9 +2180,9 @@ count_other_managers() {
   local -a other_managers
   # shellcheck disable=SC2016  # a jq variable
   listing=$(get_docker_info '.Swarm | .NodeID as $own
-    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")')
+    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
   read -ra other_managers <<<"${listing}"
-  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) # allows for one lost packet
+  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
   echo "${reachable} ${#other_managers[@]}"
 }
 
@@ -2071,18 +2195,20 @@ is_manager_majority() {
 # A revival sometimes leaves Docker without its network agent, for good (moby/moby#36860). The Control Plane uses the
 # host's network and works, but the databases on this host are cut off from all others.
 require_overlay_networking() {
-  if ! poll_until "${DEADLINE_ETCD}" "Docker's overlay networking" 'up|unknown' probe_overlay_networking; then
+  if ! poll_until "${DEADLINE_ETCD}" "Docker's overlay networking" 'up|unsupported' probe_overlay_networking; then
     die 75 "Docker's overlay networking is down, and the databases need it: nothing listens on port 7946" \
       'systemctl restart docker, wait a minute, then run this script again'
-  elif [[ "${LAST_STATE}" == 'unknown' ]]; then
+  elif [[ "${LAST_STATE}" == 'unsupported' ]]; then
     warn "could not check Docker's overlay networking. If nothing listens on port 7946, restart Docker"
   fi
 }
 
 probe_overlay_networking() {
-  local sockets
-  if ! sockets=$(ss --no-header --listening --tcp --numeric 'sport = :7946' 2>/dev/null); then
-    echo unknown
+  local sockets status=0
+  sockets=$(ss --no-header --listening --tcp --numeric 'sport = :7946' 2>&1) || status=$?
+  has_answered "${status}" "${sockets}" || return
+  if ((status != 0)); then
+    echo unsupported
   elif [[ -n "${sockets}" ]]; then
     echo up
   else
@@ -2141,7 +2267,7 @@ assess_stack_file() {
 
 is_corrected_stack_pending() {
   local file
-  file=$(get_stack_file)
+  file=$(get_stack_file) || abort
   [[ -n "${CORRECTED_STACK}" ]] && [[ ! -e "${file}.corrected" || "$(<"${file}.corrected")" != "${CORRECTED_STACK}" ]]
 }
 
@@ -2220,12 +2346,13 @@ get_database_resources() {
 # paths. That stays in memory until a task may have changed it, because logging in to etcd takes as long as a query.
 get_instance_access() (
   local database="$1" instance="$2"
-  local lock records
+  local lock records access
   exec {lock}>>"${SCRATCH}/access"
-  flock "${lock}" # instances are queried side by side
+  flock "${lock}" || return # instances are queried side by side
   if ! grep -q "^${instance} " "${SCRATCH}/access"; then
     records=$(read_records "/resource_state/${database}" 3>&2) || return 1
-    jq_list_instance_access -r <<<"${records}" >>"${SCRATCH}/access"
+    access=$(jq_list_instance_access -r <<<"${records}") || return
+    echo "${access}" >>"${SCRATCH}/access"
   fi
   grep -m 1 "^${instance} " "${SCRATCH}/access"
 )
@@ -2272,8 +2399,7 @@ list_unknown_databases() {
   local known deployed
   known=$(list_databases) || return
   deployed=$(list_deployed_databases) || return
-  jq -nr --rawfile known <(printf '%s' "${known}") --rawfile deployed <(printf '%s' "${deployed}") \
-    '$deployed / "\n" - $known / "\n" - [""] | unique[]'
+  jq -Rsr --rawfile known /dev/fd/4 '. / "\n" - $known / "\n" - [""] | unique[]' 4<<<"${known}" <<<"${deployed}"
 }
 
 # Prints the database of each instance on this host. A scope is DATABASE:NODE.
@@ -2284,7 +2410,7 @@ list_local_instances() {
   local file
   list_patroni_configs | while IFS= read -r file; do
     if [[ -f "${file}" ]]; then
-      awk '/^(scope|name): / { gsub(/"/, ""); value[$1] = $2 } END { print value["scope:"], value["name:"] }' "${file}"
+      awk '/^(scope|name): / { gsub(/"/, ""); value[$1] = $2 } END { print value["scope:"], value["name:"] }' "${file}" || return
     fi
   done
 }
@@ -2304,29 +2430,30 @@ its original id and spec to ${RECOVERY_API}/v1/databases"
 query_instance() { query_within 30 "$@"; }
 
 # Takes a time limit, a database, its name in Postgres, and INSTANCES SUBJECT SQL for each question. Prints
-# {INSTANCE: {SUBJECT: ANSWER}}, without the answers that have failed. A connection costs more than a query, so each
+# {INSTANCE: {SUBJECT: ANSWER}}, without the questions that have failed. A connection costs more than a query, so each
 # instance gets its questions in one session, side by side with the others.
 ask_instances() {
   local index instances answers
-  instances=$(for ((index = 4; index <= $#; index += 3)); do echo "${!index}"; done | tr ' ' '\n' | sort -u)
-  answers=$(ask_each "${instances}" ask_in_session "$@" | paste -sd ,)
+  instances=$(for ((index = 4; index <= $#; index += 3)); do echo "${!index}"; done | tr ' ' '\n' | sort -u) || return
+  answers=$(ask_each "${instances}" ask_in_session "$@" | paste -sd ,) || return
   echo "{${answers}}"
 }
 
 # In psql's output, "answer SUBJECT HAS_FAILED" follows each result. As raw input, jq would garble long lines.
 ask_in_session() {
   local seconds="$1" database="$2" database_name="$3" instance="${*: -1}"
-  local error_file="${SCRATCH}/error.${BASHPID}"
+  local error_file="${SCRATCH}/error.${BASHPID}" output
   local -a queries=()
   while shift 3 && (($# > 1)); do
     if is_listed "${instance}" "$1"; then queries+=("$3" "\\echo answer $2 :ERROR"); fi
   done
-  query_within "${seconds}" "${database}" "${instance}" "${database_name}" "${queries[@]}" 2>"${error_file}" \
-    | awk -v instance="${instance}" '
-      /^answer .* false$/ && result ~ /^([[{"0-9]|true$|false$)/ { answers = answers ",\"" $2 "\":" result }
-      { result = $0 }
-      END { print "\"" instance "\":{" substr(answers, 2) "}" }' || echo "exit status $?" >>"${error_file}"
+  output=$(query_within "${seconds}" "${database}" "${instance}" "${database_name}" "${queries[@]}" \
+    2>"${error_file}") || echo "exit status $?" >>"${error_file}"
   if [[ -s "${error_file}" ]]; then debug "could not query ${instance}: $(<"${error_file}")"; fi
+  awk -v instance="${instance}" '
+    /^answer .* false$/ { answers = answers ",\"" $2 "\":" (result ~ /^([[{"0-9]|true$|false$)/ ? result : "null") }
+    { result = $0 }
+    END { print "\"" instance "\":{" substr(answers, 2) "}" }' <<<"${output}"
 }
 
 # == records.sh
@@ -2349,13 +2476,14 @@ read_records() {
 
 read_records_below() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
-  local requests response value
+  local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
   response=$(printf '\n%s\n\n' "${requests}" | etcdctl_timed txn -w json) || return
-  for value in $(grep -o '"H4sI[^"]*' <<<"${response}" | tr -d '"' || true); do # gzip's signature in base64
-    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}'
-  done | jq_decode_records -nce --arg root "${root}" <(echo "${response}") -
+  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
+  for value in ${values//\"/}; do
+    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
+  done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
 }
 
 # Prints the value of a key, or nothing. Fails if etcd does not answer.
@@ -2386,13 +2514,14 @@ get_client_container() (
   local database="$1" instance="$2"
   local file="${SCRATCH}/client.${database}" lock expiry container
   exec {lock}>>"${file}"
-  flock "${lock}" # instances are queried side by side
+  flock "${lock}" || return # instances are queried side by side
   if ! read -r expiry container <"${file}" || ! is_before "${expiry}"; then
     container=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
       --filter "label=pgedge.database.id=${database}" | sed -n 1p) || return
     # When: the database has no instance on this host
     if [[ -z "${container}" ]]; then container=$(open_client_service "${database}" "${instance}") || return; fi
-    echo "$(($(get_uptime) + 5)) ${container}" >"${file}"
+    expiry=$(($(get_uptime) + 5)) || return
+    echo "${expiry} ${container}" >"${file}"
   fi
   echo "${container}"
 )
@@ -2403,7 +2532,7 @@ open_client_service() {
   local client_file="${SCRATCH%%/databases/*}/client-service.${database}" service container
   : >>"${client_file}"
   if [[ "$(<"${client_file}")" == 'failed' ]]; then return 0; fi
-  service=$(get_client_service_name "${database}")
+  service=$(get_client_service_name "${database}") || return
   container=$(find_service_container "${service}") || return
   if [[ -z "${container}" || "${container}" != "$(<"${client_file}")" ]]; then
     container=$(start_client_container "${database}" "${instance}" "${service}" "${container}") || container=''
@@ -2416,7 +2545,7 @@ open_client_service() {
 get_client_service_name() {
   local database="$1"
   local digest
-  digest=$(sha256sum <<<"${HOST} ${database}")
+  digest=$(sha256sum <<<"${HOST} ${database}") || return
   echo "plan-recovery-query-${digest:0:12}"
 }
 
@@ -2472,7 +2601,7 @@ create_client_service() {
   fi
   options[-1]="${image}"
   node=$(docker_retry info --format '{{json .}}' | jq -r .Swarm.NodeID) || return
-  disconnect_database "${database}" # a killed script may have left the service, without a container
+  disconnect_database "${database}" || return # a killed script may have left the service, without a container
   # Change: docker service create --name plan-recovery-query-<id> ... (for psql, until this script exits; even in a dry run)
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --stop-signal KILL --constraint "node.id==${node}" \
@@ -2492,14 +2621,14 @@ inspect_postgres_service() {
 disconnect_database() {
   local database="$1"
   local service
-  service=$(get_client_service_name "${database}")
+  service=$(get_client_service_name "${database}") || return
   # Change: docker service rm plan-recovery-query-<id>
   docker_once service rm "${service}" >/dev/null 2>&1 || true
 }
 
 close_client_services() {
   local file
-  for file in "${SCRATCH}"/own-client-service.*; do disconnect_database "${file##*.}"; done
+  for file in "${SCRATCH}"/own-client-service.*; do disconnect_database "${file##*.}" || return; done
 }
 
 # Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
@@ -2513,7 +2642,7 @@ run_beside_instance() (
   mapfile -t options <<<"${option_lines}"
 
   exec {lock}>"${SCRATCH}/${service}.lock"
-  flock "${lock}" # a database's queries take turns with the one service
+  flock "${lock}" || return # a database's queries take turns with the one service
   # Change: docker service rm ${service}
   docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
   # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
@@ -2522,14 +2651,14 @@ run_beside_instance() (
   poll_until "${DEADLINE_SWARM}" "a container beside ${instance}" "Running|${ended}" probe_service_task "${service}" \
     && poll_until "${seconds}" "the query on ${instance}" "${ended}" probe_service_task "${service}" \
     && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
-  docker_retry service rm "${service}" >/dev/null
+  docker_retry service rm "${service}" >/dev/null || return
   return "${status}"
 )
 
 probe_service_task() {
   local service="$1"
   local state
-  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
+  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || return
   echo "${state%% *}"
 }
 
@@ -2550,7 +2679,7 @@ list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
 
 # Prints the databases that have a service in the Swarm or an instance on this host's disk.
 list_deployed_databases() {
-  list_patroni_databases
+  list_patroni_databases || return
   get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
 }
 
@@ -2569,7 +2698,7 @@ query_within() {
   local -a psql_command
   connection=$(get_connection "${database}" "${instance}") || return
   container=$(get_client_container "${database}" "${instance}") || return
-  settings=$(sql_configure_session)
+  settings=$(sql_configure_session) || return
   psql_command=(env "PGDATABASE=${database_name}" psql -XAtwq -d "${connection}")
   for sql in "${settings}" "${@:5}"; do psql_command+=(-c "${sql}"); done
   if [[ -n "${container}" ]]; then
@@ -2605,7 +2734,7 @@ restore_database_services() {
   # shellcheck disable=SC2016  # jq variables
   nodes=$(api_query /v1/hosts -c --arg ids "${node_ids}" '
     .hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
-    ') || die 75 "the API at ${RECOVERY_API} does not list the hosts" 'run this script again in a minute'
+    ') || die 75 "could not read the hosts from the API at ${RECOVERY_API}" 'run this script again in a minute'
   for database in ${databases}; do
     restore_database "${database}" "${nodes}"
   done
@@ -2636,7 +2765,7 @@ restore_database() {
   networks=$(docker_retry network ls --format '{{.Name}}')
   services=$(get_service_names)
   requests=$(jq_build_swarm_requests -r --argjson nodes "${nodes}" --arg stopped "${stopped}" \
-    --rawfile networks <(printf '%s' "${networks}") --rawfile services <(printf '%s' "${services}") <<<"${resources}")
+    --rawfile networks /dev/fd/4 --rawfile services /dev/fd/5 4<<<"${networks}" 5<<<"${services}" <<<"${resources}")
   if [[ -z "${requests}" ]]; then return 0; fi
   while read -r kind name body; do
     create_swarm_object "${kind}" "${name}" <<<"${body}"
@@ -3143,7 +3272,7 @@ SQL
 
 # ==== 11. Rows ========================================================================================================
 # Finds out from positions and logs whether a node has missed anything, and compares the nodes' schemas. Only the repair script
-# reads or writes an application's rows. Without approval, it only gives a row that a node has missed the version of a complete node.
+# reads or writes an application's rows. It changes none without approval, except on a new copy that is still closed.
 #
 # State in $RUN_DIR: id
 # State in plan-recovery/, on disk or in etcd: began, repairs, verdicts
@@ -3155,22 +3284,23 @@ SQL
 get_incident_age() {
   local began now
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
-    began=$(get_incident_start)
+    began=$(get_incident_start) || return
   else
-    began=$(get_published_incident_start)
+    began=$(get_published_incident_start) || return
   fi
   [[ -n "${began}" ]] || return
-  now=$(date +%s)
+  now=$(date +%s) || return
   echo "$((now > began ? now - began : 0))"
 }
 
 # Prints when the recovery in RUN_DIR began. Attempts in the preceding 24 hours count as the same incident.
 get_incident_start() {
   local current first file began
-  current=$(stat -c %Y -- "${RUN_DIR}/id" 2>/dev/null) || current=$(date +%s)
+  if has_marker id; then current=$(stat -c %Y -- "${RUN_DIR}/id") || return; else current=$(date +%s) || return; fi
   first="${current}"
   for file in plan-recovery/*-[0-9]*/id; do # not snapshots/, which may hang
-    began=$(stat -c %Y -- "${file}" 2>/dev/null) || continue
+    if [[ ! -e "${file}" ]]; then continue; fi
+    began=$(stat -c %Y -- "${file}") || return
     if ((began < first && began > current - 86400)); then first="${began}"; fi
   done
   echo "${first}"
@@ -3185,11 +3315,14 @@ get_published_incident_start() {
 #   {node, origin, after, before}    those of the origin between two times
 #   {node, origin, after, reached}   those after a time, up to the furthest that any node has reached
 
-# For what no comparison can show. Verification repeats the note until the operator deletes its file.
+# For what no comparison can show. Verification repeats the note until the operator deletes its file. Its time tells it from
+# an earlier note with the same words, which a comparison has covered.
 add_repair_note() {
   local database="$1" note="$2"
+  local time
+  printf -v time ' (noted %(%F %T)T)' -1
   run mkdir -p -- plan-recovery/repairs
-  run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
+  run tee -a -- "plan-recovery/repairs/${database}" <<<"${note//$'\n'/${time}$'\n'}${time}"
 }
 
 # == repair-script.sh
@@ -3211,10 +3344,12 @@ may_read_rows() { [[ -z "${OPTIONS['--skip-rows']:-}" ]]; }
 run_repair_script() {
   local database="$1" arguments=("${@:2}")
   local script="${SELF%/*}/${REPAIR_SCRIPT}"
-  local -a options
+  local given
+  local -a options=()
   if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
-  mapfile -t options < <(list_given_options --address --moved --incident --verbose --approve --source-of-truth \
-    --compare --compare-for --no-repair --rebuild --ask)
+  given=$(list_given_options --address --moved --incident --verbose --approve --source-of-truth \
+    --compare --compare-for --no-repair --rebuild --ask) || abort
+  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   run_child_script "repair.${database}" "${script}" --database "${database}" "${arguments[@]}" "${options[@]}"
 }
 
@@ -3422,9 +3557,11 @@ resume_promotions() {
 run_promote_script() {
   local arguments=("$@")
   local script="${SELF%/*}/${PROMOTE_SCRIPT}" status=0
-  local -a options
+  local given
+  local -a options=()
   if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
-  mapfile -t options < <(list_given_options --address --moved --incident --verbose --also)
+  given=$(list_given_options --address --moved --incident --verbose --also)
+  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script promote "${script}" "${arguments[@]}" "${options[@]}" || status=$?
   if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`
@@ -3461,12 +3598,17 @@ get_lease_wait() {
 # Gathers the facts about a database, and judges nothing. The API only says which instances there should be.
 
 # Prints the facts as several objects, which jq_assess_database adds up. `context` is what all databases share: see
-# inspect_databases. Fails if the API could not be read.
+# inspect_databases.
 observe_database() {
   local database="$1" context="$2"
   local description selection name baseline facts round answers='' bulk notes=''
-  description=$(get_database "${database}") || return
-  if [[ -e "plan-recovery/repairs/${database}" ]]; then notes=$(sort -u -- "plan-recovery/repairs/${database}"); fi
+  if ! description=$(get_database "${database}"); then
+    echo "{\"id\": \"${database}\", \"obstacle\": \"unreadable\"}"
+    return
+  fi
+  if [[ -e "plan-recovery/repairs/${database}" ]]; then
+    notes=$(sort -u -- "plan-recovery/repairs/${database}") || return
+  fi
   selection=$(jq_select_facts -nrc --arg notes "${notes}" <<<"${description} ${context}") || return
   { read -r name && read -r baseline && read -r facts; } <<<"${selection}"
   if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
@@ -3485,7 +3627,7 @@ observe_database() {
   { read -r facts && read -r bulk; } <<<"${selection}"
   echo "${facts}"
   compare_nodes "${database}" "${bulk}" || return
-  if jq -e 'any(.instances[]; .state | not)' <<<"${facts}" >/dev/null; then observe_silence "${database}"; fi
+  if is_true 'any(.instances[]; .state | not)' <<<"${facts}"; then observe_silence "${database}"; fi
 }
 
 # Prints the answers to the questions that follow from the facts and the answers so far.
@@ -3496,31 +3638,31 @@ ask_round() {
   listing=$(jq_list_questions -nr --arg round "${round}" <<<"${known}") || return
   while read -r instances subject argument; do
     case "${subject}" in
-      state) sql=$(sql_instance_state) ;;
-      readiness) sql=$(sql_instance_readiness) ;;
-      spock) sql=$(sql_node_profile) ;;
-      progress | received) sql=$(sql_progress) ;;
+      state) sql=$(sql_instance_state) || return ;;
+      readiness) sql=$(sql_instance_readiness) || return ;;
+      spock) sql=$(sql_node_profile) || return ;;
+      progress | received) sql=$(sql_progress) || return ;;
       sync_event)
         # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data, even in a dry run)
-        sql=$(sql_sync_event)
+        sql=$(sql_sync_event) || return
         ;;
       segment)
         # Change: psql SELECT pg_switch_wal() (even in a dry run)
-        sql=$(sql_close_wal_segment)
+        sql=$(sql_close_wal_segment) || return
         ;;
       snapshot)
         # When: a replica is still copying a slot
         # Change: psql SELECT pg_log_standby_snapshot() (a record in the WAL, even in a dry run)
-        sql=$(sql_log_standby_snapshot)
+        sql=$(sql_log_standby_snapshot) || return
         ;;
-      open_transactions) sql=$(sql_list_open_transactions) ;;
-      contains:*) sql=$(sql_has_commits commits="${argument}") ;;
-      archived) sql=$(sql_is_archived segment="${argument}") ;;
+      open_transactions) sql=$(sql_list_open_transactions) || return ;;
+      contains:*) sql=$(sql_has_commits commits="${argument}") || return ;;
+      archived) sql=$(sql_is_archived segment="${argument}") || return ;;
       irregularities)
         age=$(get_incident_age) || return # Postgres counts back from its own clock, so this must be fresh
-        sql=$(sql_find_irregularities incident_age="${age}" checked="${argument}")
+        sql=$(sql_find_irregularities incident_age="${age}" checked="${argument}") || return
         ;;
-      schema) sql=$(sql_describe_schema) ;;
+      schema) sql=$(sql_describe_schema) || return ;;
       *) continue ;;
     esac
     questions+=("${instances}" "${subject}" "${sql}")
@@ -3535,9 +3677,8 @@ compare_nodes() {
   gaps=$(jq_find_gaps -c <<<"${bulk}") && differences=$(jq_compare_schemas -r <<<"${bulk}") || return
   echo "{\"gaps\": ${gaps}}"
   if [[ -z "${differences}" ]]; then return 0; fi
-  id=$(sha256sum <<<"${database} ${differences}")
-  jq -nc --rawfile text <(printf '%s' "${differences}") --arg id "${id:0:8}" \
-    '{schema_differences: ($text / "\n"), schema_id: $id}'
+  id=$(sha256sum <<<"${database} ${differences}") || return
+  jq -Rsc --arg id "${id:0:8}" '{schema_differences: (. / "\n")[:-1], schema_id: $id}' <<<"${differences}"
 }
 
 # Prints what may explain why an instance has not answered.
@@ -3662,9 +3803,9 @@ inspect_databases() {
   remember_instance_access "${records}"
   context=$(jq_build_context -c --arg purpose "${purpose}" --arg host "${HOST}" --arg data_dir "${DATA_DIR}" \
     --arg voters "${voters}" --arg restart "${restart}" --arg source "${source}" \
-    --rawfile failed <(printf '%s' "${failed}") --arg approved "${OPTIONS[--approve]:-}" \
+    --rawfile failed /dev/fd/4 --arg approved "${OPTIONS[--approve]:-}" \
     --arg compared "${OPTIONS[--compare]:-},${OPTIONS['--source-of-truth']:-}" \
-    --arg skips_rows "${OPTIONS['--skip-rows']:-}" <<<"${records}")
+    --arg skips_rows "${OPTIONS['--skip-rows']:-}" 4<<<"${failed}" <<<"${records}")
   tr ' ' '\n' <<<"${chosen}" | paste -d ' ' - - - - | while read -r batch; do # four at a time
     ask_each "${batch}" inspect_database "${context} ${earlier}"
   done
@@ -3672,15 +3813,20 @@ inspect_databases() {
 
 inspect_database() {
   local context="$1" database="$2"
-  local facts
-  if facts=$(observe_database "${database}" "${context}") && jq_assess_database -sc <<<"${facts}"; then return; fi
-  jq_assess_database -sc <<<"{\"id\": \"${database}\", \"obstacle\": \"unreadable\"}"
+  local facts='' report
+  if facts=$(observe_database "${database}" "${context}") && report=$(jq_assess_database -sc <<<"${facts}") \
+    && [[ -n "${report}" ]]; then
+    echo "${report}"
+  else
+    log "Could not inspect database ${database}. The facts so far: ${facts//$'\n'/ }"
+    jq_assess_database -sc <<<"{\"id\": \"${database}\", \"obstacle\": \"failed\"}"
+  fi
 }
 
 # Succeeds if a report asks for an action that begins with this text.
 has_action() {
   local action="$1" reports="$2"
-  jq -se --arg action "${action}" 'any(.[].actions[]; startswith($action))' <<<"${reports}" >/dev/null
+  is_true -s --arg action "${action}" 'any(.[].actions[]; startswith($action))' <<<"${reports}"
 }
 
 act_on_reports() {
@@ -3724,7 +3870,7 @@ restart_worker() {
 # Has the repair script `apply` or `preview` each comparison that REPORTS asks for, and judges again with its verdict.
 compare_doubtful_rows() {
   local mode="$1"
-  local doubtful database status outcome
+  local doubtful database status outcome report others
   local -a arguments=()
   if [[ "${mode}" == 'apply' ]]; then arguments=(--apply); fi
   doubtful=$(jq -r 'select(any(.actions[]; . == "compare")).id' <<<"${REPORTS}")
@@ -3734,11 +3880,11 @@ compare_doubtful_rows() {
     run_repair_script "${database}" "${arguments[@]}" || status=$?
     if ((status == 64)); then exit "${status}"; fi
     outcome=$(get_verdict "${database}" | jq -c --arg mode "${mode}" --argjson status "${status}" \
-      '{verdict: {notes, findings, remarks, is_unfinished}, comparison: {$mode, $status}}')
-    REPORTS=$(
-      jq -c --arg id "${database}" 'select(.id != $id)' <<<"${REPORTS}"
-      jq --arg id "${database}" 'select(.id == $id or .id == null)' <<<"${REPORTS} ${outcome}" | jq_assess_database -sc
-    )
+      '{verdict: {run, notes, findings, remarks, is_unfinished}, comparison: {$mode, $status}}')
+    report=$(jq --arg id "${database}" 'select(.id == $id or .id == null) | ., (select(.id) | {earlier_run: .verdict.run})' \
+      <<<"${REPORTS} ${outcome}" | jq_assess_database -sc)
+    others=$(jq -c --arg id "${database}" 'select(.id != $id)' <<<"${REPORTS}")
+    REPORTS="${others:+${others}$'\n'}${report}"
   done
 }
 
@@ -3781,6 +3927,8 @@ jq_assess_database() {
         "\(.run.host) has no instance of it, so Postgres accepts no query from there"; empty) + {is_final: true},
       rule("unreadable"; "unknown"; .obstacle == "unreadable";
         "could not read it from the API"; "check the Control Plane log"),
+      rule("inspection-failed"; "unknown"; .obstacle == "failed";
+        "this script could not gather or judge its facts"; "plan-recovery/log has them. Run this script again"),
       rule("not-in-backup"; "broken"; .obstacle == "not in backup"; .advice; empty);
 
     # Since Control Plane 0.11, a stopped instance makes its database degraded.
@@ -3820,7 +3968,10 @@ jq_assess_database() {
         rule("primary-count"; "broken"; $count > 1 or ($count == 0 and all($members[]; .state));
           "\($node) has \($count) primaries"; "check patronictl list on its hosts"),
         rule("silent-primary"; "unknown"; $count == 0 and any($members[]; .state);
-          "no instance of \($node) that answers is a primary"; empty));
+          "no instance of \($node) that answers is a primary"; empty),
+        ((.hosts - [$members[].host]) as $hosts
+          | rule("instance-missing"; if $db | had_failed then "excused" else "broken" end; $hosts != [];
+            "the spec gives \($node) an instance on \($hosts | join(", ")), but there is none"; "update the database")));
 
     def primary_rules($db):
       rule("read-only"; "broken"; .state.is_read_only; "\(.node) refuses writes"; "run the interrupted command again, or "
@@ -3850,6 +4001,10 @@ jq_assess_database() {
         rule("replica-unknown"; "unknown"; $is_contained and $has_caught_up | not;
           "could not compare the commits of \(.id) and \($primary.id)"; empty));
 
+    # A subscription can be tested once both of its ends have answered every question about it.
+    def can_test_replication($provider):
+      all(.spock, .progress, .received, $provider.spock, $provider.sync_event; . != null);
+
     def subscription_rules($db; $provider):
       $provider.node as $from | .node as $to | .spock.subscriptions[$from] as {$name, $slot, $is_enabled}
       | "replication from \($from) to \($to)" as $it | (.received[$from].lsn < $provider.first.sync_event) as $is_behind
@@ -3858,9 +4013,7 @@ jq_assess_database() {
           "\($it) is missing, because Spock is not installed"; "update the database"),
         rule("no-subscription"; if $db | had_failed then "excused" else "broken" end; .spock and $name == null;
           "\($it) is missing"; "update the database"),
-        rule("replication-unknown"; "unknown";
-          .spock and .progress and .received and $provider.spock and $provider.sync_event | not;
-          "could not test \($it)"; empty),
+        rule("replication-unknown"; "unknown"; can_test_replication($provider) | not; "could not test \($it)"; empty),
         rule("slot-parked"; "broken"; IN("plan_recovery_\($to)"; $provider.spock.slots[]);
           "\($it) is waiting for its position to be checked after a promotion"; "run bash recover.sh"),
         rule("disabled-by-exception"; "broken"; .received[$from].is_stopped_by_exception;
@@ -3952,22 +4105,33 @@ jq_assess_database() {
           as $text | rule("schemas-differ"; "repair"; true; $text; empty)
           + {settles: (.earlier_differences == null)} end;
 
-    # `comparison` is the mode and the exit status of the repair script, once that has run.
-    def is_compared: .comparison | .mode == "apply" and (.status == 0 or .status == 78);
-    def row_rules($primaries; $notes): [.verdict.findings[]?] as $findings | .id as $id
+    # `comparison` is the mode and the exit status of the repair script, once that has run. Status 78 is a decision
+    # that waits, or a refusal to begin. Only the first leaves a verdict of its own.
+    def is_compared: .comparison.mode == "apply"
+      and (.comparison.status == 0 or (.comparison.status == 78 and .verdict.run != .earlier_run));
+
+    def list_reasons_to_compare($primaries; $notes): .id as $id
       | [({verdict, losses, notes: ($notes | join("\n")), nodes: [$primaries[] | {node} + .irregularities]} | reasons),
-        (.run.compared[] | select(. == $id) | "you have asked for a comparison")] as $reasons
-      | rule("losses-unknown"; "unknown"; all($primaries[]; .irregularities) | not;
-          "could not tell whether its nodes have missed anything"; empty)
-      // ((($findings[] as $text | rule("comparison-unfinished"; "unknown"; .verdict.is_unfinished; $text; empty))
-          // rule("comparison-failed"; "unknown"; .comparison.mode == "apply" and (is_compared | not);
-            "its rows could not be compared"; "see the error above")
-          // ($findings[] | rule("rows-differ"; "repair"; true; .; empty))
-          // rule("comparison-previewed"; "unknown"; $reasons != [] and .comparison.mode == "preview";
-            "a dry run records no verdict on its rows"; "see the comparison above")
-          // ($reasons[] as $text | rule("not-compared"; "unknown"; is_compared | not; $text; "run bash recover.sh"))),
-        (select(.comparison.status != 0 and ($reasons != [] or ($findings != [] and .run.may_read_rows)))
-          | {action: "compare"}));
+        (.run.compared[] | select(. == $id) | "you have asked for a comparison")];
+
+    # Only the first row that applies counts, but with all of its findings.
+    def verdict_rules($primaries; $reasons): [.verdict.findings[]?] as $findings | first(
+      [rule("losses-unknown"; "unknown"; any($primaries[]; .irregularities == null);
+        "could not tell whether its nodes have missed anything"; empty)],
+      [$findings[] as $text | rule("comparison-unfinished"; "unknown"; .verdict.is_unfinished; $text; empty)],
+      [rule("comparison-failed"; "unknown"; .comparison.mode == "apply" and (is_compared | not);
+        "its rows could not be compared"; "see the error above")],
+      [$findings[] | rule("rows-differ"; "repair"; true; .; empty)],
+      [rule("comparison-previewed"; "unknown"; .comparison.mode == "preview" and $reasons != [];
+        "a dry run records no verdict on its rows"; "see the comparison above")],
+      [$reasons[] as $text | rule("not-compared"; "unknown"; is_compared | not; $text; "run bash recover.sh")]
+      | select(. != []))[];
+
+    def needs_comparison($primaries; $reasons): all($primaries[]; .irregularities != null) and .comparison.status != 0
+      and ($reasons != [] or (.verdict.findings[0] != null and .run.may_read_rows));
+
+    def row_rules($primaries; $notes): list_reasons_to_compare($primaries; $notes) as $reasons
+      | verdict_rules($primaries; $reasons), (select(needs_comparison($primaries; $reasons)) | {action: "compare"});
 
     def ratio($total): if $total == 0 then "-" else "\(length)/\($total)" end;
     def is_fault: .status == "broken" or .status == "unknown";
@@ -3995,7 +4159,10 @@ jq_assess_database() {
     | [select($is_verdict) | ([.instances[] | select(.state) | readiness_rules($db)] | unique[]),
       ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | takeover_rules($db; $primary)),
       (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
-    | ([.notes[]?, .remote_notes[]?, ($basics[], $readiness[] | .note | values)] | unique) as $notes
+    # A fault that lasts is noted once. Each note of another host is a new event.
+    | ([$basics[], $readiness[] | .note | values] - [.notes[]? | sub(" \\(noted [^)]*\\)$"; "")] + [.remote_notes[]?]
+      | unique) as $new_notes
+    | ([.notes[]?] + $new_notes | unique) as $notes
 
     # Only nodes that replicate can be compared.
     | ($has_all_nodes and (any($basics[]; is_fault) | not)) as $is_comparable
@@ -4008,7 +4175,7 @@ jq_assess_database() {
       counts: (if .obstacle then ["?", "?", "?"] else [($primaries | ratio($nodes)),
         ($streams | map(select(. == [])) | ratio([$db.nodes[].hosts[1:][]] | length)),
         ($subscriptions | map(select(. == [])) | ratio($nodes * ($nodes - 1)))] end),
-      actions: ["note \(($notes - [.notes[]?])[])", "forget \(.remote_notes // {} | keys[])", ($all[].action | values)],
+      actions: ["note \($new_notes[])", "forget \(.remote_notes // {} | keys[])", ($all[].action | values)],
       is_settled: (any($health[]; .is_final) or (any($health[]; is_fault) or any($all[]; .settles) | not)),
       has_uncompared_rows: ($is_comparable and $rows == [] and (is_compared | not))
     }' "$@"
@@ -4020,7 +4187,7 @@ jq_assess_database() {
 jq_build_context() {
   jq '
     {etcd: del(.resources), run: {$purpose, $host, $data_dir, $voters, $restart,
-      is_from_backup: ($source == "backup"), failed_before: ($failed / "\n"), approved: ($approved / ","),
+      is_from_backup: ($source == "backup"), failed_before: ($failed / "\n" - [""]), approved: ($approved / ","),
       compared: ($compared / "," | map(sub("=.*"; "")) | unique), may_read_rows: ($skips_rows == "")}}' "$@"
 }
 
@@ -4207,7 +4374,7 @@ jq_select_facts() {
       postponed_hosts: [$removal.hosts | to_entries[] | select(.value.is_postponed).key],
       is_being_rebuilt: ($removal.closed[0] != null),
       notes: ($notes / "\n"), remote_notes: ($etcd.repairs | own), losses: [$etcd.losses | own[]],
-      verdict: ($etcd.verdicts[$id] | {checked, notes, findings, remarks, is_unfinished}),
+      verdict: ($etcd.verdicts[$id] | {run, checked, notes, findings, remarks, is_unfinished}),
       accepted_differences: (($etcd.schemas[$id] // "") / "\n"), earlier_differences: $earlier.schema_differences}' "$@"
 }
 
@@ -4243,6 +4410,7 @@ step() {
   else
     print_line "${title}"
     for line in "${plan[@]}"; do info "  ${line}"; done
+    CURRENT_STEP="${title}"
     "$@"
   fi
 }
@@ -4267,21 +4435,20 @@ run() {
 
 is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
-# Reports a command that failed unexpectedly. Statuses 64 to 78 come from `die`, which has reported the error.
+# Reports a command that failed unexpectedly.
 report_failure() {
   local status="$1" line="$2" failed_command="$3" etcd_request="$4"
   local output retry="run this script again: bash ${COMMAND_LINE}"
-  if ((status >= 64 && status <= 78)); then exit "${status}"; fi
+  if is_reported "${status}"; then exit "${status}"; fi
   if is_guided; then retry='run recover.sh again'; fi
   if [[ -n "${failed_command}" ]]; then
-    output=$(tail -n 20 -- "${SCRATCH}/output")
+    output=$(tail -n 20 -- "${SCRATCH}/output") || output=''
     if [[ -n "${output}" ]]; then info "${output}"; fi
+    die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
   elif [[ -n "${etcd_request}" ]]; then
     die 75 "etcdctl ${etcd_request} failed" "wait a minute, then ${retry}"
-  else
-    failed_command=$(sed -n "${line}s/^ */line ${line}: /p" -- "${SELF}")
   fi
-  die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
+  report_failed_read "${status}" "${line}"
 }
 
 report_interrupt() {
@@ -4300,7 +4467,9 @@ clean_up() {
   if ((status == 70)); then status=1; fi # see `die`
   stop_jobs
   for hook in "${EXIT_HOOKS[@]}"; do "${hook}" "${status}"; done
-  for hook in $(compgen -G "${SCRATCH}/exit-hook.*"); do "${hook##*.}"; done # see add_exit_hook
+  for hook in "${SCRATCH}"/exit-hook.*; do # see add_exit_hook
+    if [[ -e "${hook}" ]]; then "${hook##*.}"; fi
+  done
   stop_heartbeat
   log "exit status ${status}"
   rm -rf -- "${SCRATCH:?}"
@@ -4314,7 +4483,7 @@ enter_data_dir() {
   directory=$(get_existing_parent "${DATA_DIR}")
   LOCK_FD="${PLAN_LOCK_FD:-}" # a script that starts this one shares its lock
   if [[ ! "/dev/fd/${LOCK_FD:-none}" -ef "${directory}" ]]; then exec {LOCK_FD}<"${directory}"; fi
-  if ! flock --timeout 10 "${LOCK_FD}"; then
+  if ! take_lock 10 "${LOCK_FD}"; then
     die 75 'another recovery script, or a tool that it started, is running on this machine' \
       "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
   fi
@@ -4354,7 +4523,8 @@ main() {
   COMMAND_LINE="${COMMAND_LINE# }"
   if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash ${COMMAND_LINE}"; fi
 
-  SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) # in memory, because it holds secrets
+  SCRATCH=$(mktemp -d /dev/shm/plan.XXXXXXXX) \
+    || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
   LOG_FILE="${SCRATCH}/log"
   trap 'clean_up "$?"' EXIT
   trap 'report_failure "$?" "${LINENO}" "${running_command:-}" "${etcd_request:-}"' ERR

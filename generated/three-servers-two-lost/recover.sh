@@ -158,11 +158,11 @@ readonly -a SCRIPTS=( # SCRIPT ROLE HOST SUBJECT WHEN FLAG...
   '04-start-on-host-1.sh start host-1 host-1 always --also'
   '05-reattach-on-host-2.sh reattach host-2 host-2 always --swarm-token-file'
   '06-reattach-on-host-3.sh reattach host-3 host-3 always --swarm-token-file'
-  'if-needed/01-remove-host-2-on-host-1.sh remove host-1 host-2 if-needed --also --retire --reattach --quorum-intact --approve --source-of-truth --no-repair --compare-for --skip-rows --accept-divergence --rebuild --restore-database --delete-database --cancel-task --connect-as --parallel'
-  'if-needed/02-remove-host-3-on-host-1.sh remove host-1 host-3 if-needed --also --retire --reattach --quorum-intact --approve --source-of-truth --no-repair --compare-for --skip-rows --accept-divergence --rebuild --restore-database --delete-database --cancel-task --connect-as --parallel'
+  'if-needed/01-remove-host-2-on-host-1.sh remove host-1 host-2 if-needed --also --retire --reattach --quorum-intact --approve --source-of-truth --no-repair --compare-for --ask --skip-rows --accept-divergence --rebuild --restore-database --delete-database --cancel-task --connect-as --parallel'
+  'if-needed/02-remove-host-3-on-host-1.sh remove host-1 host-3 if-needed --also --retire --reattach --quorum-intact --approve --source-of-truth --no-repair --compare-for --ask --skip-rows --accept-divergence --rebuild --restore-database --delete-database --cancel-task --connect-as --parallel'
   'if-needed/03-join-on-host-2.sh join host-2 host-2 if-needed --swarm-token-file'
   'if-needed/04-join-on-host-3.sh join host-3 host-3 if-needed --swarm-token-file'
-  'if-needed/re-add-host-1-on-host-1.sh re-add host-1 host-1 if-needed --accept-divergence --rebuild --restore-database --delete-database --all --writes-paused --skip-verification --approve --source-of-truth --no-repair --compare-for --skip-rows --database --source-node --cancel-task --connect-as --parallel --no-verification'
+  'if-needed/re-add-host-1-on-host-1.sh re-add host-1 host-1 if-needed --accept-divergence --rebuild --restore-database --delete-database --all --writes-paused --skip-verification --approve --source-of-truth --no-repair --compare-for --ask --skip-rows --database --source-node --cancel-task --connect-as --parallel --no-verification'
   '07-verify-on-host-1.sh verify host-1 host-1 always --approve --source-of-truth --no-repair --compare-for --ask --skip-rows --compare --skip-verification'
 )
 
@@ -220,8 +220,9 @@ require_valid_host_options() {
 
 # Phase 1 decides whether every node is held, and notes that in the preflight record.
 warn_of_late_hold() {
+  local record="${DATA_DIR_OF["${HOST}"]}/plan-recovery/seal"
   if [[ -z "${OPTIONS['--hold-promotions']:-}" || -z "${FINISHED_PHASES}" ]]; then return; fi
-  if grep -qsx 'current yes' "${DATA_DIR_OF["${HOST}"]}/plan-recovery/seal"; then
+  if [[ -e "${record}" ]] && has_match -x 'current yes' "${record}"; then
     warn '--hold-promotions has no effect, because quorum has been restored without it. If an instance returns with newer commits, see Commits that were set aside in no-primary.md'
   fi
 }
@@ -229,7 +230,7 @@ warn_of_late_hold() {
 can_reattach() {
   local host="$1"
   local row
-  row=$(find_row "${host}" reattach)
+  row=$(find_row "${host}" reattach) || abort
   [[ -n "${row}" ]] && ! is_destroyed "${host}"
 }
 
@@ -255,7 +256,7 @@ keep_piped_identity() {
 # An option that names other hosts takes the place of the questions about their fate.
 has_host_options() {
   local given
-  given=$(list_given_options --fenced --replace --retire --reattach --join)
+  given=$(list_given_options --fenced --replace --retire --reattach --join) || abort
   [[ -n "${given}" ]]
 }
 
@@ -281,8 +282,9 @@ interview() {
 
 # Reads hosts, and leaves out those that are up, and silent only because this recovery has stopped their Control Plane.
 omit_stopped_hosts() {
-  local directory recovery='none' host service=''
-  if directory=$(locate_run select_current_run); then recovery=$(get_recovery_state "${directory}"); fi
+  local directory recovery host service=''
+  directory=$(locate_run select_current_run)
+  recovery=$(get_recovery_state "${directory}")
   while read -r host; do
     if is_one_of "${recovery}" begun restored started; then service=$(probe_remote_service "${host}" </dev/null); fi
     if [[ "${service}" != 'stopped' ]]; then echo "${host}"; fi
@@ -320,7 +322,7 @@ list_lost_hosts() {
 has_request() {
   local flag="$1"
   local requested
-  requested=$(read_summary Request | cut -d ' ' -f 1)
+  requested=$(read_summary Request | cut -d ' ' -f 1) || abort
   is_listed "${flag}" "${requested}"
 }
 
@@ -356,8 +358,8 @@ ask_about_silence() {
 # Sets NEEDS_REVIVAL if the Swarm has lost its leader since phase 4.
 observe_this_host() {
   FINISHED_PHASES='' NEEDS_REVIVAL='no'
-  if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return; fi
-  RUN_DIR=$(locate_run select_latest_run) || return 0
+  if [[ "${HOST}" != "${RECOVERY_HOST}" || ! -d "${DATA_DIR_OF["${HOST}"]}" ]]; then return; fi
+  RUN_DIR=$(locate_run select_latest_run)
   if may_have_kept_quorum && is_api_serving; then
     OPTIONS['--quorum-intact']='yes'
     return
@@ -371,10 +373,13 @@ observe_this_host() {
   fi
 }
 
-# Prints the absolute path of the directory that a select_* function chooses. Fails on a new machine.
+# Prints the absolute path of the directory that a select_* function chooses.
 locate_run() (
   local select="$1"
-  cd -- "${DATA_DIR_OF["${HOST}"]}" 2>/dev/null && "${select}" && echo "${PWD}/${RUN_DIR}"
+  if [[ ! -d "${DATA_DIR_OF["${HOST}"]}" ]]; then echo /nonexistent && return; fi
+  cd -- "${DATA_DIR_OF["${HOST}"]}" || return
+  "${select}"
+  echo "${PWD}/${RUN_DIR}"
 )
 
 may_have_kept_quorum() {
@@ -386,8 +391,8 @@ may_have_kept_quorum() {
 # Without quorum the API does not fail but hangs, while the databases are read-only. etcd answers at once.
 is_api_serving() {
   local state
-  state=$(probe_leader "${RECOVERY_ETCD}")
-  if [[ "${state}" != 'no' ]]; then state=$(probe_api "${RECOVERY_API}" 2); fi
+  state=$(probe_leader "${RECOVERY_ETCD}") || abort
+  if [[ "${state}" != 'no' ]]; then state=$(probe_api "${RECOVERY_API}" 2) || abort; fi
   [[ "${state}" == 'serving' ]]
 }
 
@@ -413,10 +418,14 @@ observe_cluster() {
   REGISTERED_HOSTS='' DOWN_HOSTS='' JOINED_HOSTS='' RETIRED_HOSTS='' WAITING_CLIENTS='' HELD_SCOPES='' RECORDS=''
   HAS_CREDENTIALS='no' LACKS_INSTANCES='no' UNRESTORED='?'
   if [[ -e "${DATA_DIR_OF["${HOST}"]}/generated.config.json" ]]; then HAS_CREDENTIALS='yes'; fi
-  if is_api_down || ! read_host_entries; then return 0; fi
+  if is_api_down; then return 0; fi
+  read_host_entries || { is_peer_failure || abort && return 0; }
   DOWN_HOSTS=$(list_down_hosts)
   JOINED_HOSTS=$(list_joined_hosts)
-  if [[ -n "${ETCDCTL_USER}" ]] && is_registered "${HOST}" && RECORDS=$(read_records 2>/dev/null 3>&2); then
+  if [[ -n "${ETCDCTL_USER}" ]] && is_registered "${HOST}"; then
+    RECORDS=$(read_records 2>/dev/null 3>&2) || has_status 75 || abort # etcd may not let this host in yet
+  fi
+  if [[ -n "${RECORDS}" ]]; then
     summary=$(jq_summarize_records -r --arg registered "${REGISTERED_HOSTS}" --arg servers "${SERVERS[*]}" \
       --arg host "${HOST}" --arg recovery_host "${RECOVERY_HOST}" <<<"${RECORDS}")
     IFS=';' read -r WAITING_CLIENTS RETIRED_HOSTS UNRESTORED HELD_SCOPES LACKS_INSTANCES <<<"${summary}"
@@ -429,8 +438,8 @@ list_down_hosts() { awk '$2 == "unreachable" || $2 == "unknown" { print $1 }' <<
 # Succeeds if asking the API would only cost time. It gets longer than is_api_serving allows, as long as etcd has a leader.
 is_api_down() {
   local has_leader
-  has_leader=$(probe_leader "${RECOVERY_ETCD}")
-  [[ "${has_leader}" == 'no' ]] || { [[ "${has_leader}:${HOST}" == "unknown:${RECOVERY_HOST}" ]] && ! is_api_serving; }
+  has_leader=$(probe_leader "${RECOVERY_ETCD}") || abort
+  [[ "${has_leader}" == 'no' ]] || { [[ "${has_leader}:${HOST}" == "silent:${RECOVERY_HOST}" ]] && ! is_api_serving; }
 }
 
 list_joined_hosts() {
@@ -451,18 +460,18 @@ may_have_unrecorded_work() {
     || has_moves || has_any_file "${DATA_DIR_OF["${HOST}"]}/plan-recovery/${PLAN}"-*/from-backup
 }
 
-# Fails unless this host is part of a running cluster.
 get_promotion_work() (
-  [[ -n "${RECORDS}" ]] && has_joined "${HOST}" "${API_URL_OF["${HOST}"]}" && cd -- "${DATA_DIR_OF["${HOST}"]}" \
-    && list_promotion_work "${RECORDS}" && list_clearing_work "${RECORDS}"
+  cd -- "${DATA_DIR_OF["${HOST}"]}" || return
+  list_promotion_work "${RECORDS}"
+  list_clearing_work "${RECORDS}"
 )
 
 # Succeeds if the recovery that this host led last is being rolled back, or has been.
 is_rolled_back() {
   local directory leader state
-  directory=$(get_current_run "${DATA_DIR_OF["${HOST}"]}/plan-recovery")
-  leader=$(get_host_of_recovery "${directory##*/}")
-  state=$(get_recovery_state "${directory}")
+  directory=$(get_current_run "${DATA_DIR_OF["${HOST}"]}/plan-recovery") || abort
+  leader=$(get_host_of_recovery "${directory##*/}") || abort
+  state=$(get_recovery_state "${directory}") || abort
   [[ "${leader}" == "${HOST}" ]] && is_one_of "${state}" rolling-back rolled-back
 }
 
@@ -471,7 +480,7 @@ is_rolled_back() {
 # The first row whose observation holds is the next step. The stages are in the order of SCRIPTS, and a run never goes
 # back. Every replacement joins before the operator returns to the recovery host, so that each database is updated once.
 #   run ROLE...   this host's next script with one of these roles, if the observation holds for the host that it is about
-#   hand-over     another host has to continue, with the row of SCRIPTS that the observation prints
+#   hand-over     another host has to continue, with the row of SCRIPTS that the observation leaves in ROW
 #   any other     the run ends: see `act`
 readonly TRANSITIONS='
   STAGE      OBSERVATION                NEXT STEP
@@ -504,7 +513,7 @@ decide() {
     if is_one_of "${stage}" '' STAGE; then continue; fi
     if [[ "${next_step}" == 'run' ]]; then
       select_script "${observation}" "${roles}"
-    elif ROW=$("${observation}"); then
+    elif "${observation}"; then
       ACTION="${next_step}"
     fi
   done <<<"${TRANSITIONS}"
@@ -540,7 +549,8 @@ select_script() {
 # something that may not have to wait for them.
 is_waiting_for_voters() {
   local requested
-  requested=$(list_given_options --replace --reattach --also --database --compare --approve --promote --rebuild)
+  requested=$(list_given_options --replace --reattach --also --database --compare --approve --promote --rebuild) \
+    || abort
   [[ -n "${ABSENT_VOTERS}" && -z "${requested}" && "${NEEDS_REVIVAL}:${HAS_CREDENTIALS}" == 'no:yes' ]]
 }
 
@@ -549,8 +559,8 @@ find_reattachment() {
   local role subject
   if ((POSITION == 0)); then return 1; fi
   read -r _ role _ subject _ <<<"${SCRIPTS[POSITION - 1]}"
-  [[ "${role}" == 'remove' ]] && is_listed "${subject}" "${OPTIONS[--reattach]:-}" \
-    && find_row "${subject}" reattach
+  [[ "${role}" == 'remove' ]] && is_listed "${subject}" "${OPTIONS[--reattach]:-}" || return
+  ROW=$(find_row "${subject}" reattach) || abort
 }
 
 # Succeeds if a row reattaches a server that --promote has not waited for.
@@ -582,7 +592,7 @@ find_earlier_server() {
   for row in "${SCRIPTS[@]:0:POSITION-1}"; do
     read -r _ role host _ when _ <<<"${row}"
     if [[ "${role}" == 'reattach' ]] && is_listed "${host}" "${DOWN_HOSTS}" && is_returning "${host}" "${when}"; then
-      echo "${row}"
+      ROW="${row}"
       return 0
     fi
   done
@@ -614,21 +624,21 @@ is_client_pending() {
 
 # A client host joins from the recovery host, so the operator comes back here before the next one has been replaced.
 find_next_client() {
-  local row role
-  [[ -n "${OPTIONS[--join]:-}" && -n "${LAST_APPLIED}" && -z "${ELSEWHERE}" ]] && row=$(find_replacement) || return
-  read -r _ role _ <<<"${row}"
-  [[ "${role}" == 'client-clear' ]] && echo "${row}"
+  local role
+  [[ -n "${OPTIONS[--join]:-}" && -n "${LAST_APPLIED}" && -z "${ELSEWHERE}" ]] && find_replacement || return
+  read -r _ role _ <<<"${ROW}"
+  [[ "${role}" == 'client-clear' ]]
 }
 
 # Only its own host can check the WAL of a quarantined instance. One that has to stay out must not hold up verification,
 # so a server hands over only after a change, and a client host only once its own instances have rejoined.
 find_waiting_client() {
   local host
-  if is_listed "${HOST}" "${WAITING_CLIENTS}" || find_other_host >/dev/null; then return 1; fi
+  if is_listed "${HOST}" "${WAITING_CLIENTS}" || find_other_host; then return 1; fi
   if [[ -z "${LAST_APPLIED}" ]] && is_one_of "${HOST}" "${SERVERS[@]}"; then return 1; fi
   for host in ${WAITING_CLIENTS}; do
     if is_one_of "${host}" "${HOSTS[@]}" && is_registered "${host}" && ! is_listed "${host}" "${DOWN_HOSTS}"; then
-      echo "if-needed/promote-on-${host}.sh promote ${host} ${host}"
+      ROW="if-needed/promote-on-${host}.sh promote ${host} ${host}"
       return 0
     fi
   done
@@ -642,18 +652,19 @@ is_cluster_unreadable() { [[ -z "${ELSEWHERE}" ]] && { ! is_cluster_up || [[ "${
 find_other_host() {
   local role
   read -r _ role _ <<<"${ELSEWHERE}"
-  ! is_one_of "${role}" '' re-add verify clients && echo "${ELSEWHERE}"
+  ! is_one_of "${role}" '' re-add verify clients && ROW="${ELSEWHERE}"
 }
 
 is_addition_postponed() { [[ -n "${POSTPONED}" ]]; }
 
 find_replacement() {
   local hosts
-  hosts=$(list_awaited_hosts)
-  [[ -n "${hosts}" ]] && find_row "${hosts%%$'\n'*}" join client-clear
+  hosts=$(list_awaited_hosts) || abort
+  [[ -n "${hosts}" ]] || return
+  ROW=$(find_row "${hosts%%$'\n'*}" join client-clear) || abort
 }
 
-find_recovery_host() { [[ -n "${ELSEWHERE}" ]] && echo "${ELSEWHERE}"; }
+find_recovery_host() { [[ -n "${ELSEWHERE}" ]] && ROW="${ELSEWHERE}"; }
 
 has_other_databases() { [[ -n "${OPTIONS[--database]:-}" ]]; }
 
@@ -668,8 +679,9 @@ note_what_is_left() {
 }
 
 note_awaited_hosts() {
-  local host
-  for host in $(list_awaited_hosts); do LEFT+=("${host} has not been replaced"); done
+  local hosts host
+  hosts=$(list_awaited_hosts)
+  for host in ${hosts}; do LEFT+=("${host} has not been replaced"); done
 }
 
 # Prints the removed hosts that a machine is expected to replace.
@@ -677,7 +689,7 @@ list_awaited_hosts() {
   local host row
   for host in "${HOSTS[@]}"; do
     if [[ "${host}" == "${HOST}" ]] || ! is_removed "${host}" || is_retired "${host}"; then continue; fi
-    row=$(find_row "${host}" join client-clear) # there is none if the inventory says that the host is retired
+    row=$(find_row "${host}" join client-clear) || return # there is none if the inventory says that the host is retired
     if [[ -n "${row}" ]]; then echo "${host}"; fi
   done
 }
@@ -775,7 +787,8 @@ run_pending_promotions() {
   if ! is_one_of "${HOST}" "${SERVERS[@]}" && ! type -P 'etcdctl' >/dev/null; then
     warn 'could not tell whether a database instance here is waiting to rejoin. Install etcdctl 3.6, and run recover.sh again'
   fi
-  work=$(get_promotion_work 2>/dev/null 3>&2) || return 0
+  if [[ -z "${RECORDS}" ]] || ! has_joined "${HOST}" "${API_URL_OF["${HOST}"]}"; then return 0; fi
+  work=$(get_promotion_work)
   if [[ -z "${work}${OPTIONS[--promote]:-}" ]]; then return; fi
   run_script "if-needed/promote-on-${HOST}.sh" promote '--promote --also'
   if is_rolled_back; then finish 0 finished 'The rollback is finished.'; fi
@@ -814,7 +827,10 @@ run_script() {
   # A script that finds nothing to do writes no log.
   log_before=$(get_log_size)
   start_script "${script}" "${flags}" --apply || status=$?
-  if ! is_one_of "${role}" prepare restore rewrite; then log_in && observe_cluster; fi
+  if ! is_one_of "${role}" prepare restore rewrite; then
+    log_in
+    observe_cluster
+  fi
   if ((status != 0)) && ! is_tolerated "${role}" "${status}"; then
     handle_failure "${status}" "${script}" "${role}" "${flags}"
   fi
@@ -827,10 +843,12 @@ run_script() {
 # Starts a script with those of the operator's options that it takes.
 start_script() {
   local script="$1" flags="$2" arguments=("${@:3}")
-  local -a accepted options
+  local given
+  local -a accepted options=()
   read -ra accepted <<<"--address --moved --incident --verbose ${flags}"
-  mapfile -t options < <(list_given_options "${accepted[@]}")
-  SUMMARY_START=$(wc -l </dev/fd/8)
+  given=$(list_given_options "${accepted[@]}") || abort
+  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
+  SUMMARY_START=$(wc -l </dev/fd/8) || abort
   bash "${script}" "${arguments[@]}" "${options[@]}" >&2 9<<<"${IDENTITY}"
 }
 
@@ -847,12 +865,17 @@ is_tolerated() {
   [[ "${role}" == 'promote' && "${status}" == 75 && -z "${OPTIONS[--promote]:-}" ]] && ! is_rolled_back
 }
 
-get_log_size() { stat -c %s -- "${DATA_DIR_OF["${HOST}"]}/plan-recovery/log" 2>/dev/null || echo none; }
+get_log_size() {
+  local log="${DATA_DIR_OF["${HOST}"]}/plan-recovery/log"
+  if [[ -e "${log}" ]]; then stat -c %s -- "${log}"; else echo none; fi
+}
 
 # If the databases have to wait, typically for a pause in writes, the verify script still runs, so that backups resume.
 handle_failure() {
   local status="$1" script="$2" role="$3" flags="$4"
+  local unread
   if ((status == 130 || status == 143)); then finish_interrupted "${status}"; fi
+  if ((status == 137)); then report_error "${script} was killed, and could not finish" 'run recover.sh again'; fi
   if has_request --from || has_request --identity || has_request --confirm; then
     ask_for_backup
     run_script "${script}" "${role}" "${flags}"
@@ -865,7 +888,8 @@ handle_failure() {
   fi
   if [[ "${role}" == 'promote' ]] && ((status == 75)) && ! is_status_only; then hand_over_held_nodes; fi
   if [[ -n "${POSTPONED}" ]]; then info "First follow the advice of ${POSTPONED}, further up."; fi
-  if ((status == 1 || status == 75)); then offer_next_remedy "${role}"; fi
+  unread=$(read_summary Unread)
+  if ((status == 1 || status == 75)) && [[ -z "${unread}" ]]; then offer_next_remedy "${role}"; fi
   finish "${status}" stopped "${script} stopped. Follow its advice, then run recover.sh again." "${script}" "${HOST}"
 }
 
@@ -905,16 +929,16 @@ confirm_script() {
 is_harmless() {
   local role="$1"
   local irreversible subjects
-  irreversible=$(read_summary Irreversible)
-  subjects=$(read_summary Consequence | cut -d ' ' -f 1)
+  irreversible=$(read_summary Irreversible) || abort
+  subjects=$(read_summary Consequence | cut -d ' ' -f 1) || abort
   [[ -z "${irreversible}" ]] && [[ "${role}" == 'clients' || "${role} ${subjects}" == 'verify databases' ]]
 }
 
 has_new_consequences() {
   local consequences consequence
-  consequences=$(read_summary Consequence)
+  consequences=$(read_summary Consequence) || abort
   while IFS= read -r consequence; do
-    if ! grep -qxF -- "Confirmed: ${consequence}" /dev/fd/8; then return 0; fi
+    if ! has_match -xF -- "Confirmed: ${consequence}" /dev/fd/8; then return 0; fi
   done <<<"${consequences}"
   return 1
 }
@@ -1120,11 +1144,17 @@ print_summary() {
 
 # The Control Plane goes on with an update after the script that has sent it has stopped.
 report_dropped_nodes() {
-  local -a dropped unfinished
-  mapfile -t dropped < <(sed -n 's/^Dropped: \(.\)/\1/p' /dev/fd/8 | sort -u || true)
-  mapfile -t unfinished < <(sed -nE 's/^Dropp(ing|ed): (.)/\2/p' /dev/fd/8 | sort | uniq -u || true)
-  if ((${#dropped[@]} > 0)); then info "Dropped: $(abridge_list "${dropped[@]}" || true)"; fi
-  if ((${#unfinished[@]} > 0)); then info "Possibly dropped, by an unfinished update: $(abridge_list "${unfinished[@]}" || true)"; fi
+  local dropped unfinished
+  dropped=$(sed -n 's/^Dropped: \(.\)/\1/p' /dev/fd/8 | sort -u | abridge_lines)
+  unfinished=$(sed -nE 's/^Dropp(ing|ed): (.)/\2/p' /dev/fd/8 | sort | uniq -u | abridge_lines)
+  if [[ -n "${dropped}" ]]; then info "Dropped: ${dropped}"; fi
+  if [[ -n "${unfinished}" ]]; then info "Possibly dropped, by an unfinished update: ${unfinished}"; fi
+}
+
+abridge_lines() {
+  local -a lines
+  mapfile -t lines
+  abridge_list "${lines[@]}"
 }
 
 report_closed_nodes() {
@@ -1138,7 +1168,7 @@ report_closed_nodes() {
 
 # Prints what the repair script has left of its last plan for each database.
 get_repair_plans() {
-  jq -nc 'input.verdicts | map(select(.findings != []) | {(.database): {changes, questions, findings}}) | add // {}' \
+  jq -nc 'input.verdicts | map(select(.findings != []) | {(.database): {changes, plan_id, questions, findings}}) | add // {}' \
     <<<"${RECORDS}" 2>/dev/null
 }
 
@@ -1181,28 +1211,29 @@ finish_with_verdict() {
 finish_interrupted() {
   local status="$1"
   trap - INT TERM # a second one cuts the summary short
-  set +e          # within a trap, a bare `return` has the status of the interrupted command
+  trap - ERR
+  set +e # within a trap, a bare `return` has the status of the interrupted command
   finish "${status}" stopped 'Interrupted. To continue, run the same command again.'
 }
 
 finish() {
   local status="$1" state="$2" text="$3" next_script="${4:-}" next_host="${5:-${HOST}}"
-  local left repairs='{}'
+  local left moved repairs='{}'
   left=$(printf '%s\n' "${LEFT[@]}")
   if [[ "${state}" == 'stopped' ]] && has_moved "${RECOVERY_HOST}"; then
-    info "On any other host, add:$(get_moved_option '' || true)"
+    moved=$(get_moved_option '')
+    info "On any other host, add:${moved}"
   fi
   print_summary
   if [[ -n "${left}" ]]; then info "Left to do: ${left//$'\n'/; }"; fi
   info "${text}"
   if [[ -n "${OPTIONS[--json]:-}" ]]; then
     if [[ -n "${REGISTERED_HOSTS:-}" ]]; then repairs=$(get_repair_plans) || repairs='null'; fi
-    jq -n --arg plan 'acme-host-1' --arg host "${HOST}" --arg state "${state}" --arg text "${text}" --arg left "${left}" \
+    jq --arg plan 'acme-host-1' --arg host "${HOST}" --arg state "${state}" --arg text "${text}" --arg left "${left}" \
       --arg script "${next_script}" --arg next_host "${next_host}" --arg address "${ADDRESSES_OF["${next_host}"]%% *}" \
-      --slurpfile repairs <(echo "${repairs}") \
       '{format: "recover/1", $plan, $host, $state, $text, done: $ARGS.positional, left: ($left / "\n"),
         next: (if $script == "" then null else {$script, host: $next_host, $address} end),
-        repairs: $repairs[0]}' --args -- "${FINISHED[@]}"
+        repairs: .}' --args -- "${FINISHED[@]}" <<<"${repairs}"
   fi
   exit "${status}"
 }
@@ -1224,9 +1255,9 @@ report_progress() {
 
 # Prints `done` or `open`, a host and a task for each, in the order of a recovery.
 list_milestones() {
-  local directory='' state='unknown' host scope
+  local directory='' state='elsewhere' awaited host scope
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
-    directory=$(locate_run select_current_run) || directory='/nonexistent'
+    directory=$(locate_run select_current_run)
     state=$(get_recovery_state "${directory}")
   fi
   if ! is_cluster_up || { [[ "${state}" == 'started' ]] && ! is_listed start "${FINISHED_PHASES}"; }; then
@@ -1246,11 +1277,12 @@ list_milestones() {
       echo "done ${host} bringing ${host} back"
     fi
   done
-  for host in $(list_awaited_hosts); do echo "open ${host} replacing ${host}"; done
+  awaited=$(list_awaited_hosts)
+  for host in ${awaited}; do echo "open ${host} replacing ${host}"; done
   for host in ${WAITING_CLIENTS}; do echo "open ${host} checking the instances on ${host}"; done
   for scope in ${HELD_SCOPES}; do echo "open ${RECOVERY_HOST} giving ${scope} a primary"; done
   if [[ "${LACKS_INSTANCES}" == 'yes' ]]; then echo "open ${RECOVERY_HOST} updating the databases"; fi
-  if [[ "${state}" == 'unknown' ]]; then
+  if [[ "${state}" == 'elsewhere' ]]; then
     echo "open ${RECOVERY_HOST} verification, unless ${RECOVERY_HOST} has done that"
   elif is_one_of "${state}" started finished quorum-intact; then
     state=$(get_recovery_stage "${directory}")
@@ -1301,6 +1333,94 @@ has_any_file() {
   return 1
 }
 
+# == failures.sh
+# "Could not tell" has one spelling: a failed status. A function that reads prints its answer or fails, and a predicate
+# that cannot answer aborts. Bash turns `set -e` off for all that a condition calls, so each read there has its own guard.
+
+# Does what `set -e` would have done. A subshell leaves the report to the shell that waits for its answer.
+abort() {
+  local status="$?"
+  if ((status == 0)); then status=1; fi
+  if ((BASHPID != ${JOB_PID:-$$})); then exit "${status}"; fi
+  report_failed_read "${status}" "${BASH_LINENO[0]}"
+}
+
+# Succeeds for the statuses with which `die` exits, once it has reported an error.
+is_reported() {
+  local status="$1"
+  ((status >= 64 && status <= 78))
+}
+
+# Exits, and says what could not be read and what is left undone.
+report_failed_read() {
+  local status="$1" line="$2"
+  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}"
+  local -a code
+  if is_reported "${status}"; then exit "${status}"; fi
+  if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
+  mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
+  if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
+  if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
+  add_to_summary "Unread: ${subject}"
+  die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
+    "run this script again, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+}
+
+# For a script without the runtime. See `die` for status 70.
+trap_failed_reads() {
+  set -E
+  shopt -s inherit_errexit
+  trap 'abort' ERR
+  trap 'if (($? == 70)); then exit 1; fi' EXIT
+}
+
+# Takes the arguments of jq, and succeeds unless its result is false or null.
+is_true() {
+  local answer
+  answer=$(jq -c "$@") && [[ -n "${answer}" ]] || abort
+  [[ "${answer}" != 'false' && "${answer}" != 'null' ]]
+}
+
+# Takes the arguments of grep.
+has_match() {
+  grep -q "$@" && return 0
+  has_status 1 || abort
+  return 1
+}
+
+# Succeeds if the last command had this status, and otherwise fails with the one that it had.
+has_status() {
+  local actual="$?" expected="$1"
+  ((actual == expected)) || return "${actual}"
+}
+
+# A program that fails has answered only if it says why, and was not killed.
+has_answered() {
+  local status="$1" output="$2"
+  ((status == 0)) || { ((status < 128 && status != 124)) && [[ -n "${output}" ]]; }
+}
+
+# For a program whose failure is an answer, such as that a certificate is invalid.
+is_successful() {
+  local output status=0
+  output=$("$@" 2>&1) || status=$?
+  has_answered "${status}" "${output}" || fail_with "${status}" || abort
+  ((status == 0))
+}
+
+# Prints all that such a program says, whether it succeeds or not.
+get_response() {
+  local output status=0
+  output=$("$@" 2>&1) || status=$?
+  has_answered "${status}" "${output}" || return "${status}"
+  printf '%s\n' "${output}"
+}
+
+fail_with() {
+  local status="$1"
+  return "${status}"
+}
+
 # == heartbeat.sh
 # Says that a script is still working when it has been silent for a while, whatever it is waiting for.
 
@@ -1349,27 +1469,31 @@ has_same_items() {
 }
 
 # Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
+# Fails unless it has succeeded for every item.
 ask_each() {
   local list="$1" ask=("${@:2}")
-  local item others answer
+  local item others answer status=0
   read -r item others <<<"${list//$'\n'/ }"
   if [[ -z "${item}" ]]; then return 0; fi
   ask_each "${others}" "${ask[@]}" | {
-    answer=$("${ask[@]}" "${item}" </dev/null) || true
-    if [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
-    cat
+    answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
+    if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
+    cat && exit "${status}"
   }
 }
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address.
+# Prints the IP addresses of a host name or address. A name has none while the name server is down, as it may be.
 get_ip_addresses() {
   local address="$1"
+  local entries not_found=2 timed_out=124
   if [[ "${address}" =~ ^[0-9.]+$|: ]]; then
     printf '%s\n' "${address}"
+  elif entries=$(with_timeout 10 getent ahosts "${address}"); then
+    awk '!seen[$1]++ { print $1 }' <<<"${entries}"
   else
-    with_timeout 10 getent ahosts "${address}" | awk '!seen[$1]++ { print $1 }'
+    has_status "${not_found}" || has_status "${timed_out}"
   fi
 }
 
@@ -1386,29 +1510,43 @@ is_same_family() {
 
 has_address() {
   local address="$1"
-  local ip_address route
-  for ip_address in $(get_ip_addresses "${address}" || true); do
-    if route=$(ip -o route get "${ip_address}" 2>/dev/null) && [[ "${route}" == 'local '* ]]; then return 0; fi
+  local ip_addresses ip_address route
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
+    route=$(get_response ip -o route get "${ip_address}") || abort
+    if [[ "${route}" == 'local '* ]]; then return 0; fi
   done
   return 1
 }
 
-# Opens a TCP connection to a URL or HOST:PORT, and closes it again.
-try_connection() {
+# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. bash has no exit status for a refusal.
+probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
+  local error status=0
   endpoint="${endpoint//[][]/}" # bash connects to ::1, not to [::1]
   # shellcheck disable=SC2016  # expanded by the inner bash
-  timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}"
+  error=$(timeout "${seconds}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>&1) || status=$?
+  case "${status} ${error}" in
+    '0 '*) echo open ;;
+    '1 '*'Connection refused'*) echo refused ;;
+    '1 '?* | '124 '*) echo silent ;;
+    *) return "${status}" ;;
+  esac
 }
 
 # Succeeds if an endpoint accepts a connection. A failure never proves that a host is off.
-is_listening() { try_connection "$@" 2>/dev/null; }
+is_listening() {
+  local port
+  port=$(probe_port "$@") || abort
+  [[ "${port}" == 'open' ]]
+}
 
-# A machine that is off neither accepts a connection nor refuses it. bash has no exit status for a refusal.
+# A machine that is off neither accepts a connection nor refuses it.
 is_machine_answering() {
   local endpoint="$1"
-  local error
-  error=$(try_connection "${endpoint}" 1.3 2>&1) || [[ "${error}" == *'Connection refused'* ]]
+  local port
+  port=$(probe_port "${endpoint}" 1.3) || abort
+  [[ "${port}" != 'silent' ]]
 }
 
 # Prints the endpoints that accept a connection within that many seconds. They are tried in parallel.
@@ -1416,7 +1554,7 @@ get_listening() { ask_each "${*:2}" name_if_listening "$1"; }
 
 name_if_listening() {
   local seconds="$1" endpoint="$2"
-  is_listening "${endpoint}" "${seconds}" && printf '%s\n' "${endpoint}"
+  if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi
 }
 
 # Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
@@ -1424,6 +1562,12 @@ http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+}
+
+# Succeeds if the last request has failed because of the other side, and not because curl could not run or was killed.
+is_peer_failure() {
+  local status="$?"
+  ((status > 2 && status <= 124)) || return "${status}"
 }
 
 # == options.sh
@@ -1534,9 +1678,14 @@ add_to_summary() {
 # tell a reported error from a command that failed silently.
 die() {
   local status="$1" problem="$2" fix="$3"
+  report_error "${problem}" "${fix}"
+  exit "$((status == 1 ? 70 : status))"
+}
+
+report_error() {
+  local problem="$1" fix="$2"
   info "ERROR: ${problem//$'\n'/ }"
   info "Fix: ${fix}"
-  exit "$((status == 1 ? 70 : status))"
 }
 
 # == prompts.sh
@@ -1572,8 +1721,9 @@ ask_for_secret() {
   local line
   info "${request}:"
   while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_refusal "${line}"; do
-    # A key file begins with comments.
-    if [[ -t 0 && "${line}" != '#'* ]]; then info "That line lacks ${marker}. Paste it again, or type no to stop:"; fi
+    # A key file begins with comments, and Docker's message with a sentence.
+    if [[ ! -t 0 || "${line}" == '#'* ]] || read -rt 0; then continue; fi
+    info "That line lacks ${marker}. Paste it again, or type no to stop:"
   done
   if [[ "${line}" == *"${marker}"* ]]; then printf '%s' "${line}"; fi
 }
@@ -1584,7 +1734,7 @@ ask_for_secret() {
 # that advice can be pasted. Errors and progress reports only name commands.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
-  commands+="|$(get_service_commands)"
+  commands+="|$(get_service_commands)" || return
   commands+='|chmod [0-7]|install -D |rm -r?f |tee -'
   if [[ -z "${SUDO_USER:-}" ]]; then
     cat
@@ -1610,7 +1760,7 @@ with_timeout() {
   # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
   if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
+  if is_reported "${status}"; then status=63; fi # those statuses are reserved for `die`
   return "${status}"
 }
 
@@ -1656,7 +1806,8 @@ require_reviewed_tools() {
     return
   fi
   debug 'Verifying the bundled tools'
-  if ! found=$(cd -- "${folder}" && sha256sum -- "${architecture}"/* 2>&1) || [[ "${found}" != "${expected}" ]]; then
+  found=$(cd -- "${folder}" && get_response sha256sum -- "${architecture}"/*)
+  if [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
       "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
   fi
@@ -1850,9 +2001,9 @@ has_moved() {
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
 list_moves() {
   local host
-  for host in $(printf '%s\n' "${!FORMER_ADDRESS_OF[@]}" | sort); do
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
     echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done
+  done | sort
 }
 
 # Copies standard input, with the new address of each moved host on the lines that match a pattern.
@@ -1875,18 +2026,19 @@ list_translated_addresses() {
   local address
   if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
   while read -r address _ || [[ -n "${address}" ]]; do
-    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || true; fi
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
   done </etc/plan-nat-addresses
 }
 
 # Succeeds if a host name or address is on an interface of this machine, or is translated to one.
 is_own_address() {
   local address="$1"
-  local translated ip_address
+  local translated ip_addresses ip_address
   if has_address "${address}"; then return 0; fi
-  translated=$(list_translated_addresses)
+  translated=$(list_translated_addresses) || abort
   if [[ -z "${translated}" ]]; then return 1; fi
-  for ip_address in $(get_ip_addresses "${address}" || true); do
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
     if is_listed "${ip_address}" "${translated}"; then return 0; fi
   done
   return 1
@@ -1917,27 +2069,30 @@ api_get() {
   api_request 15 -f "${RECOVERY_API}${path}"
 }
 
-# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
+# Prints the result of a jq program on the body of a GET. If there is none, it logs why, and fails as for an HTTP error.
 api_query() {
   local path="$1" jq_arguments=("${@:2}")
-  local body result
+  local body result status=0
   body=$(api_get "${path}") || return
-  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
+  result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
+  has_answered "${status}" "${result}" || return "${status}"
+  if ((status != 0)) || [[ -z "${result}" ]]; then
     debug "Unexpected response to GET ${path}${result:+: ${result}}"
-    return 1
+    return 22
   fi
   printf '%s\n' "${result}"
 }
 
-# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
+# Prints serving, uninitialized or silent. /v1/version would not do: it also answers without data or quorum.
 probe_api() {
   local url="$1" seconds="${2:-5}"
   local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
+    || return
   case "${http_status}" in
     200) echo serving ;;
     409) echo uninitialized ;;
-    *) echo unknown ;;
+    *) echo silent ;;
   esac
 }
 
@@ -1947,9 +2102,9 @@ read_host_entries() {
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
     | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
   # shellcheck disable=SC2034  # not every script reads the entries
-  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}")
+  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
   # shellcheck disable=SC2034  # nor the names
-  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}")
+  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
   learn_new_addresses "${HOST_STATES}"
 }
 
@@ -1996,15 +2151,15 @@ etcd_http_request() {
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
 }
 
-# Prints yes, no or unknown: whether the member at a client URL has a leader.
+# Prints yes, no or silent: whether the member at a client URL has a leader.
 probe_leader() {
   local client_url="$1"
   local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || is_peer_failure || return
   case "${health}" in
     *'"health":"true"'*) echo yes ;;
     *'RAFT NO LEADER'*) echo no ;;
-    *) echo unknown ;;
+    *) echo silent ;;
   esac
 }
 
@@ -2032,7 +2187,8 @@ start_in_bundle() {
   if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash${command_line}"; fi
   require_no_busybox
   cd -- "${SELF%/*}/"
-  if [[ -f SHA256SUMS ]] && ! changed=$(list_changed_files); then
+  if [[ -f SHA256SUMS ]] && ! is_successful sha256sum --check --quiet --strict --ignore-missing SHA256SUMS; then
+    changed=$(list_changed_files) || true
     die 78 "files in this bundle have been changed or are incomplete: ${changed}" 'copy the reviewed bundle again'
   fi
   use_bundled_tools
@@ -2118,9 +2274,10 @@ load_credentials() {
   export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
   export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
   export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
-    "${directory}/generated.config.json" 2>/dev/null) || return
-  export ETCDCTL_USER
+  export ETCDCTL_USER=''
+  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
+  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
+    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
@@ -2155,7 +2312,8 @@ find_host() {
 get_hosts_by_machine_id() {
   local host actual
   local -a found=()
-  actual=$(cat /etc/machine-id 2>/dev/null) || return 0
+  if [[ ! -r /etc/machine-id ]]; then return 0; fi
+  actual=$(</etc/machine-id)
   for host in "${HOSTS[@]}"; do
     if [[ "${MACHINE_ID_OF["${host}"]:-none}" == "${actual}" ]]; then found+=("${host}"); fi
   done
@@ -2175,7 +2333,9 @@ get_hosts_by_address() {
 
 name_if_at() {
   local addresses="$1" host="$2"
-  ask_each "${ADDRESSES_OF["${host}"]}" get_ip_addresses | grep -xF "${addresses}" >/dev/null && echo "${host}"
+  local ip_addresses
+  ip_addresses=$(ask_each "${ADDRESSES_OF["${host}"]}" get_ip_addresses) || return
+  if has_match -xF "${addresses}" <<<"${ip_addresses}"; then echo "${host}"; fi
 }
 
 # Prints advice on removing a host, unless its old machine is known to be up.
@@ -2191,7 +2351,7 @@ is_old_machine_up() {
   is_machine_answering "${api_url}" || return
   if describe_ready_node "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then return 0; fi
   is_listening "${api_url}" 1.3 || return
-  state=$(probe_api "${api_url}" 2)
+  state=$(probe_api "${api_url}" 2) || abort
   [[ "${state}" != 'uninitialized' ]]
 }
 
@@ -2216,57 +2376,63 @@ get_docker_info() {
   jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
 }
 
-# Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.
+# Prints a service's replica count. It does not wait for the Swarm to find a leader.
 probe_replicas() {
   local service="$1"
-  with_timeout 3 'docker' service inspect "${service}" \
-    | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers' || echo unknown
+  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
 } 2>/dev/null
 
+# Prints elected or none. Without a leader, Docker says so or hangs.
 probe_swarm_leader() {
-  if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
+  local error status=0 timed_out=124
+  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
+  ((status == timed_out)) || has_answered "${status}" "${error}" || return "${status}"
+  if ((status == 0)); then echo elected; else echo none; fi
 }
 
 # == swarm/placement.sh
 
-# Prints the state of the node that a service runs on: ready, down or unknown.
+# Prints the state of the node that a service runs on, such as ready or down.
 probe_service_node() {
   local service="$1"
   local node task
   node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
-    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || node=''
-  if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
-    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
+  if [[ -z "${node}" ]]; then # placed by a label
+    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
   fi
   probe_node "${node}"
 } 2>/dev/null
 
 probe_node() {
   local node="$1"
-  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep . || echo unknown
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
 } 2>/dev/null
 
 # Fails unless the Swarm hears from the old machine of a host.
 describe_ready_node() {
   local host="$1"
   local state
-  state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}")
+  state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # only a manager with a leader can ask
   [[ "${state}" == 'ready' ]] && echo 'its old node is ready in the Swarm'
 }
 
 # == swarm/service.sh
 
-# Prints `stopped` if this Swarm controls another host and keeps its Control Plane stopped.
+# Prints `stopped` if this Swarm controls another host and keeps its Control Plane stopped. Without a leader it is silent.
 probe_remote_service() {
   local host="$1"
   local replicas node_state
-  replicas=$(probe_replicas "${SERVICE_OF["${host}"]}")
-  if [[ "${replicas}" != 0 ]]; then
+  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
+    echo silent
+  elif [[ "${replicas}" != 0 ]]; then
     echo "its replica count is ${replicas}"
-    return
+  elif node_state=$(probe_service_node "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
+    echo stopped
+  else
+    echo "its node is ${node_state:-silent}"
   fi
-  node_state=$(probe_service_node "${SERVICE_OF["${host}"]}")
-  if [[ "${node_state}" == 'ready' ]]; then echo stopped; else echo "its node is ${node_state}"; fi
 }
 
 # ==== 5. State ========================================================================================================
@@ -2342,7 +2508,7 @@ get_current_run() {
 # Succeeds if the recovery in RUN_DIR is in one of these states.
 is_in_state() {
   local state
-  state=$(get_recovery_state "${RUN_DIR}")
+  state=$(get_recovery_state "${RUN_DIR}") || abort
   is_one_of "${state}" "$@"
 }
 
@@ -2437,9 +2603,9 @@ is_responding() {
 # Succeeds if this machine is a manager, and most of the others do not answer.
 has_too_few_managers() {
   local DOCKER_INFO counts
-  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1
-  jq -ne input.Swarm.ControlAvailable <<<"${DOCKER_INFO}" >/dev/null 2>&1 || return 1
-  counts=$(count_other_managers)
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
+  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}" || return 1
+  counts=$(count_other_managers) || abort
   ! is_manager_majority "${counts% *}" "${counts#* }"
 }
 
@@ -2447,7 +2613,7 @@ has_too_few_managers() {
 needs_revival() {
   local leader
   has_too_few_managers || return 1
-  leader=$(probe_swarm_leader)
+  leader=$(probe_swarm_leader) || abort
   [[ "${leader}" != 'elected' ]]
 }
 
@@ -2458,9 +2624,9 @@ count_other_managers() {
   local -a other_managers
   # shellcheck disable=SC2016  # a jq variable
   listing=$(get_docker_info '.Swarm | .NodeID as $own
-    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")')
+    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
   read -ra other_managers <<<"${listing}"
-  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) # allows for one lost packet
+  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
   echo "${reachable} ${#other_managers[@]}"
 }
 
@@ -2498,13 +2664,14 @@ read_records() {
 
 read_records_below() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
-  local requests response value
+  local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
   response=$(printf '\n%s\n\n' "${requests}" | etcdctl_timed txn -w json) || return
-  for value in $(grep -o '"H4sI[^"]*' <<<"${response}" | tr -d '"' || true); do # gzip's signature in base64
-    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}'
-  done | jq_decode_records -nce --arg root "${root}" <(echo "${response}") -
+  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
+  for value in ${values//\"/}; do
+    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
+  done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
 }
 
 # == decode-records.jq
@@ -2538,7 +2705,12 @@ jq_decode_records() {
 # A node is held while its leader key names a member that does not exist. Every instance then runs as a replica and
 # serves reads, and none is promoted or rewound. The key has no lease, so a hold outlasts reboots.
 
-list_local_holds() { compgen -G 'plan-recovery/holds/*:*' | sed 's|.*/||' || true; }
+list_local_holds() {
+  local file
+  for file in plan-recovery/holds/*:*; do
+    if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
+  done
+}
 
 # == promotion.sh
 # Ends a promotion hold by making the most advanced instance the primary.
@@ -2600,8 +2772,8 @@ list_dropped_directories() {
 has_joined() {
   local host="$1" api_url="$2"
   local api_state
-  grep -q "^${host} healthy " <<<"${HOST_STATES}" || return
-  api_state=$(probe_api "${api_url}")
+  [[ $'\n'"${HOST_STATES}" == *$'\n'"${host} healthy "* ]] || return
+  api_state=$(probe_api "${api_url}") || abort
   [[ "${api_state}" == 'serving' ]]
 }
 
@@ -2670,11 +2842,13 @@ forget_answers() { : >"/run/${PLAN}.answers" || true; } 2>/dev/null
 # Says how to give the same answers as options, after those that were typed.
 show_equivalent_command() {
   local words=("$@")
-  local flag
+  local flag command
   for flag in --fenced --hold-promotions --from --identity --replace --retire --reattach; do
     if is_one_of "${flag}" "${!ANSWERS[@]}"; then words+=("${flag}" ${ANSWERS["${flag}"]:+"${ANSWERS["${flag}"]}"}); fi
   done
-  if ((${#words[@]} > $#)); then info "Equivalent command: bash recover.sh $(quote_words "${words[@]}")"; fi
+  if ((${#words[@]} == $#)); then return 0; fi
+  command=$(quote_words "${words[@]}")
+  info "Equivalent command: bash recover.sh ${command}"
 }
 
 # Unlike printf %q, this leaves commas alone.
@@ -2777,6 +2951,8 @@ ask_about_partition() {
   info '  yes        a replica may have taken over there. Nodes with replicas stay read-only until all instances are compared'
   info '  not sure   the same as yes. It can prolong the outage, but loses no commit'
   typed=$(ask_to_choose 'Could they have kept running?' 'not sure' no yes 'not sure')
+  # A `no` is about one loss. As the default of a later one, it would let an outdated primary go on.
+  if [[ "${typed}" == 'no' ]]; then remember_answer 'Could they have kept running?' 'not sure'; fi
   if [[ "${typed}" != 'no' ]]; then OPTIONS['--hold-promotions']='yes' ANSWERS['--hold-promotions']=''; fi
 }
 
@@ -2830,4 +3006,5 @@ LAST_APPLIED=''
 SUMMARY_START=0 # how many lines the summary had when the latest script started
 ABSENT_VOTERS='' # the servers that only need to be started
 declare -A OPTIONS=() ANSWERS=()
+trap_failed_reads
 main "$@"

@@ -26,7 +26,8 @@ probe_endpoint() {
   local index="$1"
   local host mode client_url peer_url state
   read -r host mode _ _ _ client_url peer_url _ <<<"${ENDPOINTS[index]}"
-  [[ "${mode}" != 'client' ]] && state=$(probe_health "${client_url}") && echo "${host} ${state} ${client_url} ${peer_url}"
+  if [[ "${mode}" == 'client' ]]; then return 0; fi
+  state=$(probe_health "${client_url}") && echo "${host} ${state} ${client_url} ${peer_url}"
 }
 
 # Sets HEALTH for each server, HEALTHY_URL (the local member, if it is healthy), VOTERS and UNKNOWN_MEMBERS.

@@ -38,7 +38,7 @@ const wrappers =
 
 /** Commands that look like changes but are none, as `FUNCTION: COMMAND`. */
 const harmless = [
-  /^(step|poll_until|retry_once|start_job|clean_up|ask_each): \$/u, // the function is judged where it is named
+  /^(step|poll_until|retry_once|start_job|clean_up|ask_each|is_successful|get_response): \$/u, // the function is judged where it is named
   /^assess_consequences: describe_consequences$/u, // it is judged in the scripts that have one
   /^log: > \$\{LOG_FILE/u,
   /^(start|notify)_heartbeat: (>|mkfifo|disown) /u, // a pipe
@@ -63,7 +63,7 @@ const harmless = [
   /^write_certificates: > \$\{prefix\}/u,
   /^run_client: rm -f -- "\$\{certificates\}/u,
   /^run_child_script: (bash \$\{script\} |rm -f -- \$\{pid_file\})/u, // it logs for itself, and a dry run passes no --apply
-  /^start_job: mkdir -p -- \$\{job_directory\}$/u,
+  /^start_job: (mkdir -p --|>) \$\{job_directory\}/u,
   // The one real exception: a temporary Swarm service is the only way to query a database on another host.
   /^(run_beside_instance|create_client_service|disconnect_database): docker(_once|_retry)? service (create|logs|rm) /u,
   /^install_certificates: docker_once exec --interactive /u,
@@ -84,12 +84,12 @@ const unlogged = [
   /^record_database_state: > \S+\.new$/u, // a draft, which `run` renames
 ];
 
-/** Strips `run`, `command` and time limits from a command. */
+/** Strips `run`, `command`, the judges of failures.sh and time limits from a command. */
 export function unwrap(words: readonly string[]): readonly string[] {
   const [name] = words;
   const isLimit = (word: string, index: number) =>
     index > 0 && !word.startsWith('-') && words[index - 1] !== '-k';
-  if (name === 'run' || name === 'command') return unwrap(words.slice(1));
+  if (/^(run|command|is_successful|get_response)$/u.test(name ?? '')) return unwrap(words.slice(1));
   if (name === 'timeout' || name === 'with_timeout')
     return unwrap(words.slice(words.findIndex(isLimit) + 1));
   return words;

@@ -24,9 +24,9 @@ export function readCases<T>(folder: string) {
     JSON.parse(readFileSync(`test/databases/${folder}/${name}`, 'utf8'));
   return readdirSync(`test/databases/${folder}`)
     .filter((name) => name.endsWith('.json'))
-    .map((name) => ({
-      name: `${folder}/${name.replace('.json', '')}`,
-      why: read(name).why as string,
-      facts: merge(read('usual.json'), read(name)) as T,
-    }));
+    .map((name) => {
+      const { why: _, ...facts } = merge(read('usual.json'), read(name)) as { why: string };
+      const why: string = read(name).why;
+      return { name: `${folder}/${name.replace('.json', '')}`, why, facts: facts as T };
+    });
 }

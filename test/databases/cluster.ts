@@ -87,7 +87,7 @@ export function createCluster() {
     lastApplied: {} as Record<string, string>,
     lastCommit: '2029-12-31 23:58:07+00',
     /** The output of docker, by the start of its arguments. */
-    docker: { ps: 'container' } as Record<string, string>,
+    docker: { ps: 'container', info: '{}' } as Record<string, string>,
     /** Tool commands that contain this text fail. */
     failingCommand: null as string | null,
     commands: [] as string[],

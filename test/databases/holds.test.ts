@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { readCases, runJq } from './cases.ts';
+import { heldNode, holdAnswers } from './facts.ts';
 
 interface Facts {
   readonly etcd: object;
@@ -12,6 +13,8 @@ interface Facts {
 test.each(readCases<Facts>('holds'))('$name', async ({ name, why, facts }) => {
   const options = Object.entries(facts.options).flatMap((option) => ['--arg', ...option]);
   const node = await runJq('10-databases/list-replicated-nodes', JSON.stringify(facts.etcd));
+  heldNode.parse(JSON.parse(node));
+  holdAnswers.parse(facts.answers);
   const observed = node + JSON.stringify(facts.answers);
   const verdict = await runJq('12-promotion/decide-hold', observed, '-n', ...options);
   const { outcome, may_settle } = JSON.parse(verdict);

@@ -3,10 +3,12 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { readCases, runJq } from './cases.ts';
+import { databaseFacts } from './facts.ts';
 
 const cases = readCases('verdicts');
 
 test.each(cases)('$name', async ({ name, why, facts }) => {
+  databaseFacts.parse(facts);
   const report = await runJq('16-verification/assess-database', JSON.stringify(facts), '-s');
   const { status, counts, is_settled, findings, actions } = JSON.parse(report);
   const lines = [

@@ -177,6 +177,20 @@ finish_recovery() {
 }
 
 # bats test_tags=exhaustive
+@test "a subscription is not moved while the query of its exact position fails" {
+  with_replica "${three}" host-2 host-1
+  lose_quorum
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  set_state host/host-1/no-slots yes
+  fault 'docker exec *SELECT spock.get_lsn_from_commit_ts((?plan_recovery_*' fail '2 server closed the connection'
+  fault 'docker exec *SET plan.position*' run ': >"${WORLD}/moved"'
+  prepare_machine 06-reattach-on-host-3.sh
+  run_script "${three}/06-reattach-on-host-3.sh" --apply "${OPTIONS_FOR[@]}"
+  assert_failure
+  assert_output --partial 'the subscription of n2 has not been moved'
+  refute [ -e "${WORLD}/moved" ]
+}
+
 @test "a held node stays held if the promote script is missing, and the operator is told" {
   cp -r -- "${GENERATED}/${three}" "${GENERATED}/without-promote"
   rm -- "${GENERATED}"/without-promote/if-needed/promote-*

@@ -83,7 +83,7 @@ load case
   refused 75 'the list of databases' "${verify}"
   clear_faults
   fault 'curl */v1/hosts' answer "${error}"
-  refused 75 'does not list the hosts' "${verify}"
+  refused 75 'could not read the hosts' "${verify}"
 }
 
 # bats test_tags=exhaustive

@@ -101,15 +101,16 @@ is_one_of() {
 }
 
 # Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
+# Fails unless it has succeeded for every item.
 ask_each() {
   local list="$1" ask=("${@:2}")
-  local item others answer
+  local item others answer status=0
   read -r item others <<<"${list//$'\n'/ }"
   if [[ -z "${item}" ]]; then return 0; fi
   ask_each "${others}" "${ask[@]}" | {
-    answer=$("${ask[@]}" "${item}" </dev/null) || true
-    if [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
-    cat
+    answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
+    if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
+    cat && exit "${status}"
   }
 }
 
@@ -233,7 +234,8 @@ probe_endpoint() {
   local index="$1"
   local host mode client_url peer_url state
   read -r host mode _ _ _ client_url peer_url _ <<<"${ENDPOINTS[index]}"
-  [[ "${mode}" != 'client' ]] && state=$(probe_health "${client_url}") && echo "${host} ${state} ${client_url} ${peer_url}"
+  if [[ "${mode}" == 'client' ]]; then return 0; fi
+  state=$(probe_health "${client_url}") && echo "${host} ${state} ${client_url} ${peer_url}"
 }
 
 # Sets HEALTH for each server, HEALTHY_URL (the local member, if it is healthy), VOTERS and UNKNOWN_MEMBERS.

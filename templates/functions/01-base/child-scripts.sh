@@ -8,7 +8,8 @@ run_child_script() {
   PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" </dev/null >&3 &
   echo "$!" >"${pid_file}"
   wait "$!" || status=$?
-  rm -f -- "${pid_file}"
+  rm -f -- "${pid_file}" || abort
+  if ((status == 137)); then die 75 "${script##*/} was killed, and could not finish" 'run this script again'; fi
   return "${status}"
 }
 

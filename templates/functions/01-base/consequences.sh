@@ -8,7 +8,7 @@ announce_consequence() {
     add_to_summary "Consequence: ${subject} ${outcome}"
   elif ! is_held_to_confirmation; then
     return 0
-  elif grep -qxF -- "Confirmed: ${subject} ${outcome}" /dev/fd/8; then
+  elif has_match -xF -- "Confirmed: ${subject} ${outcome}" /dev/fd/8; then
     log "Confirmed: ${subject} ${outcome}"
   else
     info "This has changed since you confirmed: ${subject} ${outcome}"
@@ -29,7 +29,7 @@ announce_consequences() {
 # Succeeds if the operator has confirmed this script's own screen. That of phase 1 also covers phases 2 to 4, and every
 # screen covers the scripts that its script starts.
 is_held_to_confirmation() {
-  is_interviewing && ! is_step_of_another_script && grep -qxF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
+  is_interviewing && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
 
 # Adds to what this run cannot undo.

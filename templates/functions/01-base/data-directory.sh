@@ -19,7 +19,9 @@ require_renamable_data() {
   local path obstacles
   local -a renamed=(etcd certificates generated.config.json)
   obstacles=$(
-    find "${renamed[@]}" -type l 2>/dev/null || true
+    for path in "${renamed[@]}"; do
+      if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
+    done
     if [[ -L plan-recovery ]]; then echo plan-recovery; fi
     get_obstructing_mounts
   )

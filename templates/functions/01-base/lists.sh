@@ -36,14 +36,15 @@ has_same_items() {
 }
 
 # Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
+# Fails unless it has succeeded for every item.
 ask_each() {
   local list="$1" ask=("${@:2}")
-  local item others answer
+  local item others answer status=0
   read -r item others <<<"${list//$'\n'/ }"
   if [[ -z "${item}" ]]; then return 0; fi
   ask_each "${others}" "${ask[@]}" | {
-    answer=$("${ask[@]}" "${item}" </dev/null) || true
-    if [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
-    cat
+    answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
+    if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
+    cat && exit "${status}"
   }
 }

@@ -29,8 +29,9 @@ ask_for_secret() {
   local line
   info "${request}:"
   while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_refusal "${line}"; do
-    # A key file begins with comments.
-    if [[ -t 0 && "${line}" != '#'* ]]; then info "That line lacks ${marker}. Paste it again, or type no to stop:"; fi
+    # A key file begins with comments, and Docker's message with a sentence.
+    if [[ ! -t 0 || "${line}" == '#'* ]] || read -rt 0; then continue; fi
+    info "That line lacks ${marker}. Paste it again, or type no to stop:"
   done
   if [[ "${line}" == *"${marker}"* ]]; then printf '%s' "${line}"; fi
 }

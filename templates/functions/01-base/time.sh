@@ -13,7 +13,7 @@ with_timeout() {
   # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
   if ((BASHPID != $$)); then trap 'kill "$!" 2>/dev/null || true; exit 130' INT TERM; fi
   wait "$!" || status=$?
-  if ((status >= 64 && status <= 78)); then status=1; fi # these are reserved for errors that `die` has reported
+  if is_reported "${status}"; then status=63; fi # those statuses are reserved for `die`
   return "${status}"
 }
 
@@ -25,15 +25,16 @@ retry_once() {
 }
 
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE.
+# Leaves the last state in LAST_STATE. A probe that fails has none.
 poll_until() {
   local limit="$1" subject="$2" expected="$3"
   local started elapsed next_report=5
-  local -A in_words=([false]='not yet' [no]='not yet' [null]='no answer')
-  started=$(get_uptime)
-  until LAST_STATE=$("${@:4}") && [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; do
-    LAST_STATE="${LAST_STATE:-unknown}"
-    elapsed=$(($(get_uptime) - started))
+  local -A in_words=([false]='not yet' [no]='not yet' [silent]='no answer')
+  started=$(get_uptime) || abort
+  while true; do
+    if ! LAST_STATE=$("${@:4}"); then LAST_STATE=''; elif [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; then return 0; fi
+    LAST_STATE="${LAST_STATE:-no answer}"
+    elapsed=$(($(get_uptime) - started)) || abort
     if ((elapsed >= limit)); then return 1; fi
     if ((elapsed >= next_report)); then
       info "Waiting for ${subject} (${elapsed} of ${limit} s): ${in_words["${LAST_STATE}"]:-${LAST_STATE}}"
@@ -66,6 +67,6 @@ get_age() {
 is_before() {
   local deadline="$1"
   local now
-  now=$(get_uptime)
+  now=$(get_uptime) || abort
   ((now < deadline))
 }

@@ -31,7 +31,8 @@ require_reviewed_tools() {
     return
   fi
   debug 'Verifying the bundled tools'
-  if ! found=$(cd -- "${folder}" && sha256sum -- "${architecture}"/* 2>&1) || [[ "${found}" != "${expected}" ]]; then
+  found=$(cd -- "${folder}" && get_response sha256sum -- "${architecture}"/*)
+  if [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
       "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
   fi
@@ -63,7 +64,7 @@ require_etcd_tools() {
   for name in "$@"; do
     if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "${fix}"; fi
     if [[ "${name}" == 'etcd' ]]; then argument='--version'; else argument='version'; fi
-    version=$(command "${name}" "${argument}" 2>&1) || true
+    version=$(get_response command "${name}" "${argument}")
     if [[ "${version,,}" != "${name} version: 3.6."* ]]; then
       die 69 "${name} 3.6 is required, found: ${version%%$'\n'*}" "${fix}"
     fi
@@ -75,7 +76,7 @@ require_version() {
   local minimum="$1" name="$2"
   local version
   version=$(get_tool_version "${@:2}")
-  if [[ -n "${version}" ]] && ! printf '%s\n' "${minimum}" "${version}" | sort -V -C; then
+  if [[ -n "${version}" ]] && ! is_successful sort -V -c <<<"${minimum}"$'\n'"${version}"; then
     die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
   fi
 }
@@ -90,7 +91,7 @@ get_tool_version() {
 require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
-  if ! { df --output=avail / && find / -maxdepth 0 -printf ''; } >/dev/null 2>&1; then
+  if ! is_successful df --output=avail / || ! is_successful find / -maxdepth 0 -printf ''; then
     die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
@@ -99,7 +100,7 @@ require_base_tools() {
 require_gnu_tar() {
   local version
   require_commands tar
-  version=$(tar --version 2>&1) || true
+  version=$(get_response tar --version)
   if [[ "${version}" != *'GNU tar'* ]]; then
     die 69 "GNU tar is required, found: ${version%%$'\n'*}" "install it in one of ${PATH}"
   fi

@@ -6,7 +6,7 @@ get_corrected_inventory() {
   if ! has_moves; then return 0; fi
   for file in "${SELF%/*}"/{,../}inventory.json; do
     if [[ -f "${file}" ]]; then
-      replace_former_addresses . <"${file}"
+      replace_former_addresses . <"${file}" || return
       return
     fi
   done
@@ -14,7 +14,7 @@ get_corrected_inventory() {
 
 is_corrected_inventory_pending() {
   local corrected
-  corrected=$(get_corrected_inventory)
+  corrected=$(get_corrected_inventory) || abort
   [[ -n "${corrected}" ]] && ! cmp -s -- - plan-recovery/inventory.json <<<"${corrected}"
 }
 

@@ -30,7 +30,7 @@ covers_address() {
   local verdict check='-checkhost'
   if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
   # Before OpenSSL 3.2, the exit status does not show a mismatch.
-  verdict=$(openssl x509 -noout "${check}" "${address}" -in "${certificate}" 2>&1) || true
+  verdict=$(get_response openssl x509 -noout "${check}" "${address}" -in "${certificate}") || abort
   [[ "${verdict}" == *'does match'* ]]
 }
 

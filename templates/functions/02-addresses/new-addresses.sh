@@ -83,7 +83,7 @@ learn_client_addresses() {
   local host_states="$1"
   local host addresses known url
   for host in "${CLIENTS[@]}"; do
-    addresses=$(grep "^${host} " <<<"${host_states}" | cut -d ' ' -f 4-) || continue
+    addresses=$(sed -n "s/^${host} [^ ]* [^ ]* //p" <<<"${host_states}")
     known="${ADDRESSES_OF["${host}"]}" url="${API_URL_OF["${host}"]}"
     if ! are_new_addresses "${addresses}" "${known}" || is_listening "${url}"; then continue; fi
     if is_listening "${url/"${known%% *}"/${addresses%% *}}"; then move_host "${host}" "${addresses%% *}"; fi
@@ -120,9 +120,9 @@ is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
 list_moves() {
   local host
-  for host in $(printf '%s\n' "${!FORMER_ADDRESS_OF[@]}" | sort); do
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
     echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
-  done
+  done | sort
 }
 
 # Copies standard input, with the new address of each moved host on the lines that match a pattern.

@@ -5,18 +5,19 @@ list_translated_addresses() {
   local address
   if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
   while read -r address _ || [[ -n "${address}" ]]; do
-    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || true; fi
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
   done </etc/plan-nat-addresses
 }
 
 # Succeeds if a host name or address is on an interface of this machine, or is translated to one.
 is_own_address() {
   local address="$1"
-  local translated ip_address
+  local translated ip_addresses ip_address
   if has_address "${address}"; then return 0; fi
-  translated=$(list_translated_addresses)
+  translated=$(list_translated_addresses) || abort
   if [[ -z "${translated}" ]]; then return 1; fi
-  for ip_address in $(get_ip_addresses "${address}" || true); do
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
     if is_listed "${ip_address}" "${translated}"; then return 0; fi
   done
   return 1
@@ -30,9 +31,9 @@ describe_declaring_translation() {
 # The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
 # While the Control Plane is stopped, a refused connection is the sign that this one does.
 require_hairpin() {
-  local status=0 timed_out=124
-  is_listening "${API_URL}" || status="$?"
-  if ((status == timed_out)) || { ((status != 0)) && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+  local port
+  port=$(probe_port "${API_URL}")
+  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
     die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
       "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
   fi

@@ -10,27 +10,30 @@ api_get() {
   api_request 15 -f "${RECOVERY_API}${path}"
 }
 
-# Prints the result of a jq program on the body of a GET. Fails if there is none, and logs why.
+# Prints the result of a jq program on the body of a GET. If there is none, it logs why, and fails as for an HTTP error.
 api_query() {
   local path="$1" jq_arguments=("${@:2}")
-  local body result
+  local body result status=0
   body=$(api_get "${path}") || return
-  if ! result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || [[ -z "${result}" ]]; then
+  result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
+  has_answered "${status}" "${result}" || return "${status}"
+  if ((status != 0)) || [[ -z "${result}" ]]; then
     debug "Unexpected response to GET ${path}${result:+: ${result}}"
-    return 1
+    return 22
   fi
   printf '%s\n' "${result}"
 }
 
-# Prints serving, uninitialized or unknown. /v1/version would not do: it also answers without data or quorum.
+# Prints serving, uninitialized or silent. /v1/version would not do: it also answers without data or quorum.
 probe_api() {
   local url="$1" seconds="${2:-5}"
   local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || true
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
+    || return
   case "${http_status}" in
     200) echo serving ;;
     409) echo uninitialized ;;
-    *) echo unknown ;;
+    *) echo silent ;;
   esac
 }
 
@@ -40,15 +43,15 @@ read_host_entries() {
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
     | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
   # shellcheck disable=SC2034  # not every script reads the entries
-  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}")
+  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
   # shellcheck disable=SC2034  # nor the names
-  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}")
+  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
   learn_new_addresses "${HOST_STATES}"
 }
 
 load_host_entries() {
   if ! read_host_entries; then
-    die 75 "the API at ${RECOVERY_API} does not list the hosts" \
+    die 75 "could not read the hosts from the API at ${RECOVERY_API}" \
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
@@ -85,45 +88,35 @@ wait_for_healthy_hosts() {
 probe_hosts() {
   local since="$1"
   local statuses
-  statuses=$(api_query /v1/hosts -r '.hosts[] | "\(.id) \(.status.state) \(.status.updated_at)"') || statuses=''
-  ask_each "${*:2}" probe_host_health "${since}" "${statuses}" | find_unhealthy "$(($# - 1))"
+  statuses=$(api_query /v1/hosts -r '.hosts[] | "\(.id) \(.status.state) \(.status.updated_at)"') || return
+  ask_each "${*:2}" probe_host_health "${since}" "${statuses}" | find_unhealthy
 }
 
 probe_host_health() {
   local since="$1" statuses="$2" host="$3"
-  local state updated_at reported api_state
-  read -r _ state updated_at < <(grep "^${host} " <<<"${statuses}" || true) || state='unknown'
+  local entry state updated_at reported api_state
+  entry=$(sed -n "s/^${host} //p" <<<"${statuses}") || return
+  read -r state updated_at <<<"${entry}"
   if [[ "${state}" != 'healthy' ]]; then
-    echo "${host} is ${state}"
+    echo "${host} is ${state:-not listed}"
   elif reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then
     echo healthy
   else
-    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 3)
+    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 3) || return
     if [[ "${api_state}" == 'serving' ]]; then echo healthy; else echo "${host} has not reported since ${updated_at}"; fi
   fi
 }
 
-# Reads that many states, and prints the first that is not `healthy`, or else that word.
-find_unhealthy() {
-  local count="$1"
-  local index
-  local -a health_states
-  mapfile -t health_states
-  for ((index = 0; index < count; index++)); do
-    if [[ "${health_states[index]:-}" != 'healthy' ]]; then
-      echo "${health_states[index]:-unknown}"
-      return
-    fi
-  done
-  echo healthy
-}
+# Reads states, and prints the first that is not `healthy`, or else that word.
+find_unhealthy() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
 
 # Requires that this host's clock is within 15 s of the recovery host's.
 # The Control Plane lists a host whose clock is 30 s off as unreachable.
 require_synchronized_clock() {
   local header remote_time local_time skew
-  header=$(api_request 5 -o /dev/null -D - "${RECOVERY_API}/v1/version" | sed -n 's/\r$//; s/^[Dd]ate: //p') || true
-  if [[ -z "${header}" ]]; then die 75 "${RECOVERY_API} does not answer" 'run this script again in a minute'; fi
+  header=$(api_request 5 -o /dev/null -D - "${RECOVERY_API}/v1/version" | sed -n 's/\r$//; s/^[Dd]ate: //p') \
+    || header=''
+  if [[ -z "${header}" ]]; then die 75 "could not read the time at ${RECOVERY_API}" 'run this script again in a minute'; fi
   remote_time=$(date -d "${header}" +%s)
   local_time=$(date +%s)
   skew=$((remote_time - local_time))

@@ -23,16 +23,13 @@ get_members_of() {
     '$4 == name "" || index("," $2 ",", "," url ",")'
 }
 
-# Prints voter, learner, absent or unknown.
+# Prints voter, learner or absent.
 probe_membership() {
   local host="$1"
   local entry role
-  if entry=$(get_members_of "${host}" 2>/dev/null); then
-    read -r _ _ role _ <<<"${entry}"
-    echo "${role:-absent}"
-  else
-    echo unknown
-  fi
+  entry=$(get_members_of "${host}" 2>/dev/null) || return
+  read -r _ _ role _ <<<"${entry}"
+  echo "${role:-absent}"
 }
 
 # Removes what a failed join has left in the member list, because it blocks every later join.
@@ -55,7 +52,7 @@ require_only_voter() {
 }
 
 # Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
-probe_etcd_health() { ask_each "$*" probe_member_health | find_unhealthy "$#"; }
+probe_etcd_health() { ask_each "$*" probe_member_health | find_unhealthy; }
 
 # Like `etcdctl endpoint health`, this checks the alarms, the leader and a read, but it needs no login.
 probe_member_health() {

@@ -14,7 +14,7 @@ start_temporary_etcd() {
     --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760
     --heartbeat-interval 20 --election-timeout 200
   )
-  megabytes=$(du -sm -- "${directory}" | cut -f 1) # etcd reads its whole database before it answers
+  megabytes=$(du -sm -- "${directory}" | cut -f 1) || abort # etcd reads its whole database before it answers
   debug "run: etcd ${arguments[*]}"
   etcd "${arguments[@]}" >"${log_file}" 2>&1 &
   ETCD_PID="$!"
@@ -41,7 +41,7 @@ probe_temporary_etcd() {
     echo denied
   else
     debug "${error}"
-    echo unknown
+    return 1
   fi
 }
 
@@ -77,7 +77,9 @@ require_free_loopback_ports() {
 
 get_snapshot_revision() {
   local file="$1"
-  with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot status -w json -- "${file}" | jq -e '.revision | numbers'
+  local report
+  report=$(with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot status -w json -- "${file}") || return
+  jq -ne 'input.revision | numbers' <<<"${report}"
 }
 
 # Restores a snapshot as a new cluster whose only member is this host. The random token gives it a cluster ID that no
@@ -86,8 +88,8 @@ restore_snapshot() {
   local file="$1" directory="$2"
   local size cluster_token
   local -a options=("${@:3}")
-  cluster_token="${PLAN}.$(openssl rand -hex 6)"
-  size=$(stat -L -c %s -- "${file}")
+  cluster_token="${PLAN}.$(openssl rand -hex 6)" || return
+  size=$(stat -L -c %s -- "${file}") || return
   # A raw copy of member/snap/db has no checksum.
   if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
   run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \

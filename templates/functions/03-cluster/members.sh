@@ -4,15 +4,15 @@ etcd_http_request() {
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
 }
 
-# Prints yes, no or unknown: whether the member at a client URL has a leader.
+# Prints yes, no or silent: whether the member at a client URL has a leader.
 probe_leader() {
   local client_url="$1"
   local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || health=''
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || is_peer_failure || return
   case "${health}" in
     *'"health":"true"'*) echo yes ;;
     *'RAFT NO LEADER'*) echo no ;;
-    *) echo unknown ;;
+    *) echo silent ;;
   esac
 }
 
@@ -50,12 +50,12 @@ probe_server() {
   # Its certificate may not cover its new address yet.
   if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
   for address in ${addresses}; do
-    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
-    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}")
-    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}")
-    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}")
+    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
+    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}") || return
+    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}") || return
+    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
     if [[ -n "${listening}" ]]; then
-      probe_server_at "${api_url}" "${client_url}" "${peer_url}"
+      probe_server_at "${api_url}" "${client_url}" "${peer_url}" || return
       return
     fi
   done
@@ -64,19 +64,19 @@ probe_server() {
 
 probe_server_at() {
   local api_url="$1" client_url="$2" peer_url="$3"
-  local has_leader api_state='unknown' voters revision
-  has_leader=$(probe_leader "${client_url}")
-  if [[ "${has_leader}" == 'unknown' ]]; then api_state=$(probe_api "${api_url}" 2); fi
+  local has_leader api_state='silent' voters revision
+  has_leader=$(probe_leader "${client_url}") || return
+  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
 
   if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
     echo serving
   elif voters=$(get_known_voters "${peer_url}"); then
-    if [[ "${has_leader}" == 'unknown' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(get_revision_from_peer "${peer_url}") || revision='unknown'
+    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
     fi
     echo "running ${revision} ${voters}"
   else
-    echo "${api_state}"
+    echo "${api_state/silent/unknown}"
   fi
 }
 
@@ -97,7 +97,8 @@ survey_servers() {
 
 describe_server() {
   local seconds="$1" host="$2"
-  echo "${host} $(probe_server "${host}" "${seconds}" || echo unknown)"
+  printf '%s ' "${host}"
+  probe_server "${host}" "${seconds}"
 }
 
 # Prints the surveyed servers that are in a state, apart from this host.

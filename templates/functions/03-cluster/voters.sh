@@ -1,8 +1,10 @@
 # Prints NAME CLIENT_URLS for each voting member. The peer port needs no login, but a client host may not reach it.
 list_voting_members() {
-  etcd_http_request 5 --http1.1 "${PEER_URL_OF["${RECOVERY_HOST}"]}/members" \
-    | jq -ner '[input[] | select(.name and (.isLearner | not)) | "\(.name) \(.clientURLs | join(","))"][]' 2>/dev/null \
-    || etcdctl_timed member list | awk -F ', ' '$2 == "started" && $NF == "false" { print $3, $5 }'
+  local voters
+  voters=$(etcd_http_request 5 --http1.1 "${PEER_URL_OF["${RECOVERY_HOST}"]}/members" \
+    | jq -ner '[input[] | select(.name and (.isLearner | not)) | "\(.name) \(.clientURLs | join(","))"][]' 2>/dev/null) \
+    || voters=$(etcdctl_timed member list | awk -F ', ' '$2 == "started" && $NF == "false" { print $3, $5 }') || return
+  echo "${voters}"
 }
 
 # Sets VOTERS to the voting members.

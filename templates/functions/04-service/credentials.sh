@@ -24,9 +24,10 @@ load_credentials() {
   export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
   export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
   export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  ETCDCTL_USER=$(jq -r 'select(.etcd_username and .etcd_password) | "\(.etcd_username):\(.etcd_password)"' \
-    "${directory}/generated.config.json" 2>/dev/null) || return
-  export ETCDCTL_USER
+  export ETCDCTL_USER=''
+  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
+  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
+    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
   [[ -n "${ETCDCTL_USER}" ]]
 }
 
@@ -36,11 +37,12 @@ require_valid_certificates() {
   local name verdict certified_key public_key
   local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   for name in etcd-user etcd-server; do
-    if ! verdict=$(openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt" 2>&1); then
+    verdict=$(get_response openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt")
+    if [[ "${verdict}" != *': OK' ]]; then
       die 78 "${name}.crt is not valid: ${verdict}" "correct the clock (date), or ${restore}"
     fi
     certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
-    public_key=$(openssl pkey -pubout -in "${directory}/${name}.key" 2>/dev/null) || public_key='unreadable'
+    public_key=$(get_response openssl pkey -pubout -in "${directory}/${name}.key")
     if [[ "${public_key}" != "${certified_key}" ]]; then
       die 78 "${name}.key does not match ${name}.crt" "${restore}"
     fi

@@ -20,10 +20,10 @@ require_host_address() {
 
 # A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
 require_machine_id() {
-  local actual recorded
+  local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
-  actual=$(cat /etc/machine-id 2>/dev/null) || actual='unknown'
-  recorded=$(cat plan-recovery/machine-id 2>/dev/null) || recorded='none'
+  if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
+  if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
   if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
     die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
       "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
@@ -63,7 +63,8 @@ find_host() {
 get_hosts_by_machine_id() {
   local host actual
   local -a found=()
-  actual=$(cat /etc/machine-id 2>/dev/null) || return 0
+  if [[ ! -r /etc/machine-id ]]; then return 0; fi
+  actual=$(</etc/machine-id)
   for host in "${HOSTS[@]}"; do
     if [[ "${MACHINE_ID_OF["${host}"]:-none}" == "${actual}" ]]; then found+=("${host}"); fi
   done
@@ -83,7 +84,9 @@ get_hosts_by_address() {
 
 name_if_at() {
   local addresses="$1" host="$2"
-  ask_each "${ADDRESSES_OF["${host}"]}" get_ip_addresses | grep -xF "${addresses}" >/dev/null && echo "${host}"
+  local ip_addresses
+  ip_addresses=$(ask_each "${ADDRESSES_OF["${host}"]}" get_ip_addresses) || return
+  if has_match -xF "${addresses}" <<<"${ip_addresses}"; then echo "${host}"; fi
 }
 
 # Prints advice on removing a host, unless its old machine is known to be up.
@@ -99,7 +102,7 @@ is_old_machine_up() {
   is_machine_answering "${api_url}" || return
   if describe_ready_node "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then return 0; fi
   is_listening "${api_url}" 1.3 || return
-  state=$(probe_api "${api_url}" 2)
+  state=$(probe_api "${api_url}" 2) || abort
   [[ "${state}" != 'uninitialized' ]]
 }
 

@@ -77,7 +77,7 @@ lock_etcd_database() {
   local descriptor
   if [[ ! -e "${file}" ]]; then return; fi
   exec {descriptor}<"${file}"
-  if ! flock --timeout "${DEADLINE_STOP}" "${descriptor}"; then
+  if ! take_lock "${DEADLINE_STOP}" "${descriptor}"; then
     die 78 "a process has ${DATA_DIR}/${file} open" 'stop it (fuser -v lists it), then run this script again'
   fi
 }

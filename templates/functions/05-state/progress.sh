@@ -64,7 +64,7 @@ get_current_run() {
 # Succeeds if the recovery in RUN_DIR is in one of these states.
 is_in_state() {
   local state
-  state=$(get_recovery_state "${RUN_DIR}")
+  state=$(get_recovery_state "${RUN_DIR}") || abort
   is_one_of "${state}" "$@"
 }
 
@@ -73,7 +73,7 @@ is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; 
 # Succeeds if the furthest stage of the recovery in RUN_DIR is one of these.
 has_stage() {
   local stage
-  stage=$(get_recovery_stage "${RUN_DIR}")
+  stage=$(get_recovery_stage "${RUN_DIR}") || abort
   is_one_of "${stage}" "$@"
 }
 

@@ -70,9 +70,10 @@ require_restored_cluster_down() {
 # Prints another server that has a leader in the cluster which a recovery, PLAN-N, has restored, or nothing.
 find_server_of_recovery() {
   local name="$1"
-  local host published
+  local serving host published
   survey_servers "${OTHER_SERVERS[*]}"
-  for host in $(get_other_servers_in serving); do
+  serving=$(get_other_servers_in serving)
+  for host in ${serving}; do
     if published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_published_recovery_id 2>/dev/null) \
       && [[ "${published%.*}" == "${name}" ]]; then
       echo "${host}"
@@ -119,10 +120,11 @@ is_unfinished_run() {
   local directory="$1"
   local state
   if [[ ! -e "${directory}/before/etcd" ]]; then return 1; fi
-  state=$(get_recovery_state "${directory}")
+  state=$(get_recovery_state "${directory}") || abort
   if [[ "${state}" == 'cleared' ]]; then
     # Earlier releases did not record that a host had rejoined.
-    [[ ! -d etcd/member/wal ]] || jq -e '.etcd_mode == "client"' generated.config.json >/dev/null
+    [[ ! -d etcd/member/wal ]] \
+      || { [[ -s generated.config.json ]] && is_true '.etcd_mode == "client"' generated.config.json; }
   else
     is_one_of "${state}" restored rolling-back
   fi
@@ -178,7 +180,7 @@ require_restored_cluster() {
   local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
   if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
-  if ! RECOVERY_ID=$(get_published_recovery_id 2>"${SCRATCH}/error"); then
+  if ! { RECOVERY_ID=$(get_published_recovery_id); } 2>"${SCRATCH}/error"; then
     require_accepted_login "$(<"${SCRATCH}/error")"
     die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
   fi

@@ -36,7 +36,9 @@ copy_atomically() {
 # Prints a digest of an etcd directory. A rename keeps it; a write, a copy or a missing file changes it.
 get_data_digest() {
   local directory="$1"
-  { find "${directory}/member" -type f -printf '%f %i %s %T@\n' 2>/dev/null || true; } | sort | sha256sum
+  if [[ -d "${directory}/member" ]]; then
+    find "${directory}/member" -ignore_readdir_race -type f -printf '%f %i %s %T@\n'
+  fi | sort | sha256sum
 }
 
 is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }

@@ -179,7 +179,7 @@ confirm_fencing() {
 # Leaves out survivors that an earlier attempt has stopped: powering them off would take their databases down.
 # A server that has just moved may have left a machine behind, whatever answers at its new address.
 get_servers_to_fence() {
-  local host service_state='unknown'
+  local host service_state='silent'
   for host in "${SERVERS[@]}"; do
     if has_moved "${host}" && ! is_listed "${host}" "${RECORDED_MOVES}"; then
       echo "${host}"
@@ -193,9 +193,10 @@ get_servers_to_fence() {
 # Exits if another running server has, or might have, newer data than this revision.
 require_highest_revision() {
   local revision="$1"
-  local host first=''
+  local running host first=''
   if has_marker id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
-  for host in $(get_other_servers_in running); do
+  running=$(get_other_servers_in running)
+  for host in ${running}; do
     if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
       die 75 "could not read the revision of ${host}, which may have newer data" \
         "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"

@@ -66,8 +66,8 @@ reject_backup() {
 # Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
 has_valid_trailer() {
   local file="$1" expected actual
-  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
-  actual=$(head -c -32 -- "${file}" | hash_stream) || return
+  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || abort
+  actual=$(head -c -32 -- "${file}" | hash_stream) || abort
   [[ "${actual}" == "${expected}" ]]
 }
 
@@ -175,7 +175,7 @@ verify_archived_snapshot() {
 require_snapshot_checksum() {
   local file="$1" directory="$2" actual="$3"
   local expected
-  expected=$(jq -r '.files."snapshot.db"' "${directory}/manifest.json")
+  expected=$(jq -r '.files."snapshot.db"' "${directory}/manifest.json") || return
   if [[ "${actual}" != "${expected}" ]]; then
     reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
   fi
@@ -214,12 +214,12 @@ extract_snapshot() {
   elif is_plain_archive "${directory}"; then # two readers at once are faster, unless each has to decode
     stream_snapshot "${file}" "${directory}" >"${target}" &
     extraction="$!"
-    verify_archived_snapshot "${file}" "${directory}"
+    verify_archived_snapshot "${file}" "${directory}" || return
     wait "${extraction}"
   else
     stream_snapshot "${file}" "${directory}" >"${target}" \
       || reject_backup "${file}" "is truncated or damaged, or cannot be extracted: $(<"${SCRATCH}/output")"
-    checksum=$(hash_stream <"${target}")
+    checksum=$(hash_stream <"${target}") || return
     require_snapshot_checksum "${file}" "${directory}" "${checksum}"
   fi
 }

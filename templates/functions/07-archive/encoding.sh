@@ -4,7 +4,7 @@
 # Prints archive, snapshot, or the program that decodes the file.
 get_backup_format() {
   local file="$1" magic
-  magic=$(head -c 13 -- "${file}" | od -An -v -tx1 | tr -d ' \n')
+  magic=$(head -c 13 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
   case "${magic}" in
     6d616e69666573742e6a736f6e) echo archive ;;                   # manifest.json
     6167652d656e6372* | 2d2d2d2d2d424547494e204147) echo 'age' ;; # age-encr, -----BEGIN AG

@@ -66,10 +66,11 @@ require_valid_api_certificates() {
 has_expired_certificate() {
   local file="$1"
   local count text
-  count=$(grep -c 'BEGIN CERTIFICATE' -- "${file}") || return
-  text=$(openssl x509 -noout -text -in "${file}" 2>/dev/null) || return
+  [[ -f "${file}" ]] && is_successful openssl x509 -noout -in "${file}" || return
+  count=$(awk '/BEGIN CERTIFICATE/ { count++ } END { print count + 0 }' "${file}") || abort
+  text=$(openssl x509 -noout -text -in "${file}") || abort
   if ((count > 1)) && [[ "${text}" == *CA:TRUE* ]]; then return 1; fi
-  ! openssl x509 -noout -checkend 0 -in "${file}" >/dev/null
+  ! is_successful openssl x509 -noout -checkend 0 -in "${file}"
 }
 
 # Installs the opened archive's files and mounted directories, except for those that this machine has.

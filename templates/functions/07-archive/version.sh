@@ -1,9 +1,9 @@
 # The Control Plane's version. A newer release migrates the data in etcd for good, and an older one cannot read it.
 
-# Prints the version of the Control Plane at an API URL, or "unknown".
+# Prints the version of the Control Plane at an API URL.
 get_api_version() {
   local url="$1"
-  api_request 5 -f "${url}/v1/version" | jq -ner 'input.version | strings' 2>/dev/null || echo unknown
+  api_request 5 -f "${url}/v1/version" | jq -nr 'input.version // "unknown"'
 }
 
 # Prints a number that orders minor releases, or 0 for a development build.

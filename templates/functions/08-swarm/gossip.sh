@@ -15,7 +15,8 @@ mute_gossip() {
 # Before 4.17, Linux ignores the protocol and port of a rule, and would drop every packet.
 has_port_rules() {
   local release
-  release=$(uname -r) && [[ "${release}" =~ ^([0-9]+)\.([0-9]+) ]] || return
+  release=$(uname -r) || abort
+  [[ "${release}" =~ ^([0-9]+)\.([0-9]+) ]] || return
   ((BASH_REMATCH[1] > 4 || (BASH_REMATCH[1] == 4 && BASH_REMATCH[2] >= 17)))
 }
 
@@ -30,5 +31,6 @@ unmute_gossip() {
 is_gossip_muted() {
   local rules
   if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
-  rules=$(ip rule list pref 1 2>/dev/null) && [[ "${rules}" == *7946*blackhole* ]]
+  rules=$(get_response ip rule list pref 1) || abort
+  [[ "${rules}" == *7946*blackhole* ]]
 }

@@ -2,19 +2,23 @@
 
 has_image() {
   local image="$1"
-  docker_once image inspect "${image}" >/dev/null 2>&1
+  is_successful docker_once image inspect "${image}"
 }
 
 # The daemon asks, because it has the proxy and the registry settings that a pull would use.
 is_in_registry() {
   local image="$1" seconds="${2:-30}"
-  http_request "${seconds}" -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" "http://docker/distribution/${image}/json"
+  http_request "${seconds}" -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" \
+    "http://docker/distribution/${image}/json" && return 0
+  is_peer_failure || abort
+  return 1
 }
 
 # Succeeds if the running Docker starts a task without asking the registry.
 has_offline_starts() {
   local pid
-  pid=$(cat /run/docker.pid) && grep -qzx 'DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1' "/proc/${pid}/environ"
+  [[ -r /run/docker.pid ]] && pid=$(</run/docker.pid) \
+    && grep -qzx 'DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1' "/proc/${pid}/environ"
 } 2>/dev/null
 
 list_database_images() {

@@ -11,7 +11,7 @@ assess_swarm_membership() {
     foreign | none) require_swarm_token "${role}" ;;
     locked) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
     *)
-      die 75 "Docker has not reconnected to the Swarm of ${RECOVERY_HOST}: its state is ${SWARM_MEMBERSHIP}" \
+      die 75 "Docker has not reconnected to the Swarm of ${RECOVERY_HOST}: its state is ${LAST_STATE}" \
         "systemctl restart docker, wait a minute, then run this script again. If docker node ls fails on ${RECOVERY_HOST}, first run bash recover.sh on ${RECOVERY_HOST}, to revive the Swarm. If that does not help: docker swarm leave --force"
       ;;
   esac
@@ -21,11 +21,11 @@ assess_swarm_membership() {
 # reconnects, its list of managers is incomplete, so a missing recovery host does not prove that it is another Swarm.
 probe_swarm_membership() {
   local fields node_state node manager known_managers
-  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || DOCKER_INFO='{}'
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return
   printf '%s\n' "${DOCKER_INFO}" >"${SCRATCH}/docker-info" # for join_swarm, because asking can take 20 s
-  fields=$(get_docker_info '.Swarm | [.LocalNodeState, .NodeID, .RemoteManagers[]?.NodeID] | join(",")')
+  fields=$(get_docker_info '.Swarm | [.LocalNodeState, .NodeID, .RemoteManagers[]?.NodeID] | join(",")') || return
   IFS=, read -r node_state node known_managers <<<"${fields}"
-  manager=$(get_recorded_node "${RECOVERY_HOST}")
+  manager=$(get_recorded_node "${RECOVERY_HOST}") || return
   if [[ "${node_state}" == 'inactive' ]]; then
     echo none
   elif has_stale_swarm_address; then
@@ -35,21 +35,21 @@ probe_swarm_membership() {
   elif is_only_manager || has_foreign_swarm_certificate; then
     echo foreign
   else
-    echo "${node_state:-unknown}"
+    echo "${node_state}"
   fi
 }
 
 # A second revival, made here, forks the Swarm and keeps its certificates. Docker counts managers only under a leader.
 is_only_manager() {
-  jq -e '.Swarm | .ControlAvailable and .Managers == 1 and [.RemoteManagers[]?.NodeID] == [.NodeID]' \
-    <<<"${DOCKER_INFO}" >/dev/null
+  is_true '.Swarm | .ControlAvailable and .Managers == 1 and [.RemoteManagers[]?.NodeID] == [.NodeID]' \
+    <<<"${DOCKER_INFO}"
 }
 
 has_foreign_swarm_certificate() {
   local docker_root own_id port remote_id
-  docker_root=$(get_docker_info .DockerRootDir)
+  docker_root=$(get_docker_info .DockerRootDir) || abort
   own_id=$(get_swarm_id <"${docker_root}/swarm/certificates/swarm-node.crt") || true
-  port=$(get_swarm_settings | jq '.managerPort // 2377')
+  port=$(get_swarm_settings | jq '.managerPort // 2377') || abort
   remote_id=$(with_timeout 10 openssl s_client -connect "${RECOVERY_MANAGER%:*}:${port}" </dev/null | get_swarm_id) \
     || true
   [[ -n "${own_id}" && -n "${remote_id}" && "${own_id}" != "${remote_id}" ]]
@@ -98,9 +98,9 @@ announce_node_replacement() {
 announce_client_node() {
   local host="$1"
   local state
-  state=$(probe_service_node "${SERVICE_OF["${host}"]}")
+  state=$(probe_service_node "${SERVICE_OF["${host}"]}") || state='' # a new Swarm does not know its node
   if [[ "${state}" == 'ready' ]]; then return 0; fi
-  state=$(probe_client_node "${host}")
+  state=$(probe_client_node "${host}") || state=''
   if [[ "${state}" == 'ready as '* ]]; then announce_node_replacement "${host}"; fi
 }
 
@@ -152,7 +152,7 @@ resign_as_manager() {
   load_docker_info
   node=$(get_docker_info .Swarm.NodeID)
   state=$(probe_manager_role)
-  if [[ "${state}" == 'manager' ]]; then state=$(probe_recovery_node); fi
+  if [[ "${state}" == 'manager' ]]; then state=$(probe_recovery_node) || return 0; fi # it has no leader
   if [[ "${state}" != 'ready' ]]; then return 0; fi
   # Change: docker node demote <this node>
   run docker_retry node demote "${node}"
@@ -161,14 +161,13 @@ resign_as_manager() {
 }
 
 probe_manager_role() {
-  docker_once info --format '{{json .}}' | jq -ner 'if input.Swarm.ControlAvailable then "manager" else "other" end' \
-    || echo unknown
+  docker_once info --format '{{json .}}' | jq -ner 'if input.Swarm.ControlAvailable then "manager" else "other" end'
 } 2>/dev/null
 
 # Succeeds if this machine is, or is about to become, another Swarm node than the cluster has on record.
 is_new_node() {
   local recorded
-  recorded=$(get_recorded_node "${HOST}")
+  recorded=$(get_recorded_node "${HOST}") || abort
   [[ "${SWARM_MEMBERSHIP}" != 'member' || "${SWARM_NODE:-${recorded}}" != "${recorded}" ]]
 }
 
@@ -179,9 +178,11 @@ wait_to_become_manager() {
 
 # Fails on a node that is not a manager yet, because only a manager can tell.
 is_pinned_here() {
-  docker_once service inspect "${SERVICE}" | jq -ne --arg node "${SWARM_NODE}" \
-    'any(input[0].Spec.TaskTemplate.Placement.Constraints[]?; endswith($node))'
-} >/dev/null 2>&1
+  local node
+  is_successful docker_once service inspect "${SERVICE}" || return
+  node=$(get_pinned_node "${SERVICE}") || abort
+  [[ "${node}" == "${SWARM_NODE}" ]]
+}
 
 pin_service_here() {
   local node
@@ -194,6 +195,6 @@ pin_service_here() {
 # Old managers may have elected a leader of their own. In their Swarm, the recovery host is down.
 probe_recovery_node() {
   local node
-  node=$(get_recorded_node "${RECOVERY_HOST}")
+  node=$(get_recorded_node "${RECOVERY_HOST}") || return
   probe_node "${node}"
 }

@@ -85,10 +85,10 @@ require_ready_node() {
 probe_new_task() {
   local service="$1" old_task="$2"
   local task
-  task=$(get_running_task "${service}")
+  task=$(get_running_task "${service}") || return
   if [[ -z "${task}" || "${task}" == "${old_task}" ]]; then
     echo stopping
   else
-    docker_once inspect --format '{{.Status.State}}' "${task}" 2>/dev/null | grep . || echo unknown
+    docker_once inspect --format '{{.Status.State}}' "${task}" 2>/dev/null | grep .
   fi
 }

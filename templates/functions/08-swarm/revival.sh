@@ -108,9 +108,9 @@ require_swarm_quorum() {
 # Succeeds if this machine is a manager, and most of the others do not answer.
 has_too_few_managers() {
   local DOCKER_INFO counts
-  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1
-  jq -ne input.Swarm.ControlAvailable <<<"${DOCKER_INFO}" >/dev/null 2>&1 || return 1
-  counts=$(count_other_managers)
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
+  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}" || return 1
+  counts=$(count_other_managers) || abort
   ! is_manager_majority "${counts% *}" "${counts#* }"
 }
 
@@ -118,7 +118,7 @@ has_too_few_managers() {
 needs_revival() {
   local leader
   has_too_few_managers || return 1
-  leader=$(probe_swarm_leader)
+  leader=$(probe_swarm_leader) || abort
   [[ "${leader}" != 'elected' ]]
 }
 
@@ -138,9 +138,9 @@ count_other_managers() {
   local -a other_managers
   # shellcheck disable=SC2016  # a jq variable
   listing=$(get_docker_info '.Swarm | .NodeID as $own
-    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")')
+    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
   read -ra other_managers <<<"${listing}"
-  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) # allows for one lost packet
+  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
   echo "${reachable} ${#other_managers[@]}"
 }
 
@@ -154,14 +154,15 @@ is_manager_majority() {
 require_safe_revival() {
   local docker_root free
   docker_root=$(get_docker_info .DockerRootDir)
-  if free=$(df --output=avail --block-size=1M -- "${docker_root}" | tail -n 1) && ((free < 200)); then
+  if [[ -d "${docker_root}" ]]; then free=$(df --output=avail --block-size=1M -- "${docker_root}" | tail -n 1); fi
+  if ((${free:-200} < 200)); then
     die 75 "reviving the Swarm needs 200 MB, but ${docker_root} has ${free// /} MB free" \
       'make room, for example by truncating a container log, then run this script again'
   elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
     || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
     die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
       'revive the Swarm yourself, unless it is autolocked: docker swarm init --force-new-cluster; then run this script again'
-  elif grep -q ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
+  elif has_match ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
     die 78 'this Swarm is autolocked, so it cannot be revived' \
       'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
   fi
@@ -236,18 +237,20 @@ close_manager_connections() {
 # A revival sometimes leaves Docker without its network agent, for good (moby/moby#36860). The Control Plane uses the
 # host's network and works, but the databases on this host are cut off from all others.
 require_overlay_networking() {
-  if ! poll_until "${DEADLINE_ETCD}" "Docker's overlay networking" 'up|unknown' probe_overlay_networking; then
+  if ! poll_until "${DEADLINE_ETCD}" "Docker's overlay networking" 'up|unsupported' probe_overlay_networking; then
     die 75 "Docker's overlay networking is down, and the databases need it: nothing listens on port 7946" \
       'systemctl restart docker, wait a minute, then run this script again'
-  elif [[ "${LAST_STATE}" == 'unknown' ]]; then
+  elif [[ "${LAST_STATE}" == 'unsupported' ]]; then
     warn "could not check Docker's overlay networking. If nothing listens on port 7946, restart Docker"
   fi
 }
 
 probe_overlay_networking() {
-  local sockets
-  if ! sockets=$(ss --no-header --listening --tcp --numeric 'sport = :7946' 2>/dev/null); then
-    echo unknown
+  local sockets status=0
+  sockets=$(ss --no-header --listening --tcp --numeric 'sport = :7946' 2>&1) || status=$?
+  has_answered "${status}" "${sockets}" || return
+  if ((status != 0)); then
+    echo unsupported
   elif [[ -n "${sockets}" ]]; then
     echo up
   else
@@ -284,9 +287,10 @@ stop_database_container() {
 # Docker advertises only IP addresses. Debian resolves a machine's own name to loopback, so fall back to the
 # address from which it reaches a server.
 get_advertise_address() {
-  local address ip_address
+  local address ip_addresses ip_address
   for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
-    for ip_address in $(get_ip_addresses "${address}" || true); do
+    ip_addresses=$(get_ip_addresses "${address}")
+    for ip_address in ${ip_addresses}; do
       if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
       if [[ "${address}" == "${ADDRESS}" ]]; then
         echo "${ip_address}"

@@ -2,9 +2,11 @@
 
 # Prints the settings that Docker knows now, as JSON.
 get_swarm_settings() {
-  local docker_root state
-  docker_root=$(get_docker_info .DockerRootDir)
-  state=$(jq -c objects "${docker_root}/swarm/docker-state.json" 2>/dev/null) || state=''
+  local docker_root state=''
+  docker_root=$(get_docker_info .DockerRootDir) || return
+  if [[ -r "${docker_root}/swarm/docker-state.json" ]]; then
+    state=$(jq -Rsc 'fromjson? | objects' "${docker_root}/swarm/docker-state.json") || return
+  fi
   jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
 }
 
@@ -15,7 +17,7 @@ load_swarm_settings() {
     {
       get_archived_swarm_settings
       get_recorded .swarm
-      cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings" 2>/dev/null || true
+      if [[ -e "${RUN_DIR:-${SCRATCH}}/swarm-settings" ]]; then cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings"; fi
       get_swarm_settings
     } | jq -sc add
   )

@@ -87,7 +87,7 @@ require_planned_environment() {
   # Gating a service sets the etcd mode. Values are not shown, because they may be passwords.
   running=$(get_recorded '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
   if ! has_archive_files || [[ -z "${running}" ]]; then return; fi
-  if changed=$(grep -vxFf <(printf '%s\n' "${environment}") <<<"${running}" | cut -d = -f 1 | paste -sd ' '); then
+  if changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}" | cut -d = -f 1 | paste -sd ' '); then
     warn "the stack file does not set ${changed} as in the Control Plane that was running"
   fi
 }

@@ -145,7 +145,7 @@ assess_stack_file() {
 
 is_corrected_stack_pending() {
   local file
-  file=$(get_stack_file)
+  file=$(get_stack_file) || abort
   [[ -n "${CORRECTED_STACK}" ]] && [[ ! -e "${file}.corrected" || "$(<"${file}.corrected")" != "${CORRECTED_STACK}" ]]
 }
 

@@ -70,7 +70,7 @@ has_been_restored() {
   local directory stage
   for directory in "plan-recovery/${PLAN}"-*; do
     if has_any_file "${directory}"/{undone,undo-on-*.done,quorum-intact}; then continue; fi
-    stage=$(get_recovery_stage "${directory}") # a later attempt may have superseded it
+    stage=$(get_recovery_stage "${directory}") || abort # a later attempt may have superseded it
     if is_one_of "${stage}" started finished; then return 0; fi
   done
   return 1
@@ -118,8 +118,9 @@ load_backup() {
   read -r BACKUP_REVISION backup_ca backup_host <<<"${summary}"
   BACKUP_VOTERS=$(jq -r '.voters[]?' "${directory}/manifest.json")
 
-  if own_ca=$(get_ca_fingerprint certificates/ca.crt 2>/dev/null) && [[ "${own_ca}" != "${backup_ca}" ]]; then
-    die_of_other_cluster
+  if is_successful openssl x509 -noout -in certificates/ca.crt; then
+    own_ca=$(get_ca_fingerprint certificates/ca.crt)
+    if [[ "${own_ca}" != "${backup_ca}" ]]; then die_of_other_cluster; fi
   fi
   if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
     CREDENTIALS_DIR="${directory}"
@@ -179,7 +180,7 @@ require_local_data() {
   local fingerprint
   if ! compgen -G 'etcd/member/wal/*.wal' >/dev/null; then die_with_backups 'etcd/ has no write-ahead log'; fi
   fingerprint=$(get_ca_fingerprint certificates/ca.crt)
-  if ! grep -aqsF "PGEDGE-${fingerprint}" etcd/member/snap/db; then
+  if [[ ! -f etcd/member/snap/db ]] || ! has_match -aF "PGEDGE-${fingerprint}" etcd/member/snap/db; then
     die_with_backups 'etcd/member/snap/db is damaged, or belongs to a different cluster than certificates/'
   fi
   require_free_space etcd 3 # a copy, the snapshot and the restored data
@@ -279,7 +280,9 @@ prepare_snapshot() {
   if [[ "${SOURCE}" == 'local' ]]; then
     # When: no backup is restored
     salvage_snapshot "${candidate}"
-    if ! revision=$(get_snapshot_revision "${candidate}"); then die_with_backups 'the snapshot of etcd/ is damaged'; fi
+    revision=$(get_response get_snapshot_revision "${candidate}")
+    revision="${revision##*$'\n'}" # etcdutl may log before it
+    if [[ ! "${revision}" =~ ^[0-9]+$ ]]; then die_with_backups 'the snapshot of etcd/ is damaged'; fi
   fi
   if [[ "${SOURCE}" == 'backup' ]] || [[ -n "${BACKUP_FILE}" && "${BACKUP_REVISION}" -gt "${revision}" ]]; then
     run rm -f -- "${candidate}"

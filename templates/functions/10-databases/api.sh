@@ -39,12 +39,13 @@ get_database_resources() {
 # paths. That stays in memory until a task may have changed it, because logging in to etcd takes as long as a query.
 get_instance_access() (
   local database="$1" instance="$2"
-  local lock records
+  local lock records access
   exec {lock}>>"${SCRATCH}/access"
-  flock "${lock}" # instances are queried side by side
+  flock "${lock}" || return # instances are queried side by side
   if ! grep -q "^${instance} " "${SCRATCH}/access"; then
     records=$(read_records "/resource_state/${database}" 3>&2) || return 1
-    jq_list_instance_access -r <<<"${records}" >>"${SCRATCH}/access"
+    access=$(jq_list_instance_access -r <<<"${records}") || return
+    echo "${access}" >>"${SCRATCH}/access"
   fi
   grep -m 1 "^${instance} " "${SCRATCH}/access"
 )
@@ -123,21 +124,21 @@ get_database_directory() {
 
 # Sets DATABASES to all ids, HOST_ENTRIES and KEY_ROOT, and loads each database.
 load_databases() {
-  load_database_list
+  load_database_list || return
   load_listed_databases
 }
 
 load_database_list() {
   local ids
   ids=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
-  mapfile -t DATABASES < <(printf '%s' "${ids}")
+  read -ra DATABASES <<<"${ids//$'\n'/ }"
 }
 
 load_listed_databases() {
   local database
-  load_host_entries
-  load_key_root
-  for database in "${DATABASES[@]}"; do load_database "${database}"; done
+  load_host_entries || return
+  load_key_root || return
+  for database in "${DATABASES[@]}"; do load_database "${database}" || return; done
 }
 
 # Writes these files to the database's directory:
@@ -148,8 +149,8 @@ load_listed_databases() {
 load_database() {
   local database="$1"
   local directory
-  directory=$(get_database_directory "${database}")
-  mkdir -p -- "${directory}"
+  directory=$(get_database_directory "${database}") || return
+  mkdir -p -- "${directory}" || return
   get_stored_value "/database_specs/${database}" >"${directory}/stored.json" || die_unreadable "${database}"
   get_database "${database}" >"${directory}/database.json" \
     || die 75 "could not read database ${database} from ${RECOVERY_API}" 'run this script again'
@@ -174,17 +175,17 @@ build_update_request() {
 require_valid_update() {
   local database="$1" request_file="$2" removed_hosts="$3" fix="$4"
   local directory down host silent users
-  directory=$(get_database_directory "${database}")
+  directory=$(get_database_directory "${database}") || return
   down=$(jq_list_unhealthy_hosts -nr --arg removed "${removed_hosts}" \
-    "${request_file}" "${directory}/database.json" - <<<"${HOST_ENTRIES}")
+    "${request_file}" "${directory}/database.json" - <<<"${HOST_ENTRIES}") || return
   if [[ -n "${down}" ]]; then
-    silent=$(for host in ${down//,/ }; do offer_removal "${host}" "${host}"; done | paste -sd ,)
+    silent=$(for host in ${down//,/ }; do offer_removal "${host}" "${host}" || return; done | paste -sd ,) || return
     if is_guided; then fix="${fix/--also/--replace}"; fi # with --also, recover.sh would still wait for the host
     die 78 "database ${database} is also on ${down}, which is not healthy, so its update would never finish" \
       "wait for ${down} to start, or run recover.sh there${silent:+. Only if it is permanently lost, ${fix} ${silent}}"
   fi
-  if jq -e 'any(.spec.services[]?; .connect_as == "")' "${request_file}" >/dev/null; then
-    users=$(jq -r '[.spec.database_users[]?.username] | join(" or ")' "${request_file}")
+  if is_true 'any(.spec.services[]?; .connect_as == "")' "${request_file}"; then
+    users=$(jq -r '[.spec.database_users[]?.username] | join(" or ")' "${request_file}") || return
     die 78 "database ${database} has a service without a database user" "add --connect-as USER: ${users}"
   fi
 }
@@ -226,18 +227,14 @@ select_databases() {
   DATABASES=("${selected[@]}")
 }
 
-# Prints a database's state, absent or unknown.
+# Prints a database's state, or absent.
 probe_database_state() {
   local database="$1"
-  local databases
-  databases=$(get_databases) \
-    && jq -r --arg id "${database}" 'map(select(.id == $id) | .state // "unknown")[0] // "absent"' <<<"${databases}" \
-    || echo unknown
+  get_databases | jq -ner --arg id "${database}" '[input[] | select(.id == $id)][0] // {state: "absent"} | .state'
 }
 
 # Prints ready if every node in the request has a primary on one of the request's hosts.
 probe_primaries() {
   local database="$1" request_file="$2"
-  get_database "${database}" | jq_describe_primaries -nr --slurpfile request "${request_file}" 2>/dev/null \
-    || echo unknown
+  get_database "${database}" | jq_describe_primaries -nr --slurpfile request "${request_file}" 2>/dev/null
 }

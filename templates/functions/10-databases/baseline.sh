@@ -5,9 +5,9 @@
 get_profiles() {
   local database="$1" database_file="$2"
   local name instances sql
-  name=$(jq -r .spec.database_name "${database_file}")
-  instances=$(jq -r '.instances[]?.id' "${database_file}")
-  sql=$(sql_node_profile)
+  name=$(jq -r .spec.database_name "${database_file}") || return
+  instances=$(jq -r '.instances[]?.id' "${database_file}") || return
+  sql=$(sql_node_profile) || return
   ask_instances 30 "${database}" "${name}" "${instances}" profile "${sql}" \
     | jq -c 'INDEX(to_entries[] | (.value.profile | values) + {instance: .key}; .node)'
 }
@@ -22,7 +22,7 @@ get_baseline() {
 save_baseline() {
   local database="$1"
   local value
-  value=$(gzip -cn | base64 -w 0)
+  value=$(gzip -cn | base64 -w 0) || return
   # Change: etcdctl put plan-recovery/baselines/${database}
   run etcdctl_timed put "plan-recovery/baselines/${database}" <<<"${value}"
 }

@@ -5,8 +5,7 @@ list_unknown_databases() {
   local known deployed
   known=$(list_databases) || return
   deployed=$(list_deployed_databases) || return
-  jq -nr --rawfile known <(printf '%s' "${known}") --rawfile deployed <(printf '%s' "${deployed}") \
-    '$deployed / "\n" - $known / "\n" - [""] | unique[]'
+  jq -Rsr --rawfile known /dev/fd/4 '. / "\n" - $known / "\n" - [""] | unique[]' 4<<<"${known}" <<<"${deployed}"
 }
 
 # Prints the database of each instance on this host. A scope is DATABASE:NODE.
@@ -17,7 +16,7 @@ list_local_instances() {
   local file
   list_patroni_configs | while IFS= read -r file; do
     if [[ -f "${file}" ]]; then
-      awk '/^(scope|name): / { gsub(/"/, ""); value[$1] = $2 } END { print value["scope:"], value["name:"] }' "${file}"
+      awk '/^(scope|name): / { gsub(/"/, ""); value[$1] = $2 } END { print value["scope:"], value["name:"] }' "${file}" || return
     fi
   done
 }
@@ -26,8 +25,9 @@ list_local_instances() {
 note_unknown_instances() {
   local instances unknown scope instance note
   instances=$(read_records | jq -c .instances)
-  unknown=$(list_local_instances | jq -Rr --slurpfile known <(printf '%s' "${instances}") '
-    (. / " ") as [$scope, $id] | select(IN($scope; $known[0][].scope) and (IN($id; $known[0][].id) | not))')
+  unknown=$(list_local_instances | jq -Rr --slurpfile known /dev/fd/4 '
+    (. / " ") as [$scope, $id] | select(IN($scope; $known[0][].scope) and (IN($id; $known[0][].id) | not))' \
+    4<<<"${instances}")
   if [[ -z "${unknown}" ]]; then return 0; fi
   while read -r scope instance; do
     note="${instance} on ${HOST} is not in the backup, and may have been the primary of ${scope}: keep a copy of its \
@@ -74,12 +74,15 @@ Verification will show the remedy"
 is_deleted_since_backup() {
   local database="$1"
   local directory created restored deployed stopped
-  directory=$(get_database_directory "${database}")
+  directory=$(get_database_directory "${database}") || abort
   has_marker from-backup || return 1
   # One that is newer than the recovery, such as one that it has restored from its repository, is not in the backup.
-  created=$(jq -r .created_at "${directory}/database.json") && created=$(date -d "${created}" +%s) || return 1
-  restored=$(stat -c %Y -- "${RUN_DIR}/from-backup") && ((created < restored)) || return 1
-  jq -e '.instances // [] | all(.state == "stopped")' "${directory}/database.json" >/dev/null || return 1
-  deployed=$(list_deployed_databases) && stopped=$(list_stopped_instances "${database}") || return 1
+  created=$(jq -r .created_at "${directory}/database.json") || abort
+  created=$(date -d "${created}" +%s) || abort
+  restored=$(stat -c %Y -- "${RUN_DIR}/from-backup") || abort
+  ((created < restored)) || return 1
+  is_true '.instances // [] | all(.state == "stopped")' "${directory}/database.json" || return 1
+  deployed=$(list_deployed_databases) || abort
+  stopped=$(list_stopped_instances "${database}") || abort
   [[ -z "${stopped}" ]] && ! is_listed "${database}" "${deployed}"
 }

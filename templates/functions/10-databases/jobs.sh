@@ -7,15 +7,21 @@ start_job() {
   local job_directory
   job_directory=$(get_database_directory "${subject}")
   mkdir -p -- "${job_directory}"
-  while [[ -n "${OPTION_SYNTAX[--parallel]:-}" ]] && (($(jobs -pr | wc -l) >= ${OPTIONS[--parallel]:-4})); do
-    wait -n || true
-  done
+  echo killed >"${job_directory}/status"
+  while is_at_job_limit; do wait -n || true; done
   JOBS+=("${subject}")
   (
     # shellcheck disable=SC2064  # an error of bash drops local variables before it runs the trap
     trap "echo \$? 2>/dev/null >${job_directory@Q}/status" EXIT
-    SCRATCH="${job_directory}" "$@"
+    JOB_PID="${BASHPID}" SCRATCH="${job_directory}" "$@"
   ) &
+}
+
+is_at_job_limit() {
+  local running
+  if [[ -z "${OPTION_SYNTAX[--parallel]:-}" ]]; then return 1; fi
+  running=$(jobs -pr | wc -l) || abort
+  ((running >= ${OPTIONS[--parallel]:-4}))
 }
 
 # Exits if a job has failed. A refusal becomes status 75, because other databases may have changed by then.
@@ -25,8 +31,11 @@ wait_for_jobs() {
   for database in "${JOBS[@]}"; do
     forget_instance_access "${database}"
     directory=$(get_database_directory "${database}")
-    status=$(cat -- "${directory}/status" 2>/dev/null) || status='killed'
+    status=$(<"${directory}/status")
     if [[ "${status}" == 0 ]]; then continue; fi
+    if ! is_reported "${status/killed/137}"; then
+      report_error "could not finish the work on ${database}, whose process has ended unexpectedly" 'run this script again'
+    fi
     failed+="${failed:+, }${database}"
     if ! is_one_of "${status}" 75 78; then result=70; fi # see `die`
   done

@@ -17,13 +17,14 @@ read_records() {
 
 read_records_below() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
-  local requests response value
+  local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
   response=$(printf '\n%s\n\n' "${requests}" | etcdctl_timed txn -w json) || return
-  for value in $(grep -o '"H4sI[^"]*' <<<"${response}" | tr -d '"' || true); do # gzip's signature in base64
-    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}'
-  done | jq_decode_records -nce --arg root "${root}" <(echo "${response}") -
+  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
+  for value in ${values//\"/}; do
+    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
+  done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
 }
 
 # Prints the keys below a prefix as a JSON object. Values that are JSON are parsed.

@@ -56,7 +56,7 @@ get_corrected_client_config() {
 
 is_client_config_outdated() {
   local corrected
-  corrected=$(get_corrected_client_config)
+  corrected=$(get_corrected_client_config) || abort
   [[ -n "${corrected}" ]]
 }
 

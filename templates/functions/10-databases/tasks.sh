@@ -46,9 +46,9 @@ follow_task() {
   local subject="$1" path="$2" database="$3" watcher="$4"
   local started elapsed status sample progress='' progressed=0 next_report=5
   local -a earlier_samples=()
-  started=$(get_uptime)
+  started=$(get_uptime) || abort
   until status=$(probe_task "${path}" "${SCRATCH}/task.json") && [[ "${status}" == 'finished' ]]; do
-    elapsed=$(($(get_uptime) - started))
+    elapsed=$(($(get_uptime) - started)) || abort
     if ((elapsed >= next_report || elapsed - progressed >= DEADLINE_TASK)); then
       if sample=$(get_task_progress "${path}" "${database}"); then progress="${sample}"; fi
       # An amount is left out whenever its query fails, so a mere change is no progress.
@@ -56,20 +56,20 @@ follow_task() {
         earlier_samples+=("${progress}")
         progressed="${elapsed}"
       fi
-      LAST_STATE="${status}${progress:+, ${progress}}"
-      "${watcher}" "${path}" "${database}"
+      LAST_STATE="${status:-no answer}${progress:+, ${progress}}"
+      "${watcher}" "${path}" "${database}" || abort
       if ((elapsed - progressed >= 60)); then
         LAST_STATE+=", no progress for $((elapsed - progressed)) s"
-        if [[ -n "${database}" ]]; then LAST_STATE+=$(describe_open_transactions "${database}"); fi
+        if [[ -n "${database}" ]]; then LAST_STATE+=$(describe_open_transactions "${database}") || abort; fi
         # Rarely: the Control Plane has stopped working on a task
         if has_workflow_ended "${path}"; then cancel_abandoned_task "${path}" || warn "could not cancel ${subject}"; fi
       fi
       if ((elapsed - progressed >= DEADLINE_TASK || elapsed >= DEADLINE_TASK + 86400)); then return 1; fi
       info "Waiting for ${subject} (${elapsed} s): ${LAST_STATE}"
       # When: a node is copied from an idle database
-      end_wait_for_commit "${database}"
+      end_wait_for_commit "${database}" || abort
       # When: a replica is copied
-      end_wait_for_checkpoint "${database}"
+      end_wait_for_checkpoint "${database}" || abort
       next_report=$((elapsed + 12))
     fi
     if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 300)); then sleep 1; else sleep 3; fi
@@ -85,8 +85,8 @@ get_task_progress() {
   api_get "${path}/log?limit=100" >"${SCRATCH}/task-log.json" 2>/dev/null || return
   if [[ -n "${database}" ]]; then
     keys=$(get_keys_below "/patroni/${database}:" 3>/dev/null) || return
-    get_node_copies "${database}" <<<"${keys}" >"${SCRATCH}/copies.json"
-    amounts=$(describe_replica_copies "${database}" <<<"${keys}")
+    get_node_copies "${database}" <<<"${keys}" >"${SCRATCH}/copies.json" || return
+    amounts=$(describe_replica_copies "${database}" <<<"${keys}") || return
   else
     amounts=$(describe_pgbackrest_progress "${SCRATCH}/task.json") || return
   fi
@@ -97,13 +97,14 @@ get_task_progress() {
 # sql_copy_state.
 get_node_copies() {
   local database="$1"
-  local directory name sql node primary
-  directory=$(get_database_directory "${database}")
-  name=$(jq -r .spec.database_name "${directory}/database.json")
-  sql=$(sql_copy_state)
+  local directory name sql node primary copy
+  directory=$(get_database_directory "${database}") || return
+  name=$(jq -r .spec.database_name "${directory}/database.json") || return
+  sql=$(sql_copy_state) || return
   jq -nr '[input | select(.update.kind == "addition").copied[]?] as $nodes
     | input | $nodes[] as $node | "\($node) \(.["\($node)/leader"] | values)"' "${directory}/record.json" - | while read -r node primary; do
-    ask_instance "${database}" "${primary}" "${name}" "${sql}" | jq -c --arg node "${node}" 'objects | .node = $node'
+    copy=$(ask_instance "${database}" "${primary}" "${name}" "${sql}") || continue # it may not have started yet
+    jq -c --arg node "${node}" 'objects | .node = $node' <<<"${copy}" || exit
   done | jq -sc .
 }
 
@@ -117,9 +118,9 @@ list_replica_sources() {
 describe_replica_copies() {
   local database="$1"
   local sql node primary megabytes
-  sql=$(sql_streamed_megabytes)
+  sql=$(sql_streamed_megabytes) || return
   list_replica_sources | while read -r node primary; do
-    megabytes=$(ask_instance "${database}" "${primary}" postgres "${sql}")
+    megabytes=$(ask_instance "${database}" "${primary}" postgres "${sql}") || continue
     if [[ "${megabytes}" != 'null' ]]; then echo "${node} has sent ${megabytes} MB to new replicas"; fi
   done
 }
@@ -140,8 +141,8 @@ describe_pgbackrest_progress() {
 describe_backup_progress() {
   local database="$1" instance="$2"
   local sql megabytes
-  sql=$(sql_backed_up_megabytes instance="${instance}")
-  megabytes=$(ask_instance "${database}" "${instance}" postgres "${sql}")
+  sql=$(sql_backed_up_megabytes instance="${instance}") || return
+  megabytes=$(ask_instance "${database}" "${instance}" postgres "${sql}") || return 0
   if [[ "${megabytes}" != 'null' ]]; then echo "${megabytes} MB backed up"; fi
 }
 
@@ -160,21 +161,21 @@ end_wait_for_commit() {
   local answer directory name instances instance
   answer=$(jq_is_waiting_for_commit -c "${SCRATCH}/task-log.json" 2>/dev/null) || return 0
   if [[ "${answer}" != 'true' ]]; then return 0; fi
-  directory=$(get_database_directory "${database}")
-  name=$(jq -r .spec.database_name "${directory}/database.json")
-  instances=$(jq -r '.instances[]?.id' "${directory}/database.json")
-  for instance in ${instances}; do commit_empty_transaction "${database}" "${instance}" "${name}"; done
+  directory=$(get_database_directory "${database}") || return
+  name=$(jq -r .spec.database_name "${directory}/database.json") || return
+  instances=$(jq -r '.instances[]?.id' "${directory}/database.json") || return
+  for instance in ${instances}; do commit_empty_transaction "${database}" "${instance}" "${name}" || return; done
 }
 
 # The copy of a replica begins with a Postgres checkpoint that is spread over as much as 13 minutes, and would look stalled.
 end_wait_for_checkpoint() {
   local database="$1"
-  local primaries primary sql
+  local primaries sql
   if [[ -z "${database}" ]]; then return 0; fi
   primaries=$(get_keys_below "/patroni/${database}:" 3>/dev/null | list_replica_sources | cut -d ' ' -f 2) || return 0
-  sql=$(sql_finish_checkpoint)
+  sql=$(sql_finish_checkpoint) || return
   # Change: psql CHECKPOINT (on a primary, if the copy of a new replica is waiting for one)
-  for primary in ${primaries}; do ask_instance "${database}" "${primary}" postgres "${sql}" >/dev/null; done
+  ask_instances 30 "${database}" postgres "${primaries}" result "${sql}" >/dev/null
 }
 
 # Checks the task that wait_for_task saw finish. Most errors only show up there.
@@ -187,10 +188,9 @@ require_completed_task() {
   fi
 }
 
-# Prints finished, the status of an unfinished task, or unknown, and saves the task to a file.
+# Prints finished or the status of an unfinished task, and saves the task to a file.
 probe_task() {
   local path="$1" task_file="$2"
   api_get "${path}" >"${task_file}" \
-    && jq -nr 'input.status | if IN("completed", "failed", "canceled") then "finished" else . end' "${task_file}" \
-    || echo unknown
+    && jq -nr 'input.status | if IN("completed", "failed", "canceled") then "finished" else . end' "${task_file}"
 }

@@ -13,15 +13,17 @@ get_task_key() {
 get_task_workflow() {
   local path="$1"
   local key
-  key=$(get_task_key "${path}")
+  key=$(get_task_key "${path}") || return
   get_stored_value "${key}" | jq -r '.task | select(.workflow_id > "") | "\(.workflow_id)/\(.workflow_execution_id)"'
 }
 
+# It fails too if etcd does not answer, because the wait asks again.
 has_workflow_ended() {
   local path="$1"
-  local workflow
-  workflow=$(get_task_workflow "${path}") && [[ -n "${workflow}" ]] \
-    && get_stored_value "/workflows/instances/${workflow}" | jq -se '.[0].finished_at' >/dev/null
+  local workflow entry
+  workflow=$(get_task_workflow "${path}") && [[ -n "${workflow}" ]] || return
+  entry=$(get_stored_value "/workflows/instances/${workflow}") || return
+  is_true -s '.[0].finished_at' <<<"${entry}"
 }
 
 # A workflow of Control Plane 0.10 can crash, and its task then stays running forever. The API cannot cancel that, because
@@ -29,10 +31,10 @@ has_workflow_ended() {
 cancel_abandoned_task() {
   local path="$1"
   local key entry database
-  key=$(get_task_key "${path}")
+  key=$(get_task_key "${path}") || return
   entry=$(get_stored_value "${key}" | jq_cancel_task -c) || return
   if [[ -z "${entry}" ]]; then return 0; fi
-  database=$(jq -r '.task | select(.type | IN("create", "update")).database_id' <<<"${entry}")
+  database=$(jq -r '.task | select(.type | IN("create", "update")).database_id' <<<"${entry}") || return
   if [[ -n "${database}" ]]; then mark_database_failed "${database}" || return; fi
   # Change: etcdctl put <key root>/tasks_v2/<task> (bypasses the API, to mark it as cancelled)
   run etcdctl_timed put "${KEY_ROOT}${key}" <<<"${entry}"

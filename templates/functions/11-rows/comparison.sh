@@ -14,16 +14,16 @@ get_comparison_file() {
 
 # Prints the SQL that prepares a session on each node.
 get_node_prelude() {
-  sql_prepare_session
+  sql_prepare_session || return
   # Change: psql CREATE TEMP TABLE ... (in sessions of its own on each primary, even in a dry run)
-  sql_describe_tables
+  sql_describe_tables || return
   # Change: psql CREATE FUNCTION pg_temp.run_query ... ALTER ROLE (reads as a table's owner, and is rolled back)
-  sql_read_rows
+  sql_read_rows || return
   # Change: psql CREATE TEMP VIEW ...
-  sql_read_discards
+  sql_read_discards || return
   # Change: psql CREATE FUNCTION pg_temp. ...
-  sql_describe_keys
-  sql_list_wal
+  sql_describe_keys || return
+  sql_list_wal || return
   sql_read_wal
 }
 
@@ -31,23 +31,27 @@ get_node_prelude() {
 # shown, because its details may quote a row.
 call_comparison() {
   local database="$1" prelude="$2" sql="$3" response_file="$4" seconds="$5"
-  local request_file request connection_sql error status=0
-  request_file=$(get_comparison_file "${database}" request)
+  local request_file request instance settings connection_sql error status=0
+  request_file=$(get_comparison_file "${database}" request) || abort
   request=$(<"${request_file}")
-  COMPARISON=("${database}" "$(jq -r '.nodes[0].instance' <<<"${request}")")
+  instance=$(jq -r '.nodes[0].instance' <<<"${request}") || abort
+  settings=$(sql_configure_session) || abort
   # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data, even in a dry run)
   connection_sql=$(sql_prepare_session && sql_connect_nodes session='plan-recovery comparison' \
-    settings="$(sql_configure_session)" prelude="${prelude}" request="${request}")
+    settings="${settings}" prelude="${prelude}" request="${request}") || abort
+  COMPARISON=("${database}" "${instance}")
   query_within "${seconds}" "${COMPARISON[@]}" postgres "${connection_sql}" "${sql}" >"${SCRATCH}/response" \
     2>"${SCRATCH}/error" </dev/null || status=$?
   if ((status == 0)); then
     COMPARISON=()
-    tail -n 1 -- "${SCRATCH}/response" >"${response_file}"
+    tail -n 1 -- "${SCRATCH}/response" >"${response_file}" || abort
     return
   fi
-  stop_comparison
+  stop_comparison || abort
   if error=$(grep -hm 1 -E '^(ERROR|FATAL|psql):' "${SCRATCH}"/{error,response}); then
     warn "could not compare the rows of database ${database}: ${error#*:  }"
+  else
+    log "The comparison of database ${database} has ended with status ${status}"
   fi
   return "${status}"
 }
@@ -56,10 +60,10 @@ call_comparison() {
 stop_comparison() {
   local sql stopped
   if ((${#COMPARISON[@]} == 0)); then return 0; fi
-  sql=$(sql_stop_comparison session='plan-recovery comparison')
+  sql=$(sql_stop_comparison session='plan-recovery comparison') || return
   # Change: psql SELECT pg_terminate_backend(...) (its own session, when it is interrupted or runs out of time)
   # Change: psql DELETE FROM plan_comparison.changes (so that no late call applies the plan)
-  stopped=$(ask_instance "${COMPARISON[@]}" postgres "${sql}")
+  stopped=$(ask_instance "${COMPARISON[@]}" postgres "${sql}") || stopped='false'
   if [[ "${stopped}" != 'true' ]]; then
     warn "could not stop the session 'plan-recovery comparison' on ${COMPARISON[1]}: check pg_stat_activity there"
   fi
@@ -70,22 +74,23 @@ stop_comparison() {
 # nodes could not be compared. A range that has been started may take until DEADLINE_FRESH later.
 plan_repair() {
   local database="$1" deadline="$2"
-  local plan_file prelude definitions sql seconds progress status=0
-  plan_file=$(get_comparison_file "${database}" plan)
+  local plan_file prelude definitions sql now seconds progress status=0
+  plan_file=$(get_comparison_file "${database}" plan) || abort
   echo '{"is_planned": false, "waiting": []}' >"${plan_file}"
-  prelude=$(get_node_prelude)
+  prelude=$(get_node_prelude) || abort
   # Change: psql CREATE SCHEMA plan_comparison ... CREATE UNLOGGED TABLE ... (in the database postgres, until the comparison ends; even in a dry run)
   # Change: psql SELECT pg_current_xact_id() (an empty transaction on each primary, to read its commit clock)
   definitions=$(sql_start_comparison && sql_scan_tables && sql_read_candidates && sql_find_complete_node \
-    && sql_prove_changes && sql_watch_rows && sql_list_questions && sql_offer_choices)
+    && sql_prove_changes && sql_watch_rows && sql_list_questions && sql_offer_choices) || abort
   while ((status == 0)); do
-    seconds=$((deadline - $(get_uptime)))
+    now=$(get_uptime) || abort
+    seconds=$((deadline - now))
     if ((seconds < 1)); then seconds=1; fi
     # Change: psql ... plan_comparison ... (keeps the keys that differ there)
-    sql=$(echo "${definitions}" && sql_advance_comparison seconds_left="${seconds}")
+    sql=$(echo "${definitions}" && sql_advance_comparison seconds_left="${seconds}") || abort
     call_comparison "${database}" "${prelude}" "${sql}" "${plan_file}" "$((seconds + DEADLINE_FRESH))" || status=$?
-    if jq -e .is_planned "${plan_file}" >/dev/null || ! is_before "${deadline}"; then return 0; fi
-    progress=$(jq -r '"\(.percent // 0)%, at \(.waiting[0] // "the rows that differ")"' "${plan_file}")
+    if is_true .is_planned "${plan_file}" || ! is_before "${deadline}"; then return 0; fi
+    progress=$(jq -r '"\(.percent // 0)%, at \(.waiting[0] // "the rows that differ")"' "${plan_file}") || abort
     if ((status == 0)); then info "Comparing the rows of database ${database}: ${progress}"; fi
   done
   return 1
@@ -99,14 +104,15 @@ end_comparison() {
   instance=$(jq -r '.nodes[0].instance' "${request_file}")
   # Change: psql DROP SCHEMA IF EXISTS plan_comparison
   sql=$(sql_prepare_session && sql_end_comparison)
-  ask_instance "${database}" "${instance}" postgres "${sql}" >/dev/null
+  retry_once ask_instance "${database}" "${instance}" postgres "${sql}" >/dev/null \
+    || warn "could not drop the schema plan_comparison in the database postgres of ${instance}"
 }
 
 show_plan() {
   local database="$1" is_final="$2"
   local plan_file lines line
-  plan_file=$(get_comparison_file "${database}" plan)
-  lines=$(jq_format_plan -r --argjson is_final "${is_final}" "${plan_file}")
+  plan_file=$(get_comparison_file "${database}" plan) || return
+  lines=$(jq_format_plan -r --argjson is_final "${is_final}" "${plan_file}") || return
   if [[ -z "${lines}" ]]; then return 0; fi
   info "Repair plan for database ${database}:"
   while IFS= read -r line; do info "${line}"; done <<<"${lines}"

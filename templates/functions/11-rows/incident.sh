@@ -4,22 +4,23 @@
 get_incident_age() {
   local began now
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
-    began=$(get_incident_start)
+    began=$(get_incident_start) || return
   else
-    began=$(get_published_incident_start)
+    began=$(get_published_incident_start) || return
   fi
   [[ -n "${began}" ]] || return
-  now=$(date +%s)
+  now=$(date +%s) || return
   echo "$((now > began ? now - began : 0))"
 }
 
 # Prints when the recovery in RUN_DIR began. Attempts in the preceding 24 hours count as the same incident.
 get_incident_start() {
   local current first file began
-  current=$(stat -c %Y -- "${RUN_DIR}/id" 2>/dev/null) || current=$(date +%s)
+  if has_marker id; then current=$(stat -c %Y -- "${RUN_DIR}/id") || return; else current=$(date +%s) || return; fi
   first="${current}"
   for file in plan-recovery/*-[0-9]*/id; do # not snapshots/, which may hang
-    began=$(stat -c %Y -- "${file}" 2>/dev/null) || continue
+    if [[ ! -e "${file}" ]]; then continue; fi
+    began=$(stat -c %Y -- "${file}") || return
     if ((began < first && began > current - 86400)); then first="${began}"; fi
   done
   echo "${first}"

@@ -26,9 +26,12 @@ forget_losses() {
   run etcdctl_timed del --prefix "plan-recovery/losses/${database}/"
 }
 
-# For what no comparison can show. Verification repeats the note until the operator deletes its file.
+# For what no comparison can show. Verification repeats the note until the operator deletes its file. Its time tells it from
+# an earlier note with the same words, which a comparison has covered.
 add_repair_note() {
   local database="$1" note="$2"
+  local time
+  printf -v time ' (noted %(%F %T)T)' -1
   run mkdir -p -- plan-recovery/repairs
-  run tee -a -- "plan-recovery/repairs/${database}" <<<"${note}"
+  run tee -a -- "plan-recovery/repairs/${database}" <<<"${note//$'\n'/${time}$'\n'}${time}"
 }

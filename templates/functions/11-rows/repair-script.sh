@@ -24,7 +24,7 @@ get_source_of_truth() {
   local database="$1" nodes="$2"
   local source choices
   source=$(get_named_node --source-of-truth "${database}")
-  if [[ -n "${source}" ]] && ! jq -e --arg source "${source}" 'index($source)' <<<"${nodes}" >/dev/null; then
+  if [[ -n "${source}" ]] && ! is_true --arg source "${source}" 'index($source)' <<<"${nodes}"; then
     choices=$(jq -r --arg database "${database}" 'map("\($database)=\(.)") | join(" or ")' <<<"${nodes}")
     die 64 "${source} is not one of the remaining nodes of database ${database}" "use --source-of-truth ${choices}"
   fi
@@ -43,9 +43,11 @@ may_read_rows() { [[ -z "${OPTIONS['--skip-rows']:-}" ]]; }
 run_repair_script() {
   local database="$1" arguments=("${@:2}")
   local script="${SELF%/*}/${REPAIR_SCRIPT}"
-  local -a options
+  local given
+  local -a options=()
   if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
-  mapfile -t options < <(list_given_options --address --moved --incident --verbose --approve --source-of-truth \
-    --compare --compare-for --no-repair --rebuild --ask)
+  given=$(list_given_options --address --moved --incident --verbose --approve --source-of-truth \
+    --compare --compare-for --no-repair --rebuild --ask) || abort
+  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   run_child_script "repair.${database}" "${script}" --database "${database}" "${arguments[@]}" "${options[@]}"
 }

@@ -19,14 +19,16 @@ observe_rows() {
   local verdict losses age listing instance checked sql answers notes=''
   local -a questions=()
   verdict=$(get_verdict "${database}") && losses=$(get_losses "${database}") && age=$(get_incident_age) || return
-  if [[ -e "plan-recovery/repairs/${database}" ]]; then notes=$(sort -u -- "plan-recovery/repairs/${database}"); fi
+  if [[ -e "plan-recovery/repairs/${database}" ]]; then
+    notes=$(sort -u -- "plan-recovery/repairs/${database}") || return
+  fi
   listing=$(jq -r 'input.checked as $checked | to_entries[] | "\(.value) \($checked[.key] // "")"' \
-    <<<"${primaries} ${verdict}")
+    <<<"${primaries} ${verdict}") || return
   while read -r instance checked; do
-    sql=$(sql_find_irregularities checked="${checked}" incident_age="${age}")
+    sql=$(sql_find_irregularities checked="${checked}" incident_age="${age}") || return
     questions+=("${instance}" found "${sql}")
   done <<<"${listing}"
-  answers=$(ask_instances 30 "${database}" "${database_name}" "${questions[@]}")
+  answers=$(ask_instances 30 "${database}" "${database_name}" "${questions[@]}") || return
   jq -nce --arg notes "${notes}" '(input | select(all(.found))) as $answers | {verdict: input, losses: input, $notes,
     nodes: [input | to_entries[] | {node: .key, instance: .value} + $answers[.value].found]}' \
     <<<"${answers} ${verdict} ${losses} ${primaries}"

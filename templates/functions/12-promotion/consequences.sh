@@ -1,11 +1,9 @@
 # What the promote script may do, for its own screen and for those of the scripts that start it.
 
-# Takes scopes, or the paths of their holds.
 announce_held_nodes() {
   local holds="$1"
-  local hold scope
-  for hold in ${holds}; do
-    scope="${hold##*/}"
+  local scope
+  for scope in ${holds}; do
     announce_consequence "${scope/://}" 'has no primary. Its most advanced instance is promoted, unless it has to wait for one'
   done
   if [[ -n "${holds}" ]]; then add_irreversible 'promoting a replica'; fi

@@ -36,6 +36,9 @@ elif .outcome == "replaying" then
 elif .outcome == "elsewhere" then
   "WARNING: \(.scope) stays read-only, because \($host) has no instance of \(.database), and so cannot query it",
   "  To promote it, run bash recover.sh on \(.missing[0].host) now"
+elif .outcome == "unanswered" then
+  "WARNING: \(.scope) stays read-only, because --promote names \(.missing | names), which has not answered",
+  "  Start it, and run bash recover.sh on its host. Then run this command again, or name another instance"
 elif .outcome == "starting" then
   (.missing[] as $silent
     | "WARNING: \(.scope) stays read-only, because \([$silent] | names) has not answered. Check its Patroni log"),

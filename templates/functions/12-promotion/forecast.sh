@@ -13,9 +13,9 @@ forecast_nodes() {
     --arg current "${IS_DATA_CURRENT}" <<<"${state}")
   lines=$(jq -r '.lines[]' <<<"${forecast}")
   announce_consequences "${lines}"
-  if jq -e .promotes <<<"${forecast}" >/dev/null; then add_irreversible 'promoting a replica'; fi
+  if is_true .promotes <<<"${forecast}"; then add_irreversible 'promoting a replica'; fi
   # One server of two cannot have gone on alone.
-  if ((${#SERVERS[@]} > 2)) && jq -e .trusts_leaders <<<"${forecast}" >/dev/null; then
+  if ((${#SERVERS[@]} > 2)) && is_true .trusts_leaders <<<"${forecast}"; then
     request_option --hold-promotions ''
   fi
 }
@@ -26,10 +26,10 @@ read_state_to_restore() (
   local file="${RESTORED_FILE}" copy="${SCRATCH}/preview" copies=1 size free
   size=$(stat -L -c %s -- "${file}") || return
   if [[ "${file}" == "${BACKUP_FILE}" ]]; then
-    size=$(jq ".size // ${size}" "${SCRATCH}/backup/manifest.json")
+    size=$(jq ".size // ${size}" "${SCRATCH}/backup/manifest.json") || return
     copies=2 # it has to be extracted first
   fi
-  free=$(df -k --output=avail "${SCRATCH}" | tail -n 1)
+  free=$(df -k --output=avail "${SCRATCH}" | tail -n 1) || return
   # Besides the data, etcd reserves 128 MB for its write-ahead log.
   if ((size > 256 * 1024 * 1024 || free < copies * size / 1024 + 160 * 1024)); then return 1; fi
   if [[ "${file}" == "${BACKUP_FILE}" ]]; then
@@ -39,7 +39,7 @@ read_state_to_restore() (
   trap stop_temporary_etcd EXIT
   IS_SNAPSHOT_VERIFIED='yes' restore_snapshot "${file}" "${copy}" || return
   start_temporary_etcd "${copy}.log" "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" || return
-  load_key_root
+  load_key_root || return
   { read_records && get_stored_value "/host_statuses/${HOST}"; } \
     | jq -sc '{instances: .[0].instances, keys: .[0].patroni, written_at: .[1].updated_at}'
 )

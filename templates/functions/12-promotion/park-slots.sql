@@ -1,5 +1,5 @@
 -- Renames the slot of each other node to plan_recovery_NODE. A slot that is invalid, or beyond this instance's WAL, is
--- dropped instead. Returns {NODE: {has_slot, position, last_commit}}: the end of the WAL, and the time of its last own commit.
+-- dropped instead.
 -- Writes: pg_terminate_backend, pg_copy_logical_replication_slot and pg_drop_replication_slot
 DO $$ DECLARE slot record;
 BEGIN
@@ -19,14 +19,4 @@ BEGIN
       AND (NOT pg_is_in_recovery() OR confirmed_flush_lsn <= pg_last_wal_replay_lsn());
     PERFORM pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = slot.slot_name;
   END LOOP;
-END $$;
-WITH own AS (
-    SELECT coalesce(max(c.timestamp) FILTER (WHERE c.roident = 0), min(c.timestamp), now()) AS last_commit
-    FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,
-      generate_series(greatest(next - 100000, 3), next) AS id,
-      pg_xact_commit_timestamp_origin(id::text::xid8::xid) AS c)
-SELECT coalesce(jsonb_object_agg(node_name, jsonb_build_object(
-  'has_slot', EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = 'plan_recovery_' || node_name),
-  'position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0',
-  'last_commit', extract(epoch FROM last_commit)::text)), '{}')
-FROM own, spock.subscription JOIN spock.node ON node_id = sub_origin
+END $$

@@ -7,14 +7,14 @@ advance_provider_slots() {
   local stale provider slot position time leader sql
   local -a statements=()
   stale=$(jq -r 'to_entries[] | select(.value | .last_applied and .replayed_lsn > .lsn)
-    | "\(.key) " + (.value | "\(.slot) \(.replayed_lsn) \(.last_applied)")' <<<"${progress}")
+    | "\(.key) " + (.value | "\(.slot) \(.replayed_lsn) \(.last_applied)")' <<<"${progress}") || return
   if [[ -z "${stale}" ]]; then return 0; fi
   while read -r provider slot position time; do
-    leader=$(read_etcd get --print-value-only "/patroni/${database}:${provider}/leader" </dev/null) || continue
+    leader=$(read_etcd get --print-value-only "/patroni/${database}:${provider}/leader" </dev/null) || return
     if is_one_of "${leader}" '' plan-recovery-hold; then continue; fi
     # Change: psql SELECT pg_current_xact_id() (an empty transaction)
     # Irreversible: psql SELECT pg_replication_slot_advance(...) (past the commits that the promoted instance has already)
-    sql=$(sql_advance_slot slot="${slot}" position="${position}" time="${time}")
+    sql=$(sql_advance_slot slot="${slot}" position="${position}" time="${time}") || return
     statements+=("${leader}" advanced "${sql}")
   done <<<"${stale}"
   ask_instances 5 "${database}" "${name}" "${statements[@]}" >/dev/null # a lost provider may still have its leader key

@@ -3,7 +3,7 @@
 # A held node accepts no writes while etcd is asked, so this host's files come first.
 start_promotions() {
   local records
-  records=$(compgen -G 'plan-recovery/holds/*' || compgen -G 'plan-recovery/stopped/*' || list_promotion_keys)
+  if has_any_file plan-recovery/{holds,stopped}/*; then records='local'; else records=$(list_promotion_keys); fi
   if [[ -n "${records}" ]]; then run_promote_script --apply; fi
 }
 
@@ -21,9 +21,11 @@ list_promotion_keys() {
 run_promote_script() {
   local arguments=("$@")
   local script="${SELF%/*}/${PROMOTE_SCRIPT}" status=0
-  local -a options
+  local given
+  local -a options=()
   if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
-  mapfile -t options < <(list_given_options --address --moved --incident --verbose --also)
+  given=$(list_given_options --address --moved --incident --verbose --also)
+  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script promote "${script}" "${arguments[@]}" "${options[@]}" || status=$?
   if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`

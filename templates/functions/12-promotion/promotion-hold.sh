@@ -17,7 +17,7 @@ hold_promotions() {
       hold_node "${node}" ''
     elif has_kept_running "${leader_host}" "${lost_hosts}"; then
       quarantine_lost_replicas "${node}" "${lost_hosts}"
-    elif jq -e '.leader != "plan-recovery-hold"' <<<"${node}" >/dev/null; then
+    elif is_true '.leader != "plan-recovery-hold"' <<<"${node}"; then
       hold_node "${node}" "${lost_hosts}"
     fi </dev/null
   done <<<"${nodes}"
@@ -126,7 +126,12 @@ list_recorded_holds() {
   { list_local_holds && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u
 }
 
-list_local_holds() { compgen -G 'plan-recovery/holds/*:*' | sed 's|.*/||' || true; }
+list_local_holds() {
+  local file
+  for file in plan-recovery/holds/*:*; do
+    if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
+  done
+}
 
 # Prints nothing unless the node is held, and has instances.
 get_held_node() {

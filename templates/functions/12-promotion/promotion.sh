@@ -14,7 +14,7 @@ lift_promotion_holds() {
     wait
     records=$(read_records)
     # A replica that is copied from a read-only primary would inherit that setting.
-    if jq -e 'all(.promotions[]; .read_only == [])' <<<"${records}" >/dev/null; then readmit_instances "${records}"; fi
+    if is_true 'all(.promotions[]; .read_only == [])' <<<"${records}"; then readmit_instances "${records}"; fi
   fi
   finish_promotions "${records}"
 }

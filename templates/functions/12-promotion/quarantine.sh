@@ -54,18 +54,15 @@ quarantine_running_instance() {
 probe_member_key() {
   local scope="$1" instance="$2"
   local key
-  if key=$(etcdctl_timed get --keys-only "/patroni/${scope}/members/${instance}"); then
-    echo "${key:-gone}"
-  else
-    echo unknown
-  fi
+  key=$(etcdctl_timed get --keys-only "/patroni/${scope}/members/${instance}") || return
+  echo "${key:-gone}"
 }
 
 # Lets this host's quarantined instances rejoin. One that has commits of its own is first set aside, and Patroni then
 # copies it afresh from the primary.
 readmit_instances() {
   local records="$1"
-  local entries entry id database instance directory verdict
+  local entries entry id database instance directory roles verdict
   entries=$(jq -r --arg host "${HOST}" '.quarantine[] | select(.host == $host) | "\(.id);\(.database);\(.)"' <<<"${records}")
   for entry in ${entries}; do
     IFS=';' read -r id database instance <<<"${entry}"
@@ -76,7 +73,10 @@ readmit_instances() {
 for good, create the empty directory. Then run bash recover.sh again"
       continue
     fi
-    verdict=$(probe_own_commits "${instance}" "${directory}")
+    # An interrupted run may have given the role back, and Patroni is then using the data.
+    roles=$(get_etcd_roles "instance-${id}")
+    verdict='none'
+    if ! is_listed "instance-${id}" "${roles}"; then verdict=$(probe_own_commits "${instance}" "${directory}"); fi
     # Rarely: an instance has commits that its new primary lacks
     if [[ "${verdict}" != 'none' ]]; then set_aside_instance "${database}" "${id}" "${directory}" "${verdict}"; fi
     # Change: etcdctl user grant-role instance-<instance> ...

@@ -45,7 +45,8 @@ stop_outdated_instances() {
 forget_restored_holds() {
   local file
   for file in plan-recovery/holds/*:*; do
-    if [[ -e "${file}" ]] && ! grep -qsF -- "${file##*/} " plan-recovery/stopped/*; then run rm -- "${file}"; fi
+    if has_any_file plan-recovery/stopped/* && has_match -F -- "${file##*/} " plan-recovery/stopped/*; then continue; fi
+    if [[ -e "${file}" ]]; then run rm -- "${file}"; fi
   done
 }
 

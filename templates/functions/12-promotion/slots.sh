@@ -8,37 +8,54 @@
 #   read_only     the instances that accept no writes until they have all their slots, and have skipped keys
 #   may_lag       another instance, which is left out, may have had more commits
 #   is_promoted   the promotion has been seen
-#   peers         {PEER: {has_slot, position, last_commit, received_until}} as of the promotion: see sql_park_slots.
+#   peers         {PEER: {has_slot, position, last_commit, received_until}} as of the promotion: see sql_list_peers.
 #                 When a peer gets its slot back, sent_until says up to when it has this node's commits
 
-# Prepares an instance of a replicated database for its promotion. Fails if the instance does not answer.
+# Prints {obstacle, progress, peers} of an instance, or fails unless it has answered all three.
+observe_slots() {
+  local database="$1" name="$2" instance="$3"
+  local obstacle_sql progress_sql peers_sql
+  obstacle_sql=$(sql_find_slot_obstacle) && progress_sql=$(sql_progress) && peers_sql=$(sql_list_peers) || return
+  ask_instances 30 "${database}" "${name}" "${instance}" obstacle "${obstacle_sql}" "${instance}" progress \
+    "${progress_sql}" "${instance}" peers "${peers_sql}" \
+    | jq -nce 'input[] | select(.obstacle > "" or (.obstacle and has("progress") and .peers))'
+}
+
+# Prepares an instance of a replicated database for its promotion. Fails if its slots cannot be checked, and has then changed
+# nothing. Once it has begun, it finishes or exits.
 park_slots() {
   local scope="$1" instance="$2" may_lag="$3" is_replaying="${4:-false}"
-  local database="${scope%%:*}" name sql progress_sql answers obstacle peers progress record
-  name=$(get_database "${database}" | jq -r '.spec | select(.nodes[1]).database_name') || return
+  local database="${scope%%:*}" name facts fields obstacle progress peers earlier record sql
+  name=$(retry_once get_database "${database}" | jq -r '.spec | select(.nodes[1]).database_name') || abort
   if [[ -z "${name}" ]]; then return 0; fi
-  sql=$(sql_find_slot_obstacle) progress_sql=$(sql_progress)
-  answers=$(ask_instances 30 "${database}" "${name}" "${instance}" obstacle "${sql}" "${instance}" progress \
-    "${progress_sql}" | jq -r '.[] | select(.obstacle) | "\(.obstacle);\(.progress)"')
-  IFS=';' read -r obstacle progress <<<"${answers}"
-  if [[ -n "${obstacle}" ]]; then warn "these scripts cannot check the slots of ${instance}, because ${obstacle}"; fi
-  [[ -n "${answers}" && -z "${obstacle}" ]] || return
-  sql=$(sql_park_slots is_replaying="${is_replaying}")
+  facts=$(retry_once observe_slots "${database}" "${name}" "${instance}") || return
+  fields=$(jq -r '"\(.obstacle);\(.peers);\(.progress)"' <<<"${facts}") || abort
+  IFS=';' read -r obstacle peers progress <<<"${fields}"
+  if [[ -n "${obstacle}" ]]; then
+    warn "these scripts cannot check the slots of ${instance}, because ${obstacle}"
+    return 1
+  fi
+  if [[ "${peers}" == '{}' ]]; then return 0; fi
+
+  # The record is the way back, so it comes first. Only afterwards is it known which slots could be parked.
+  earlier=$(get_promotion "${scope}") || abort
+  record=$(jq_record_promotion -nc --arg instance '' --argjson may_lag "${may_lag}" \
+    <<<"${earlier} ${peers} ${progress}") || abort
+  save_promotion "${scope}" "${record}" || abort
+  sql=$(sql_park_slots is_replaying="${is_replaying}" && echo ';' && sql_list_peers) || abort
   # When: the database has other nodes
   # Change: psql SELECT pg_terminate_backend(...) (the process that holds one of the replica's Spock slots)
   # Change: psql SELECT pg_copy_logical_replication_slot(...) (copies each Spock slot to plan_recovery_<subscriber>)
   # Irreversible: psql SELECT pg_drop_replication_slot(...) (each original, even one that is invalid or too far ahead to be copied)
-  peers=$(ask_instance "${database}" "${instance}" "${name}" "${sql}")
-  if [[ "${peers}" == '{}' ]]; then return 0; fi
-  [[ "${peers}" != 'null' && "${progress}" != 'null' ]] || return
-  record=$(get_promotion "${scope}") || return
+  peers=$(retry_once ask_instance "${database}" "${instance}" "${name}" "${sql}") \
+    || die_unanswered "${instance}" "its slots may be parked, and ${scope} has no primary yet"
   record=$(jq_record_promotion -nc --arg instance "${instance}" --argjson may_lag "${may_lag}" \
-    <<<"${record} ${peers} ${progress}")
-  save_promotion "${scope}" "${record}" || return
+    <<<"${earlier} ${peers} ${progress}") || abort
+  save_promotion "${scope}" "${record}" || abort
   # When: the database has other nodes
-  advance_provider_slots "${database}" "${name}" "${progress}"
+  advance_provider_slots "${database}" "${name}" "${progress}" || abort
   # When: an instance is left out, or the replica has no copy of a slot yet
-  if jq -e '.read_only[0]' <<<"${record}" >/dev/null; then set_read_only "${database}" "${instance}" on; fi
+  if is_true '.read_only[0]' <<<"${record}"; then set_read_only "${database}" "${instance}" on || abort; fi
 }
 
 get_promotion() {
@@ -50,7 +67,7 @@ get_promotion() {
 
 save_promotion() {
   local scope="$1" record="$2"
-  if jq -e '.is_promoted and .peers == {} and .read_only == []' <<<"${record}" >/dev/null; then
+  if is_true '.is_promoted and .peers == {} and .read_only == []' <<<"${record}"; then
     # Change: etcdctl del plan-recovery/promotions/<node>
     run etcdctl_timed del "plan-recovery/promotions/${scope}"
   else
@@ -63,8 +80,8 @@ save_promotion() {
 set_read_only() {
   local database="$1" instance="$2" value="$3"
   local sql reload
-  if [[ "${value}" == 'on' ]]; then sql=$(sql_refuse_writes); else sql=$(sql_accept_writes); fi
-  reload=$(sql_reload_settings)
+  if [[ "${value}" == 'on' ]]; then sql=$(sql_refuse_writes) || return; else sql=$(sql_accept_writes) || return; fi
+  reload=$(sql_reload_settings) || return
   # Change: psql ALTER SYSTEM ... default_transaction_read_only (on, until the new primary is prepared)
   # Change: psql SELECT pg_reload_conf()
   run query_instance "${database}" "${instance}" postgres '\set ON_ERROR_STOP on' "${sql}" "${reload}" </dev/null
@@ -112,8 +129,8 @@ open_promoted_node() {
 probe_primary() {
   local scope="$1"
   local leader sql
-  leader=$(get_record "/patroni/${scope}/leader") || leader=''
-  sql=$(sql_instance_state)
+  leader=$(get_record "/patroni/${scope}/leader") || return
+  sql=$(sql_instance_state) || return
   ask_instances 30 "${scope%%:*}" postgres "${leader:-none}" state "${sql}" | jq -r 'keys[0] as $leader | .[].state
     | if .is_primary then "primary \($leader) \(.awaited_standbys // "")" else "not promoted" end'
 }

@@ -2,9 +2,8 @@
 
 # Does what can be done now for every promotion. A peer that is away is left for the script that brings it back.
 finish_promotions() {
-  local records="${1:-}"
+  local records="$1"
   local scopes scope databases database
-  if [[ -z "${records}" ]]; then records=$(read_records); fi
   scopes=$(jq -r '[.promotions | to_entries[] | select(.value.is_promoted | not).key] - (.holds | keys) | .[]' \
     <<<"${records}")
   for scope in ${scopes}; do start_job open_promoted_node "${scope}"; done
@@ -17,14 +16,18 @@ finish_promotions() {
 
 resume_subscribers() {
   local database="$1" records="$2"
-  local plan name primaries pair scope peer own theirs slots sql progress
+  local plan name primaries silent pair scope peer own theirs slots sql progress
   local -a pairs resumed=()
   info "Looking for the nodes of ${database} that have to subscribe to a new primary"
   if ! plan=$(plan_subscriptions "${database}" "${records}"); then
-    warn "could not read database ${database}, so its nodes do not receive the changes of a new primary yet"
+    warn "could not read database ${database}, so its nodes do not receive the changes of a new primary yet. A later step tries again"
     return 0
   fi
-  { read -r name && read -r _ && read -r primaries && mapfile -t pairs; } <<<"${plan}" || return 0 # no primary answers
+  { read -r name && read -r _ && read -r primaries && read -r silent && mapfile -t pairs; } <<<"${plan}"
+  if [[ "${silent}" != '-' ]]; then
+    info "Not answering yet: ${silent} of database ${database}. A later step resumes the replication with the new primary"
+  fi
+  if [[ -z "${primaries}" ]]; then return 0; fi
   advance_subscriptions "${database}" "${name}" "${primaries}"
   # Rarely: a host has moved
   if ((${#pairs[@]} > 0)); then repoint_subscriptions "${database}"; fi
@@ -32,8 +35,10 @@ resume_subscribers() {
   for pair in "${pairs[@]}"; do
     read -r scope peer own theirs slots <<<"${pair}"
     progress='{}'
-    if [[ "${theirs}" != 'removed' ]]; then progress=$(ask_instance "${database}" "${theirs}" "${name}" "${sql}"); fi
-    if [[ "${progress}" == 'null' ]]; then continue; fi
+    if [[ "${theirs}" != 'removed' ]] && ! progress=$(ask_instance "${database}" "${theirs}" "${name}" "${sql}"); then
+      warn "could not query ${theirs}, so ${peer} does not receive the changes of ${scope} yet. A later step tries again"
+      continue
+    fi
     resume_subscriber "${scope}" "${peer}" "${name}" "${own}" "${theirs}" "${progress}" "${slots}"
     resumed+=("${pair}")
   done </dev/null
@@ -49,12 +54,12 @@ plan_subscriptions() {
   local database="$1" records="$2"
   local description fields name instances sql deadline profiles plan
   description=$(get_database "${database}") || return
-  fields=$(jq -r '"\([.instances[]?.id] | join(" "));\(.spec.database_name)"' <<<"${description}")
+  fields=$(jq -r '"\([.instances[]?.id] | join(" "));\(.spec.database_name)"' <<<"${description}") || return
   IFS=';' read -r instances name <<<"${fields}"
-  sql=$(sql_node_profile)
-  deadline=$(($(get_uptime) + DEADLINE_FRESH))
+  sql=$(sql_node_profile) || return
+  deadline=$(($(get_uptime) + DEADLINE_FRESH)) || return
   while true; do
-    profiles=$(ask_instances 30 "${database}" "${name}" "${instances}" profile "${sql}")
+    profiles=$(ask_instances 30 "${database}" "${name}" "${instances}" profile "${sql}") || return
     plan=$(jq_plan_subscriptions -nr --arg host "${HOST}" <<<"${records} ${description} ${profiles}") || return
     if [[ -z "${plan%%$'\n'*}" ]] || ! is_before "${deadline}"; then break; fi
     info "Waiting for the primary of ${plan%%$'\n'*} in database ${database}"
@@ -100,7 +105,7 @@ check_subscriber() {
   save_promotion "${scope}" "${record}"
   losses=$(jq -c '.losses[]' <<<"${state}")
   for loss in ${losses}; do record_loss "${database}" "${loss}"; done
-  if jq -e .is_ahead <<<"${state}" >/dev/null; then
+  if is_true .is_ahead <<<"${state}"; then
     info "${peer} has the last commits of the old primary of ${scope}. They will be copied back when all nodes are up"
   fi
   move_subscription "${database}" "${peer}" "${name}" "${own}" "${theirs}" "${state}"
@@ -114,7 +119,8 @@ move_subscription() {
   if [[ "${time}" != 'null' ]]; then
     sql=$(sql_find_resume_position peer="${peer}" time="${time}")
     # Change: psql SELECT pg_current_xact_id() (an empty transaction)
-    exact=$(ask_instance "${database}" "${own}" "${name}" "${sql}")
+    exact=$(retry_once ask_instance "${database}" "${own}" "${name}" "${sql}") \
+      || die_unanswered "${own}" "the subscription of ${peer} has not been moved, and still waits"
   fi
   if [[ "${exact}" != 'null' ]]; then position="${exact}"; fi
   sql=$(sql_move_subscription slot="${slot}" position="${position}")
@@ -128,18 +134,19 @@ move_subscription() {
 # If either node cannot tell yet, the promotion stays unfinished for a later script.
 check_gaps() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
-  local database="${scope%%:*}" node="${scope#*:}" record directions losses loss is_known='yes'
+  local database="${scope%%:*}" node="${scope#*:}" record directions losses loss status=0
   record=$(get_promotion "${scope}")
   if [[ "${theirs}" != 'removed' ]]; then
     info "Checking the replication between ${scope} and ${peer} for gaps"
     directions=$(jq -r --arg peer "${peer}" --arg here "${node},${own}" --arg there "${peer},${theirs}" '.peers[$peer]
       | "\($here),\($there),\(.sent_until | values)", "\($there),\($here),\(.received_until)"' <<<"${record}")
-    losses=$(ask_each "${directions}" find_loss "${database}" "${name}")
-    for loss in ${losses}; do
-      if [[ "${loss}" == 'unknown' ]]; then is_known='no'; else record_loss "${database}" "${loss}"; fi
-    done
+    losses=$(ask_each "${directions}" find_loss "${database}" "${name}") || status=$?
+    for loss in ${losses}; do record_loss "${database}" "${loss}"; done
   fi
-  if [[ "${is_known}" == 'no' ]]; then return 0; fi
+  if ((status != 0)); then
+    warn "could not tell whether ${scope} or ${peer} has missed commits. A later step checks that again"
+    return 0
+  fi
   record=$(jq -c --arg peer "${peer}" 'del(.peers[$peer])' <<<"${record}")
   save_promotion "${scope}" "${record}"
 }
@@ -148,25 +155,22 @@ check_gaps() {
 find_end_of_gap() {
   local database="$1" name="$2" provider="$3" from="$4" to="$5" after="$6"
   local sql caught_up
-  sql=$(sql_commit_clock)
+  sql=$(sql_commit_clock) || return
   caught_up=$(ask_instance "${database}" "${from}" "${name}" "${sql}" | jq -er .) || return
   catch_up "${database}" "${name}" "${provider}" "${from}" "${to}" || return
-  sql=$(sql_first_applied provider="${provider}" after="${after}" caught_up="${caught_up}")
+  sql=$(sql_first_applied provider="${provider}" after="${after}" caught_up="${caught_up}") || return
   ask_instance "${database}" "${to}" "${name}" "${sql}" | jq -er .
 }
 
-# Prints a loss or `unknown`, unless the provider has committed nothing while a subscriber has received nothing.
+# Prints a loss, unless the provider has committed nothing while a subscriber has received nothing.
 find_loss() {
   local database="$1" name="$2" direction="$3"
   local provider from subscriber to after before sql answer
   IFS=, read -r provider from subscriber to after <<<"${direction}"
-  if ! before=$(find_end_of_gap "${database}" "${name}" "${provider}" "${from}" "${to}" "${after}"); then
-    echo unknown
-    return
-  fi
-  sql=$(sql_has_own_commits after="${after}" before="${before}")
-  answer=$(ask_instance "${database}" "${from}" "${name}" "${sql}")
+  before=$(find_end_of_gap "${database}" "${name}" "${provider}" "${from}" "${to}" "${after}") || return
+  sql=$(sql_has_own_commits after="${after}" before="${before}") || return
+  answer=$(ask_instance "${database}" "${from}" "${name}" "${sql}") || return
   if [[ "${answer}" == 'false' ]]; then return 0; fi
   jq -nc --arg node "${subscriber}" --arg origin "${provider}" --argjson after "${after}" \
-    --argjson before "${before}" '{$node, $origin, $after, $before}' || echo unknown
+    --argjson before "${before}" '{$node, $origin, $after, $before}'
 }

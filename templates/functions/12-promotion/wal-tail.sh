@@ -1,13 +1,13 @@
 # Tells from the WAL of a stopped instance whether it has commits that its new primary lacks.
 
-# Prints none, replicated if they all came from other Spock nodes, own, or unknown.
+# Prints none, replicated if they all came from other Spock nodes, own, or possible if the WAL does not show it.
 probe_own_commits() {
   local instance="$1" directory="$2"
   local wal="${directory}/pgdata/pg_wal" fields is_diverged timeline position history file checksum
   if [[ ! -d "${directory}/pgdata" ]]; then echo none && return; fi
   fields=$(jq -r '"\(.is_diverged) \(.timeline) \(.position) \(.history)"' <<<"${instance}")
   read -r is_diverged timeline position history <<<"${fields}"
-  if [[ "${is_diverged}" == 'true' ]]; then echo unknown && return; fi
+  if [[ "${is_diverged}" == 'true' ]]; then echo possible && return; fi
 
   # A promotion leaves a history file.
   for file in "${wal}"/*.history; do
@@ -16,7 +16,7 @@ probe_own_commits() {
     if ((16#${file%.*} > timeline)) \
       || { ((16#${file%.*} == timeline)) && ! is_one_of "${history}" null "${checksum%% *}"; }; then
       debug "${wal}/${file} shows a promotion that the new primary, on timeline ${timeline}, had not followed"
-      echo unknown && return
+      echo possible && return
     fi
   done
   if [[ "${position}" == 'null' ]]; then echo none; else probe_wal_tail "${instance}" "${directory}"; fi
@@ -37,13 +37,17 @@ probe_wal_tail() {
   first=$(format_segment_name "${timeline}" "${position}")
   segments=("${wal}/${first:0:8}"????????????????)
   last="${segments[-1]##*/}"
-  if ! records=$(read_wal "${instance}" "${directory}" --limit 1 --start "${earlier}" "${before}" "${last}" 2>&1); then
+  records=$(read_wal "${instance}" "${directory}" --limit 1 --start "${earlier}" "${before}" "${last}" 2>&1) \
+    || status=$?
+  has_answered "${status}" "${records}" || return "${status}"
+  if ((status != 0)); then
     debug "could not read the WAL in ${directory}: ${records}"
-    echo unknown
+    echo possible
     return
   fi
-  records=$(read_wal "${instance}" "${directory}" --rmgr Transaction --start "${start}" "${first}" "${last}" \
-    2>"${SCRATCH}/wal-error") || status=$?
+  { records=$(read_wal "${instance}" "${directory}" --rmgr Transaction --start "${start}" "${first}" "${last}"); } \
+    2>"${SCRATCH}/wal-error" || status=$?
+  has_answered "${status}" "$(<"${SCRATCH}/wal-error")" || return "${status}"
   if [[ "${first}" != "${before}" ]] && { [[ "${last}" == "${before}" ]] || is_preallocated "${wal}/${first}"; }; then
     stop="${position}" # the next segment was never begun
   elif ((status == 0)); then
@@ -55,13 +59,13 @@ probe_wal_tail() {
     classify_commits "${instance}" "${records}"
   else
     debug "could not read the WAL in ${directory} to its end: $(<"${SCRATCH}/wal-error")"
-    echo unknown
+    echo possible
   fi
 }
 
 is_preallocated() {
   local segment="$1"
-  cmp -s -n 8192 -- "${segment}" /dev/zero
+  is_successful cmp -n 8192 -- "${segment}" /dev/zero
 }
 
 # Prints the first WAL position in pg_waldump's last message. An error about a file, or from another program, has none.
@@ -78,24 +82,25 @@ get_stop_position() {
 is_end_of_wal() {
   local directory="$1" stop="$2"
   local checkpoint checkpoint_offset=32
-  checkpoint=$(od -An -td8 -N8 -j "${checkpoint_offset}" -- "${directory}/pgdata/global/pg_control" 2>/dev/null) \
-    && [[ -n "${stop}" && -n "${checkpoint}" ]] && ((stop >= checkpoint))
+  checkpoint=$(get_response od -An -td8 -N8 -j "${checkpoint_offset}" -- "${directory}/pgdata/global/pg_control") \
+    || abort
+  [[ -n "${stop}" && "${checkpoint}" =~ ^\ *[0-9]+$ ]] && ((stop >= checkpoint))
 }
 
 # A commit that was applied from elsewhere names its origin. In a database of one node, that cannot have been Spock.
 classify_commits() {
   local instance="$1" records="$2"
-  local database commits own
-  if ! commits=$(grep -E 'desc: (COMMIT|PREPARE)' <<<"${records}"); then echo none && return; fi
-  database=$(jq -r .database <<<"${instance}")
-  if own=$(grep -vm 1 '; origin: node ' <<<"${commits}"); then
-    debug "The first commit that the new primary lacks: ${own}"
-    echo own
-  elif get_database "${database}" | jq -e '.spec.nodes[1]' >/dev/null; then
-    echo replicated
-  else
-    echo unknown
+  local database description commits own
+  commits=$(sed -nE '/desc: (COMMIT|PREPARE)/p' <<<"${records}")
+  if [[ -z "${commits}" ]]; then echo none && return; fi
+  own=$(sed '/; origin: node /d' <<<"${commits}")
+  if [[ -n "${own}" ]]; then
+    debug "The first commit that the new primary lacks: ${own%%$'\n'*}"
+    echo own && return
   fi
+  database=$(jq -r .database <<<"${instance}")
+  description=$(retry_once get_database "${database}")
+  if is_true '.spec.nodes[1]' <<<"${description}"; then echo replicated; else echo possible; fi
 }
 
 format_lsn() {
@@ -103,7 +108,7 @@ format_lsn() {
   printf '%X/%X\n' "$((position >> 32))" "$((position & 0xFFFFFFFF))"
 }
 
-# For segments of 16 MB. With another size, there is no such file or position, and the verdict is unknown.
+# For segments of 16 MB. With another size, there is no such file or position, and commits are possible.
 format_segment_name() {
   local timeline="$1" position="$2"
   printf '%08X%08X%08X\n' "${timeline}" "$((position >> 32))" "$((position >> 24 & 0xFF))"

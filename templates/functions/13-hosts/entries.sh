@@ -1,18 +1,18 @@
 # Tells from the cluster's host entries whether a host is up.
 
-# Prints up, down, absent or unknown.
+# Prints up, down or absent.
 probe_host_entry() {
   local host="$1"
   # shellcheck disable=SC2016  # jq variables
   api_query /v1/hosts -r --arg host "${host}" '.hosts | map(select(.id == $host).status.state)
-    | if . == [] then "absent" elif .[0] | IN("unreachable", "unknown") then "down" else "up" end' || echo unknown
+    | if . == [] then "absent" elif .[0] | IN("unreachable", "unknown") then "down" else "up" end'
 }
 
 # Requires that the host has joined the cluster again, and is up.
 require_host_joined() {
   local host="$1"
   local state
-  state=$(probe_host_entry "${host}")
+  state=$(probe_host_entry "${host}") || state='' # the wait asks again
   if [[ "${state}" == absent ]]; then
     die 78 "${host} has not joined the cluster again" "run recover.sh on ${host} first"
   fi

@@ -10,8 +10,8 @@ select_run_to_join() {
 has_joined() {
   local host="$1" api_url="$2"
   local api_state
-  grep -q "^${host} healthy " <<<"${HOST_STATES}" || return
-  api_state=$(probe_api "${api_url}")
+  [[ $'\n'"${HOST_STATES}" == *$'\n'"${host} healthy "* ]] || return
+  api_state=$(probe_api "${api_url}") || abort
   [[ "${api_state}" == 'serving' ]]
 }
 

@@ -12,7 +12,7 @@ exit_at_mount_point() {
   local status="$1" directories="$2"
   local directory
   while IFS= read -r directory; do
-    if [[ -n "${directory}" ]] && mountpoint -q -- "${directory}"; then
+    if [[ -n "${directory}" ]] && is_successful mountpoint -- "${directory}"; then
       die "${status}" "${directory} holds a dropped database instance, and is a mount point" \
         'unmount it and remove the empty directory, then run this script again'
     fi
@@ -47,8 +47,8 @@ set_old_instances_aside() {
 set_instances_aside() {
   local listing="$1"
   local directory target
-  local -a directories
-  mapfile -t directories < <(printf '%s' "${listing}")
+  local -a directories=()
+  if [[ -n "${listing}" ]]; then mapfile -t directories <<<"${listing}"; fi
   for directory in "${directories[@]}"; do
     target="${directory%/*}/.before-${RECOVERY_ID}"
     stop_old_instance "${directory##*/}"

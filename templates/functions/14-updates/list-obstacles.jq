@@ -6,7 +6,7 @@ include "slot-names";
 def blocking($text): {$text, is_blocking: true};
 def risk($text): {$text, is_blocking: false};
 
-input as {$id, $spec} | input as $hosts | [inputs | objects] as $answers
+input as {$id, $spec} | input as $hosts | [input[].result] as $results | [$results[] | objects] as $answers
 | def judge_name: select($survivors > 1 and ($accepts_any_name | not))
     | select($spec.database_name | is_valid_in_slot_name | not)
     | blocking("with the name \($spec.database_name), the Control Plane can add nodes only next to a single survivor: "
@@ -32,4 +32,5 @@ input as {$id, $spec} | input as $hosts | [inputs | objects] as $answers
 
 {obstacles: ([judge_name, judge_versions, judge_control_plane, judge_time_zone, judge_silence,
   $answers[].obstacles[]]
-  | unique | sort_by(.is_blocking | not)), needs: ([$answers[].needs[]] | unique)}
+  | unique | sort_by(.is_blocking | not)), needs: ([$answers[].needs[]] | unique),
+  is_unanswered: ($results != [] and $answers == [])}

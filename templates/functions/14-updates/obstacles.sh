@@ -4,7 +4,7 @@
 # Prints {obstacles, needs}: see sql_find_obstacles. Only the instances on the hosts of the request are asked.
 get_obstacles() {
   local database_file="$1" request_file="$2" survivors="$3"
-  local database name instances='' instance sql has_scripts offset accepts_any_name
+  local database name instances='' sql has_scripts offset accepts_any_name
   database=$(jq -r .id "${database_file}")
   name=$(jq -r .spec.database_name "${database_file}")
   if ((survivors > 0)) && can_query_database "${database_file}"; then
@@ -18,7 +18,7 @@ get_obstacles() {
   {
     jq -c --arg id "${database}" '{$id, spec}' "${request_file}"
     echo "${HOST_ENTRIES}"
-    for instance in ${instances}; do ask_instance "${database}" "${instance}" "${name}" "${sql}"; done
+    ask_instances 30 "${database}" "${name}" "${instances}" result "${sql}"
   } | jq_list_obstacles -nc --argjson survivors "${survivors}" --argjson has_scripts "${has_scripts}" \
     --arg offset "${offset}" --arg host "${HOST}" --argjson accepts_any_name "${accepts_any_name}"
 }
@@ -39,8 +39,11 @@ require_copyable_database() {
   directory=$(get_database_directory "${database}")
   survivors=$(jq '.spec.nodes | map(select(.source_node | not)) | length' "${request_file}")
   result=$(get_obstacles "${directory}/database.json" "${request_file}" "${survivors}")
+  if is_true .is_unanswered <<<"${result}"; then # a node that is starting may answer by now
+    result=$(get_obstacles "${directory}/database.json" "${request_file}" "${survivors}")
+  fi
   warn_of_obstacles "${database}" <<<"${result}"
-  if jq -e 'any(.obstacles[]; .is_blocking)' <<<"${result}" >/dev/null; then
+  if is_true 'any(.obstacles[]; .is_blocking)' <<<"${result}"; then
     die 78 "a new node of database ${database} could not be copied" "follow the warnings above, then run this script again. ${fix}"
   fi
 }

@@ -3,21 +3,24 @@
 # Runs SQL on each instance. It has to return true on a primary, and do nothing on a replica. Fails if a node has none.
 change_primaries() {
   local database="$1" sql="$2"
-  local database_file="${SCRATCH}/primaries.json" name node instance
+  local database_file="${SCRATCH}/primaries.json" name instances answers
   get_database "${database}" >"${database_file}" || die_unreadable "${database}"
   if ! can_query_database "${database_file}"; then return 0; fi
-  name=$(jq -r .spec.database_name "${database_file}")
-  jq -r '.instances[]? | "\(.node_name) \(.id)"' "${database_file}" | while read -r node instance; do
-    ask_instance "${database}" "${instance}" "${name}" "${sql}" | jq -c --arg node "${node}" '{$node, answer: .}'
-  done | jq -se 'group_by(.node) | all(any(.answer == true))' >/dev/null
+  name=$(jq -r .spec.database_name "${database_file}") || return
+  instances=$(jq -r '.instances[]?.id' "${database_file}") || return
+  answers=$(ask_instances 30 "${database}" "${name}" "${instances}" result "${sql}") || return
+  is_true 'input as $answers | .instances // [] | group_by(.node_name) | all(any($answers[.id].result == true))' \
+    "${database_file}" - <<<"${answers}"
 }
 
 # The nodes, separated by commas or lines, have just been removed or added.
 correct_slots() {
   local database="$1" nodes="$2"
-  local directory peers sql
+  local directory is_respelled peers sql
   directory=$(get_database_directory "${database}")
-  if [[ -z "${nodes}" ]] || ! jq_has_respelled_name -e "${directory}/database.json" >/dev/null; then return 0; fi
+  if [[ -z "${nodes}" ]]; then return 0; fi
+  is_respelled=$(jq_has_respelled_name "${directory}/database.json")
+  if [[ "${is_respelled}" == 'false' ]]; then return 0; fi
   peers=$(jq -Rsc '[scan("[^,\n]+")]' <<<"${nodes}")
   sql=$(sql_correct_slots peers="${peers}")
   # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a new node's slots the names that Spock asks for)

@@ -49,7 +49,7 @@ require_no_hold() {
 require_unchanged_spec() {
   local database="$1"
   local directory current
-  directory=$(get_database_directory "${database}")
+  directory=$(get_database_directory "${database}") || return
   current=$(get_stored_value "/database_specs/${database}") || die_unreadable "${database}"
   if [[ "${current}" != "$(<"${directory}/stored.json")" ]]; then
     die 75 "the spec of database ${database} has changed since this script read it" \
@@ -75,15 +75,15 @@ note_update() {
 get_noted_update() {
   local database="$1"
   local directory note updates task is_superseded cancelling=false
-  directory=$(get_database_directory "${database}")
-  note=$(jq -c '.update // empty' "${directory}/record.json")
+  directory=$(get_database_directory "${database}") || return
+  note=$(jq -c '.update // empty' "${directory}/record.json") || return
   if [[ -z "${note}" ]]; then return 0; fi
   updates=$(get_database_tasks "${database}" \
     | jq -c --argjson note "${note}" 'map(select(.type == "update" and .task_id > $note.after))') || return
-  task=$(jq -r --argjson note "${note}" '$note.task // .[0].task_id // empty' <<<"${updates}")
+  task=$(jq -r --argjson note "${note}" '$note.task // .[0].task_id // empty' <<<"${updates}") || return
   if [[ -z "${task}" ]]; then return 0; fi
   if is_cancelling "${database}"; then cancelling=true; fi
-  is_superseded=$(jq 'any(.status == "completed")' <<<"${updates}")
+  is_superseded=$(jq 'any(.status == "completed")' <<<"${updates}") || return
   api_get "/v1/databases/${database}/tasks/${task}" \
     | jq_judge_update -nc --argjson note "${note}" --arg task "${task}" \
       --argjson is_superseded "${is_superseded}" --argjson cancelling "${cancelling}"

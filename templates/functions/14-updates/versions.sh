@@ -10,7 +10,7 @@ get_behavior() {
   )
   version=$(api_query /v1/version -r '.version // "unknown"') \
     || die 75 "could not read the Control Plane's version from ${RECOVERY_API}" 'run this script again'
-  release=$(get_release_number "${version}")
-  first=$(get_release_number "${since["${behavior}"]}")
+  release=$(get_release_number "${version}") || return
+  first=$(get_release_number "${since["${behavior}"]}") || return
   if ((release >= first)); then echo true; else echo false; fi
 }

@@ -16,7 +16,7 @@ announce_lost_hosts() {
 }
 
 announce_removals() {
-  local database consequences nodes
+  local database consequences nodes names
   local -a dropped=()
   for database in "${DELETIONS[@]}"; do
     if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
@@ -32,8 +32,10 @@ announce_removals() {
     nodes=$(assess_removal "${database}" '.dropped[]')
     if [[ -n "${nodes}" ]]; then mapfile -t -O "${#dropped[@]}" dropped <<<"${nodes}"; fi
   done
-  if ((${#DELETIONS[@]} > 0)); then add_irreversible "deleting $(abridge_list "${DELETIONS[@]}" || true)"; fi
-  if ((${#dropped[@]} > 0)); then add_irreversible "dropping $(abridge_list "${dropped[@]}" || true)"; fi
+  names=$(abridge_list "${DELETIONS[@]}")
+  if [[ -n "${names}" ]]; then add_irreversible "deleting ${names}"; fi
+  names=$(abridge_list "${dropped[@]}")
+  if [[ -n "${names}" ]]; then add_irreversible "dropping ${names}"; fi
 }
 
 # Prints a part of jq_assess_removal.
@@ -48,7 +50,7 @@ assess_removal() {
 report_signs_of_life() {
   local hosts="$1"
   local signs host sign
-  signs=$(ask_each "${hosts//,/ }" describe_sign_of_life)
+  signs=$(ask_each "${hosts//,/ }" describe_sign_of_life) || return
   while read -r host sign; do
     if [[ -z "${sign}" ]]; then continue; fi
     warn "${host} is NOT OFF: ${sign}. If it has its disk, run bash recover.sh there instead of removing it"
@@ -61,7 +63,7 @@ find_sign_of_life() {
   local address url
   if describe_ready_node "${host}"; then return; fi
   for address in ${ADDRESSES_OF["${host}"]:-} ${FORMER_ADDRESS_OF["${host}"]:-}; do
-    url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}")
+    url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
     if is_machine_answering "${url}"; then
       echo "a machine answers at ${address}, either the old one or its replacement"
       return
@@ -72,11 +74,11 @@ find_sign_of_life() {
 # Comparing rows and updating databases take minutes, in which a machine can boot.
 require_hosts_still_down() {
   local hosts="$1"
-  require_hosts_down "${hosts}"
+  require_hosts_down "${hosts}" || return
   if is_held_to_confirmation; then report_signs_of_life "${hosts}"; fi
 }
 
 describe_sign_of_life() {
   local host="$1"
-  if is_registered "${host}"; then echo "${host} $(find_sign_of_life "${host}")"; fi
+  if is_registered "${host}"; then printf '%s ' "${host}" && find_sign_of_life "${host}"; fi
 }

@@ -3,18 +3,16 @@
 
 has_node_outside() {
   local database="$1" hosts="$2"
-  local directory remaining
-  directory=$(get_database_directory "${database}")
-  remaining=$(jq --arg hosts "${hosts}" '[.spec.nodes[].host_ids[]] - $hosts / "," | length' \
-    "${directory}/request.json") || die_unreadable "${database}"
-  [[ "${remaining}" != 0 ]]
+  local directory
+  directory=$(get_database_directory "${database}") || abort
+  is_true --arg hosts "${hosts}" '[.spec.nodes[].host_ids[]] - $hosts / "," != []' "${directory}/request.json"
 }
 
 is_being_deleted() {
   local database="$1"
   local directory
-  directory=$(get_database_directory "${database}")
-  jq -e 'has("deleted")' "${directory}/record.json" >/dev/null
+  directory=$(get_database_directory "${database}") || abort
+  is_true 'has("deleted")' "${directory}/record.json"
 }
 
 is_deletion_confirmed() {
@@ -53,8 +51,8 @@ require_consent_to_delete() {
 has_locale() {
   local database="$1"
   local directory
-  directory=$(get_database_directory "${database}")
-  jq -e .spec.locale "${directory}/request.json" >/dev/null
+  directory=$(get_database_directory "${database}") || abort
+  is_true .spec.locale "${directory}/request.json"
 }
 
 # Control Plane 1.0, which has introduced the field, rejects a restore with a locale. Leaving it out could give the nodes

@@ -23,7 +23,7 @@ rm ${DATA_DIR}/${RUN_DIR}/dropped.${database}.${node}"
 is_set_aside() {
   local database="$1" node="$2"
   local hosts
-  hosts=$(get_node_hosts "${database}" "${node}")
+  hosts=$(get_node_hosts "${database}" "${node}") || abort
   [[ -z "${hosts}" ]] && has_marker "dumped.${database}.${node}"
 }
 
@@ -32,8 +32,8 @@ require_rebuildable_node() {
   local directory choices hosts
   directory=$(get_database_directory "${database}")
   if is_set_aside "${database}" "${node}"; then return 0; fi
-  if ! jq -se --arg node "${node}" 'any(.[0].spec.nodes[]; .name == $node) and .[1].spec.nodes != []' \
-    "${directory}"/{request,removal}.json >/dev/null; then
+  if ! is_true -s --arg node "${node}" 'any(.[0].spec.nodes[]; .name == $node) and .[1].spec.nodes != []' \
+    "${directory}"/{request,removal}.json; then
     choices=$(jq -r '[.spec.nodes[].name] | join(", ")' "${directory}/request.json")
     die 64 "${node} is not a node of database ${database} that another one can replace" "its nodes are: ${choices}"
   fi
@@ -62,7 +62,7 @@ require_room_for_dump() {
 # Stops the writes on a node, lets the others receive its last commits, and dumps it.
 set_node_aside() {
   local database="$1"
-  local directory node dump_file name primaries instance others other
+  local directory node dump_file name primaries instance others other error
   directory=$(get_database_directory "${database}")
   node=$(get_node_to_rebuild "${database}")
   dump_file="${RUN_DIR}/${database}.${node}.dump"
@@ -82,7 +82,8 @@ set_node_aside() {
   if [[ -e "${dump_file}" ]]; then run mv --backup=numbered -T -- "${dump_file}" "${dump_file}.old"; fi
   info "Dumping node ${node} of database ${database} to ${DATA_DIR}/${dump_file}"
   if ! run dump_instance "${database}" "${instance}" "${name}" "${dump_file}"; then
-    info "$(tail -n 3 -- "${SCRATCH}/output")"
+    error=$(tail -n 3 -- "${SCRATCH}/output") || error=''
+    info "${error}"
     set_read_only "${database}" "${instance}" off
     die 75 "could not dump node ${node} of database ${database}, so it accepts writes again" \
       'correct the error above, then run this script again'
@@ -95,7 +96,7 @@ set_node_aside() {
 get_node_hosts() {
   local database="$1" node="$2"
   local directory
-  directory=$(get_database_directory "${database}")
+  directory=$(get_database_directory "${database}") || return
   jq -r --arg node "${node}" '[.spec.nodes[] | select(.name == $node).host_ids[]] | join(",")' "${directory}/request.json"
 }
 

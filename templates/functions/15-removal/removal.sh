@@ -6,7 +6,7 @@ require_hosts_down() {
   local hosts="$1"
   local host closed fix='run bash recover.sh there. To remove it anyway, stop its Control Plane first'
   # A host that is off only shows by a timeout, so all are probed at once.
-  closed=$(ask_each "${hosts//,/ }" name_if_closed)
+  closed=$(ask_each "${hosts//,/ }" name_if_closed) || return
   for host in ${hosts//,/ }; do
     if ! is_listed "${host}" "${closed}"; then
       if ! poll_until "${DEADLINE_FRESH}" "the ports of ${host} to close" 'closed|serving|uninitialized' \
@@ -44,19 +44,19 @@ probe_lost_host() {
   local host="$1"
   local api_url="${API_URL_OF["${host}"]:-${API_URL}}" addresses address url listening state
   local -a endpoints=()
-  addresses="${ADDRESSES_OF["${host}"]:-$(get_host_field "${host}" '.peer_addresses[]?')}"
+  addresses="${ADDRESSES_OF["${host}"]:-$(get_host_field "${host}" '.peer_addresses[]?')}" || return
   addresses+=" ${FORMER_ADDRESS_OF["${host}"]:-}"
   for address in ${addresses}; do
     for url in "${api_url}" "${PEER_URL_OF["${host}"]:-${PEER_URL}}" ${CLIENT_URL_OF["${host}"]:-}; do
-      endpoints+=("$(get_url_at "${url}" "${address}")")
+      endpoints+=("$(get_url_at "${url}" "${address}")") || return
     done
   done
-  listening=$(get_listening 1.3 "${endpoints[@]}") # allows for one lost packet
+  listening=$(get_listening 1.3 "${endpoints[@]}") || return # allows for one lost packet
   for address in ${addresses}; do
-    url=$(get_url_at "${api_url}" "${address}")
-    if is_listed "${url}" "${listening}" && state=$(probe_api "${url}") && [[ "${state}" != 'unknown' ]]; then
-      listening="${state}"
-    fi
+    url=$(get_url_at "${api_url}" "${address}") || return
+    if ! is_listed "${url}" "${listening}"; then continue; fi
+    state=$(probe_api "${url}") || return
+    if [[ "${state}" != 'silent' ]]; then listening="${state}"; fi
   done
   echo "${listening:-closed}"
 }
@@ -131,7 +131,7 @@ plan_removal() {
   local database="$1" hosts="$2" fix_for_lost_host="$3"
   local directory rebuilt
   directory=$(get_database_directory "${database}")
-  if ! jq -e 'any(has("etcd_mode"))' <<<"${HOST_ENTRIES}" >/dev/null; then
+  if ! is_true 'any(has("etcd_mode"))' <<<"${HOST_ENTRIES}"; then
     die 78 "removing a host from database ${database} requires Control Plane 0.7 or later" \
       'upgrade the Control Plane first'
   fi
@@ -183,9 +183,9 @@ require_way_back() {
 is_awaiting_promotion() {
   local database="$1"
   local directory state
-  directory=$(get_database_directory "${database}")
-  jq -e 'any(.spec.nodes[]; .host_ids[1])' "${directory}/request.json" >/dev/null || return 1
-  state=$(probe_primaries "${database}" "${directory}/removal.json")
+  directory=$(get_database_directory "${database}") || abort
+  is_true 'any(.spec.nodes[]; .host_ids[1])' "${directory}/request.json" || return 1
+  state=$(probe_primaries "${database}" "${directory}/removal.json") || abort
   [[ "${state}" != 'ready' ]]
 }
 
@@ -196,7 +196,7 @@ wait_for_primaries() {
   directory=$(get_database_directory "${database}")
   state=$(jq -r .state "${directory}/database.json")
   if ! is_one_of "${state}" available degraded || is_cancelling "${database}"; then return 0; fi
-  primaries=$(probe_primaries "${database}" "${directory}/removal.json")
+  primaries=$(probe_primaries "${database}" "${directory}/removal.json") || primaries='' # the wait asks again
   if [[ "${primaries}" == 'ready' ]]; then return 0; fi
   require_no_hold "${database}" "${directory}/removal.json" # waiting would not end it
   if ! poll_until "${DEADLINE_API}" "the remaining nodes of ${database} (--cancel-task ${database} skips this)" ready \
@@ -212,13 +212,13 @@ wait_for_primaries() {
 require_removable_host() {
   local lost_hosts="$1"
   local updates_databases database directory
-  updates_databases=$(get_behavior updates-databases-on-host-removal)
+  updates_databases=$(get_behavior updates-databases-on-host-removal) || return
   if [[ "${updates_databases}" == 'false' ]]; then return 0; fi
-  load_databases
+  load_databases || return
   for database in "${DATABASES[@]}"; do
-    directory=$(get_database_directory "${database}")
-    if jq -e '.state | IN("available", "degraded", "failed")' "${directory}/database.json" >/dev/null; then
-      require_valid_update "${database}" "${directory}/request.json" "${lost_hosts}" 'add --also'
+    directory=$(get_database_directory "${database}") || return
+    if is_true '.state | IN("available", "degraded", "failed")' "${directory}/database.json"; then
+      require_valid_update "${database}" "${directory}/request.json" "${lost_hosts}" 'add --also' || return
     fi
   done
 }
@@ -243,7 +243,7 @@ plan_removal_record() {
 get_request_with_ports() {
   local database="$1"
   local directory
-  directory=$(get_database_directory "${database}")
+  directory=$(get_database_directory "${database}") || return
   get_database_resources "${database}" | jq_keep_ports -nc "${directory}/request.json" -
 }
 
@@ -344,7 +344,7 @@ forget_finished_removals() {
   local database update
   for database in "${DATABASES[@]}"; do
     update=$(get_noted_update "${database}") || die_unreadable "${database}"
-    if jq -e '.kind == "removal" and .outcome == "completed"' <<<"${update:-null}" >/dev/null; then
+    if is_true '.kind == "removal" and .outcome == "completed"' <<<"${update:-null}"; then
       edit_removal_record "${database}" 'del(.update)'
     fi
   done
@@ -358,8 +358,7 @@ remove_host_entry() {
   state=$(probe_host_entry "${host}")
   if [[ "${state}" != 'absent' ]]; then
     # Other steps have changed things by now, so a refusal is only a temporary failure.
-    (require_hosts_still_down "${host}") || exit 75
-    (require_removable_host "${host}") || exit 75
+    (require_hosts_still_down "${host}" && require_removable_host "${host}") || exit_as_temporary "$?"
     # When: the Control Plane is 1.0 or later
     record_remaining_voters "${host}"
     # Change: etcdctl del plan-recovery/retired/${host}
@@ -374,6 +373,12 @@ remove_host_entry() {
   wait_for "${DEADLINE_TASK}" "${host} to leave the host list" "GET /v1/hosts/${host}/tasks says why" \
     absent probe_host_entry "${host}"
   remove_etcd_member "${host}"
+}
+
+exit_as_temporary() {
+  local status="$1"
+  is_reported "${status}" || fail_with "${status}" || abort
+  exit 75
 }
 
 # Control Plane 1.0 writes the remaining members into every patroni.yaml, and does not add one that joins later.
@@ -405,7 +410,7 @@ is_retirement_pending() {
   local host="$1"
   local retired
   is_listed "${host}" "${OPTIONS[--retire]:-}" || return 1
-  retired=$(etcdctl_timed get --print-value-only "plan-recovery/retired/${host}") || retired=''
+  retired=$(read_etcd get --print-value-only "plan-recovery/retired/${host}") || abort
   [[ -z "${retired}" ]]
 }
 

@@ -3,21 +3,23 @@
 has_backup_repository() {
   local database="$1"
   local directory
-  directory=$(get_database_directory "${database}")
-  jq -e '.spec | any(., .nodes[]; .backup_config.repositories[0])' "${directory}/request.json" >/dev/null
+  directory=$(get_database_directory "${database}") || abort
+  is_true '.spec | any(., .nodes[]; .backup_config.repositories[0])' "${directory}/request.json"
 }
 
 # Refuses if all nodes use the same repositories, and each of them is out of this host's reach.
 require_reachable_repository() {
   local database="$1"
-  local directory unreachable count places
+  local directory unreachable count
+  local -a places
   directory=$(get_database_directory "${database}")
   unreachable=$(list_unreachable_repositories "${database}" "${directory}/request.json")
   count=$(jq '.spec as $spec | [$spec.nodes[] | (.backup_config // $spec.backup_config).repositories | length] | max' \
     "${directory}/request.json")
-  if [[ -z "${unreachable}" ]] || (($(wc -l <<<"${unreachable}") < count)); then return 0; fi
-  places=$(cut -d ' ' -f 2- <<<"${unreachable}")
-  die 69 "${HOST} cannot reach the backups of database ${database} at ${places//$'\n'/ or }" \
+  mapfile -t places <<<"${unreachable}"
+  if [[ -z "${unreachable}" ]] || ((${#places[@]} < count)); then return 0; fi
+  printf -v unreachable ' or %s' "${places[@]#* }"
+  die 69 "${HOST} cannot reach the backups of database ${database} at ${unreachable# or }" \
     'mount that directory or correct the network, then run this script again'
 }
 
@@ -27,7 +29,7 @@ list_unreachable_repositories() {
   local database="$1" request_file="$2"
   local request places number place
   request=$(<"${request_file}")
-  if jq -e 'any(.. | objects.custom_options // {} | keys[]; test("path|host|port|endpoint"))' <<<"${request}" >/dev/null; then
+  if is_true 'any(.. | objects.custom_options // {} | keys[]; test("path|host|port|endpoint"))' <<<"${request}"; then
     return 0 # these options change the place
   fi
   places=$(list_repositories "${request}" | jq_list_shared_repositories -Rnr)

@@ -5,10 +5,10 @@
 get_survivor_progress() {
   local database="$1" database_file="$2" nodes=("${@:3}")
   local name node primary progress
-  name=$(jq -r .spec.database_name "${database_file}")
+  name=$(jq -r .spec.database_name "${database_file}") || return
   for node in "${nodes[@]}"; do
     primary=$(jq -r --arg node "${node}" \
-      'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}")
+      'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}") || return
     if [[ -z "${primary}" ]]; then
       progress='null'
     elif poll_progress "${database}" "${primary}" "${name}"; then
@@ -17,7 +17,7 @@ get_survivor_progress() {
       warn "could not query ${primary}: $(<"${SCRATCH}/query-error")"
       progress='null'
     fi
-    jq -nc --arg node "${node}" --arg text "${progress}" '{$node, progress: (try ($text | fromjson) catch null)}'
+    jq -nc --arg node "${node}" --arg text "${progress}" '{$node, progress: (try ($text | fromjson) catch null)}' || return
   done
 }
 
@@ -37,7 +37,7 @@ poll_progress() {
 probe_progress() {
   local database="$1" instance="$2" name="$3"
   local sql
-  sql=$(sql_progress)
+  sql=$(sql_progress) || return
   query_instance "${database}" "${instance}" "${name}" "${sql}" >"${SCRATCH}/query-result" 2>"${SCRATCH}/query-error" \
     && echo yes || echo no
 }
@@ -45,11 +45,12 @@ probe_progress() {
 # Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to progress.json.
 compare_survivors() {
   local database="$1"
-  local directory lost_nodes will_repair=true
+  local directory nodes lost_nodes will_repair=true
   local -a survivors
   directory=$(get_database_directory "${database}")
   get_database "${database}" >"${directory}/status.json"
-  mapfile -t survivors < <(jq -r '.spec.nodes[].name' "${directory}/removal.json")
+  nodes=$(jq -r '.spec.nodes[].name' "${directory}/removal.json")
+  mapfile -t survivors <<<"${nodes}"
   lost_nodes=$(read_removal "${database}" '.lost | join(",")')
   if is_divergence_accepted "${database}"; then will_repair=false; fi
 
@@ -74,7 +75,7 @@ require_comparable_survivors() {
     findings=$(jq -r '.findings[]' "${directory}/progress.json")
     if [[ -z "${findings}" ]]; then continue; fi
     while read -r finding; do info "Database ${database}: ${finding}"; done <<<"${findings}"
-    if jq -e .losses "${directory}/progress.json" >/dev/null; then
+    if is_true .losses "${directory}/progress.json"; then
       preview_convergence "${database}"
     elif ! is_divergence_accepted "${database}"; then
       unknown+="${unknown:+,}${database}"
@@ -107,13 +108,18 @@ repair_survivors() {
   local directory hosts nodes recorded status=0
   directory=$(get_database_directory "${database}")
   recorded=$(get_losses "${database}") || die_unreadable "${database}"
-  if [[ "${recorded}" == '[]' ]] && jq -e '.losses == []' "${directory}/progress.json" >/dev/null; then return 0; fi
+  if [[ "${recorded}" == '[]' ]] && is_true '.losses == []' "${directory}/progress.json"; then return 0; fi
   hosts=$(get_removed_hosts "${database}")
   nodes=$(read_removal "${database}" .survivors)
   require_checked_promotions "${database}" "${nodes}"
   # When: a surviving node has missed commits
   run_repair_script "${database}" --apply --also "${hosts}," || status=$?
-  if ((status != 0)); then die_diverged "${database}"; fi
+  if ((status == 78)); then
+    die_diverged "${database}"
+  elif ((status != 0)); then
+    die 75 "could not compare the rows of database ${database}, so its lost nodes stay" \
+      'see the error above, then run this script again'
+  fi
 }
 
 # The losses are forgotten, or a node that is copied later would inherit one that nothing records for it.
@@ -126,8 +132,10 @@ accept_survivors() {
   forget_losses "${database}"
 }
 
+# The repair script has said what it is waiting for.
 die_diverged() {
   local database="$1"
-  die 78 "database ${database} has not been repaired, so its lost nodes stay" \
-    "follow the advice above. To remove them and leave the rows as they are, add --accept-divergence ${database}"
+  info "Database ${database} has not been repaired, so its lost nodes stay. To remove them and leave the rows as they are, \
+add --accept-divergence ${database}"
+  exit 78
 }

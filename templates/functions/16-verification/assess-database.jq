@@ -28,7 +28,10 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
 | [select($is_verdict) | ([.instances[] | select(.state) | readiness_rules($db)] | unique[]),
   ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | takeover_rules($db; $primary)),
   (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
-| ([.notes[]?, .remote_notes[]?, ($basics[], $readiness[] | .note | values)] | unique) as $notes
+# A fault that lasts is noted once. Each note of another host is a new event.
+| ([$basics[], $readiness[] | .note | values] - [.notes[]? | sub(" \\(noted [^)]*\\)$"; "")] + [.remote_notes[]?]
+  | unique) as $new_notes
+| ([.notes[]?] + $new_notes | unique) as $notes
 
 # Only nodes that replicate can be compared.
 | ($has_all_nodes and (any($basics[]; is_fault) | not)) as $is_comparable
@@ -41,7 +44,7 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
   counts: (if .obstacle then ["?", "?", "?"] else [($primaries | ratio($nodes)),
     ($streams | map(select(. == [])) | ratio([$db.nodes[].hosts[1:][]] | length)),
     ($subscriptions | map(select(. == [])) | ratio($nodes * ($nodes - 1)))] end),
-  actions: ["note \(($notes - [.notes[]?])[])", "forget \(.remote_notes // {} | keys[])", ($all[].action | values)],
+  actions: ["note \($new_notes[])", "forget \(.remote_notes // {} | keys[])", ($all[].action | values)],
   is_settled: (any($health[]; .is_final) or (any($health[]; is_fault) or any($all[]; .settles) | not)),
   has_uncompared_rows: ($is_comparable and $rows == [] and (is_compared | not))
 }

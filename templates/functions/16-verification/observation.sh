@@ -1,12 +1,17 @@
 # Gathers the facts about a database, and judges nothing. The API only says which instances there should be.
 
 # Prints the facts as several objects, which jq_assess_database adds up. `context` is what all databases share: see
-# inspect_databases. Fails if the API could not be read.
+# inspect_databases.
 observe_database() {
   local database="$1" context="$2"
   local description selection name baseline facts round answers='' bulk notes=''
-  description=$(get_database "${database}") || return
-  if [[ -e "plan-recovery/repairs/${database}" ]]; then notes=$(sort -u -- "plan-recovery/repairs/${database}"); fi
+  if ! description=$(get_database "${database}"); then
+    echo "{\"id\": \"${database}\", \"obstacle\": \"unreadable\"}"
+    return
+  fi
+  if [[ -e "plan-recovery/repairs/${database}" ]]; then
+    notes=$(sort -u -- "plan-recovery/repairs/${database}") || return
+  fi
   selection=$(jq_select_facts -nrc --arg notes "${notes}" <<<"${description} ${context}") || return
   { read -r name && read -r baseline && read -r facts; } <<<"${selection}"
   if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
@@ -25,7 +30,7 @@ observe_database() {
   { read -r facts && read -r bulk; } <<<"${selection}"
   echo "${facts}"
   compare_nodes "${database}" "${bulk}" || return
-  if jq -e 'any(.instances[]; .state | not)' <<<"${facts}" >/dev/null; then observe_silence "${database}"; fi
+  if is_true 'any(.instances[]; .state | not)' <<<"${facts}"; then observe_silence "${database}"; fi
 }
 
 # Prints the answers to the questions that follow from the facts and the answers so far.
@@ -36,31 +41,31 @@ ask_round() {
   listing=$(jq_list_questions -nr --arg round "${round}" <<<"${known}") || return
   while read -r instances subject argument; do
     case "${subject}" in
-      state) sql=$(sql_instance_state) ;;
-      readiness) sql=$(sql_instance_readiness) ;;
-      spock) sql=$(sql_node_profile) ;;
-      progress | received) sql=$(sql_progress) ;;
+      state) sql=$(sql_instance_state) || return ;;
+      readiness) sql=$(sql_instance_readiness) || return ;;
+      spock) sql=$(sql_node_profile) || return ;;
+      progress | received) sql=$(sql_progress) || return ;;
       sync_event)
         # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data, even in a dry run)
-        sql=$(sql_sync_event)
+        sql=$(sql_sync_event) || return
         ;;
       segment)
         # Change: psql SELECT pg_switch_wal() (even in a dry run)
-        sql=$(sql_close_wal_segment)
+        sql=$(sql_close_wal_segment) || return
         ;;
       snapshot)
         # When: a replica is still copying a slot
         # Change: psql SELECT pg_log_standby_snapshot() (a record in the WAL, even in a dry run)
-        sql=$(sql_log_standby_snapshot)
+        sql=$(sql_log_standby_snapshot) || return
         ;;
-      open_transactions) sql=$(sql_list_open_transactions) ;;
-      contains:*) sql=$(sql_has_commits commits="${argument}") ;;
-      archived) sql=$(sql_is_archived segment="${argument}") ;;
+      open_transactions) sql=$(sql_list_open_transactions) || return ;;
+      contains:*) sql=$(sql_has_commits commits="${argument}") || return ;;
+      archived) sql=$(sql_is_archived segment="${argument}") || return ;;
       irregularities)
         age=$(get_incident_age) || return # Postgres counts back from its own clock, so this must be fresh
-        sql=$(sql_find_irregularities incident_age="${age}" checked="${argument}")
+        sql=$(sql_find_irregularities incident_age="${age}" checked="${argument}") || return
         ;;
-      schema) sql=$(sql_describe_schema) ;;
+      schema) sql=$(sql_describe_schema) || return ;;
       *) continue ;;
     esac
     questions+=("${instances}" "${subject}" "${sql}")
@@ -75,9 +80,8 @@ compare_nodes() {
   gaps=$(jq_find_gaps -c <<<"${bulk}") && differences=$(jq_compare_schemas -r <<<"${bulk}") || return
   echo "{\"gaps\": ${gaps}}"
   if [[ -z "${differences}" ]]; then return 0; fi
-  id=$(sha256sum <<<"${database} ${differences}")
-  jq -nc --rawfile text <(printf '%s' "${differences}") --arg id "${id:0:8}" \
-    '{schema_differences: ($text / "\n"), schema_id: $id}'
+  id=$(sha256sum <<<"${database} ${differences}") || return
+  jq -Rsc --arg id "${id:0:8}" '{schema_differences: (. / "\n")[:-1], schema_id: $id}' <<<"${differences}"
 }
 
 # Prints what may explain why an instance has not answered.

@@ -20,6 +20,8 @@ def obstacle_rules:
     "\(.run.host) has no instance of it, so Postgres accepts no query from there"; empty) + {is_final: true},
   rule("unreadable"; "unknown"; .obstacle == "unreadable";
     "could not read it from the API"; "check the Control Plane log"),
+  rule("inspection-failed"; "unknown"; .obstacle == "failed";
+    "this script could not gather or judge its facts"; "plan-recovery/log has them. Run this script again"),
   rule("not-in-backup"; "broken"; .obstacle == "not in backup"; .advice; empty);
 
 # Since Control Plane 0.11, a stopped instance makes its database degraded.
@@ -59,7 +61,10 @@ def node_rules($db): .name as $node | [$db.instances[] | select(.node == $node)]
     rule("primary-count"; "broken"; $count > 1 or ($count == 0 and all($members[]; .state));
       "\($node) has \($count) primaries"; "check patronictl list on its hosts"),
     rule("silent-primary"; "unknown"; $count == 0 and any($members[]; .state);
-      "no instance of \($node) that answers is a primary"; empty));
+      "no instance of \($node) that answers is a primary"; empty),
+    ((.hosts - [$members[].host]) as $hosts
+      | rule("instance-missing"; if $db | had_failed then "excused" else "broken" end; $hosts != [];
+        "the spec gives \($node) an instance on \($hosts | join(", ")), but there is none"; "update the database")));
 
 def primary_rules($db):
   rule("read-only"; "broken"; .state.is_read_only; "\(.node) refuses writes"; "run the interrupted command again, or "
@@ -89,6 +94,10 @@ def replica_rules($primary):
     rule("replica-unknown"; "unknown"; $is_contained and $has_caught_up | not;
       "could not compare the commits of \(.id) and \($primary.id)"; empty));
 
+# A subscription can be tested once both of its ends have answered every question about it.
+def can_test_replication($provider):
+  all(.spock, .progress, .received, $provider.spock, $provider.sync_event; . != null);
+
 def subscription_rules($db; $provider):
   $provider.node as $from | .node as $to | .spock.subscriptions[$from] as {$name, $slot, $is_enabled}
   | "replication from \($from) to \($to)" as $it | (.received[$from].lsn < $provider.first.sync_event) as $is_behind
@@ -97,9 +106,7 @@ def subscription_rules($db; $provider):
       "\($it) is missing, because Spock is not installed"; "update the database"),
     rule("no-subscription"; if $db | had_failed then "excused" else "broken" end; .spock and $name == null;
       "\($it) is missing"; "update the database"),
-    rule("replication-unknown"; "unknown";
-      .spock and .progress and .received and $provider.spock and $provider.sync_event | not;
-      "could not test \($it)"; empty),
+    rule("replication-unknown"; "unknown"; can_test_replication($provider) | not; "could not test \($it)"; empty),
     rule("slot-parked"; "broken"; IN("plan_recovery_\($to)"; $provider.spock.slots[]);
       "\($it) is waiting for its position to be checked after a promotion"; "run bash recover.sh"),
     rule("disabled-by-exception"; "broken"; .received[$from].is_stopped_by_exception;
@@ -191,19 +198,30 @@ def schema_rules($primaries):
       as $text | rule("schemas-differ"; "repair"; true; $text; empty)
       + {settles: (.earlier_differences == null)} end;
 
-# `comparison` is the mode and the exit status of the repair script, once that has run.
-def is_compared: .comparison | .mode == "apply" and (.status == 0 or .status == 78);
-def row_rules($primaries; $notes): [.verdict.findings[]?] as $findings | .id as $id
+# `comparison` is the mode and the exit status of the repair script, once that has run. Status 78 is a decision
+# that waits, or a refusal to begin. Only the first leaves a verdict of its own.
+def is_compared: .comparison.mode == "apply"
+  and (.comparison.status == 0 or (.comparison.status == 78 and .verdict.run != .earlier_run));
+
+def list_reasons_to_compare($primaries; $notes): .id as $id
   | [({verdict, losses, notes: ($notes | join("\n")), nodes: [$primaries[] | {node} + .irregularities]} | reasons),
-    (.run.compared[] | select(. == $id) | "you have asked for a comparison")] as $reasons
-  | rule("losses-unknown"; "unknown"; all($primaries[]; .irregularities) | not;
-      "could not tell whether its nodes have missed anything"; empty)
-  // ((($findings[] as $text | rule("comparison-unfinished"; "unknown"; .verdict.is_unfinished; $text; empty))
-      // rule("comparison-failed"; "unknown"; .comparison.mode == "apply" and (is_compared | not);
-        "its rows could not be compared"; "see the error above")
-      // ($findings[] | rule("rows-differ"; "repair"; true; .; empty))
-      // rule("comparison-previewed"; "unknown"; $reasons != [] and .comparison.mode == "preview";
-        "a dry run records no verdict on its rows"; "see the comparison above")
-      // ($reasons[] as $text | rule("not-compared"; "unknown"; is_compared | not; $text; "run bash recover.sh"))),
-    (select(.comparison.status != 0 and ($reasons != [] or ($findings != [] and .run.may_read_rows)))
-      | {action: "compare"}));
+    (.run.compared[] | select(. == $id) | "you have asked for a comparison")];
+
+# Only the first row that applies counts, but with all of its findings.
+def verdict_rules($primaries; $reasons): [.verdict.findings[]?] as $findings | first(
+  [rule("losses-unknown"; "unknown"; any($primaries[]; .irregularities == null);
+    "could not tell whether its nodes have missed anything"; empty)],
+  [$findings[] as $text | rule("comparison-unfinished"; "unknown"; .verdict.is_unfinished; $text; empty)],
+  [rule("comparison-failed"; "unknown"; .comparison.mode == "apply" and (is_compared | not);
+    "its rows could not be compared"; "see the error above")],
+  [$findings[] | rule("rows-differ"; "repair"; true; .; empty)],
+  [rule("comparison-previewed"; "unknown"; .comparison.mode == "preview" and $reasons != [];
+    "a dry run records no verdict on its rows"; "see the comparison above")],
+  [$reasons[] as $text | rule("not-compared"; "unknown"; is_compared | not; $text; "run bash recover.sh")]
+  | select(. != []))[];
+
+def needs_comparison($primaries; $reasons): all($primaries[]; .irregularities != null) and .comparison.status != 0
+  and ($reasons != [] or (.verdict.findings[0] != null and .run.may_read_rows));
+
+def row_rules($primaries; $notes): list_reasons_to_compare($primaries; $notes) as $reasons
+  | verdict_rules($primaries; $reasons), (select(needs_comparison($primaries; $reasons)) | {action: "compare"});

@@ -69,9 +69,9 @@ inspect_databases() {
   remember_instance_access "${records}"
   context=$(jq_build_context -c --arg purpose "${purpose}" --arg host "${HOST}" --arg data_dir "${DATA_DIR}" \
     --arg voters "${voters}" --arg restart "${restart}" --arg source "${source}" \
-    --rawfile failed <(printf '%s' "${failed}") --arg approved "${OPTIONS[--approve]:-}" \
+    --rawfile failed /dev/fd/4 --arg approved "${OPTIONS[--approve]:-}" \
     --arg compared "${OPTIONS[--compare]:-},${OPTIONS['--source-of-truth']:-}" \
-    --arg skips_rows "${OPTIONS['--skip-rows']:-}" <<<"${records}")
+    --arg skips_rows "${OPTIONS['--skip-rows']:-}" 4<<<"${failed}" <<<"${records}")
   tr ' ' '\n' <<<"${chosen}" | paste -d ' ' - - - - | while read -r batch; do # four at a time
     ask_each "${batch}" inspect_database "${context} ${earlier}"
   done
@@ -79,15 +79,20 @@ inspect_databases() {
 
 inspect_database() {
   local context="$1" database="$2"
-  local facts
-  if facts=$(observe_database "${database}" "${context}") && jq_assess_database -sc <<<"${facts}"; then return; fi
-  jq_assess_database -sc <<<"{\"id\": \"${database}\", \"obstacle\": \"unreadable\"}"
+  local facts='' report
+  if facts=$(observe_database "${database}" "${context}") && report=$(jq_assess_database -sc <<<"${facts}") \
+    && [[ -n "${report}" ]]; then
+    echo "${report}"
+  else
+    log "Could not inspect database ${database}. The facts so far: ${facts//$'\n'/ }"
+    jq_assess_database -sc <<<"{\"id\": \"${database}\", \"obstacle\": \"failed\"}"
+  fi
 }
 
 # Succeeds if a report asks for an action that begins with this text.
 has_action() {
   local action="$1" reports="$2"
-  jq -se --arg action "${action}" 'any(.[].actions[]; startswith($action))' <<<"${reports}" >/dev/null
+  is_true -s --arg action "${action}" 'any(.[].actions[]; startswith($action))' <<<"${reports}"
 }
 
 act_on_reports() {
@@ -131,7 +136,7 @@ restart_worker() {
 # Has the repair script `apply` or `preview` each comparison that REPORTS asks for, and judges again with its verdict.
 compare_doubtful_rows() {
   local mode="$1"
-  local doubtful database status outcome
+  local doubtful database status outcome report others
   local -a arguments=()
   if [[ "${mode}" == 'apply' ]]; then arguments=(--apply); fi
   doubtful=$(jq -r 'select(any(.actions[]; . == "compare")).id' <<<"${REPORTS}")
@@ -141,10 +146,10 @@ compare_doubtful_rows() {
     run_repair_script "${database}" "${arguments[@]}" || status=$?
     if ((status == 64)); then exit "${status}"; fi
     outcome=$(get_verdict "${database}" | jq -c --arg mode "${mode}" --argjson status "${status}" \
-      '{verdict: {notes, findings, remarks, is_unfinished}, comparison: {$mode, $status}}')
-    REPORTS=$(
-      jq -c --arg id "${database}" 'select(.id != $id)' <<<"${REPORTS}"
-      jq --arg id "${database}" 'select(.id == $id or .id == null)' <<<"${REPORTS} ${outcome}" | jq_assess_database -sc
-    )
+      '{verdict: {run, notes, findings, remarks, is_unfinished}, comparison: {$mode, $status}}')
+    report=$(jq --arg id "${database}" 'select(.id == $id or .id == null) | ., (select(.id) | {earlier_run: .verdict.run})' \
+      <<<"${REPORTS} ${outcome}" | jq_assess_database -sc)
+    others=$(jq -c --arg id "${database}" 'select(.id != $id)' <<<"${REPORTS}")
+    REPORTS="${others:+${others}$'\n'}${report}"
   done
 }

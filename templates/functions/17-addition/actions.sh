@@ -117,15 +117,16 @@ prepare_sources() {
 mark_patroni_configs() {
   local database="$1"
   local state has_moved marked
-  state=$(probe_database_state "${database}")
-  has_moved=$(read_action .has_moved_instances)
-  if [[ "${has_moved}" != 'false' ]] || is_one_of "${state}" modifying unknown; then return 1; fi
+  state=$(probe_database_state "${database}") || abort
+  has_moved=$(read_action .has_moved_instances) || abort
+  if [[ "${has_moved}" != 'false' ]] || [[ "${state}" == 'modifying' ]]; then return 1; fi
   # Rarely: the last update was cancelled
-  save_cancelled_work "${database}" || return 1 # after the marks, its history would look outdated
-  marked=$(get_stored_value "/resource_state/${database}" | jq_mark_patroni_configs -ce) || return 1
-  require_unchanged_spec "${database}"
+  save_cancelled_work "${database}" || abort # after the marks, its history would look outdated
+  marked=$(get_stored_value "/resource_state/${database}" | jq_mark_patroni_configs -c) || abort
+  if [[ -z "${marked}" ]]; then return 1; fi
+  require_unchanged_spec "${database}" || abort
   # Change: etcdctl put <key root>/resource_state/${database} (bypasses the API, to have patroni.yaml rewritten)
-  run etcdctl_timed put "${KEY_ROOT}/resource_state/${database}" <<<"${marked}"
+  run etcdctl_timed put "${KEY_ROOT}/resource_state/${database}" <<<"${marked}" || abort
 }
 
 # The Control Plane waits forever for a copy that has failed. Adds to LAST_STATE why a copy is interrupted, or exits if
@@ -139,7 +140,7 @@ check_node_copies() {
     + (.errors[1:] | map("; " + .) | add // "")) | join(". ")' "${SCRATCH}/copies.json")
   if [[ -z "${causes}" ]]; then return 0; fi
   LAST_STATE+=". ${causes}"
-  if ! jq -e 'any(.has_failed)' "${SCRATCH}/copies.json" >/dev/null; then return 0; fi
+  if ! is_true 'any(.has_failed)' "${SCRATCH}/copies.json"; then return 0; fi
   warn "database ${database}: ${causes}"
   # Rarely: the copy of a node fails
   cancel_task "${database}" "${path##*/}"
@@ -219,7 +220,7 @@ open_nodes() {
 advise_on_failed_opening() {
   local database="$1"
   local directory instance host restart
-  if jq -e '.status == "completed"' "${SCRATCH}/task.json" >/dev/null; then return 0; fi
+  if is_true '.status == "completed"' "${SCRATCH}/task.json"; then return 0; fi
   directory=$(get_database_directory "${database}")
   jq -nr 'input.closed as $nodes | input.instances[]? | select(IN(.node_name; $nodes[]?)) | "\(.id) \(.host_id)"' \
     "${directory}"/{record,database}.json | while read -r instance host; do

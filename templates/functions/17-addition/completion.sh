@@ -47,7 +47,7 @@ probe_profiles() {
   local profiles_file="${SCRATCH}/profiles-${node}.json"
   get_profiles "${database}" "${SCRATCH}/completion.json" \
     | add_baseline "${database}" "${node}" >"${profiles_file}" \
-    && jq_describe_readiness -nr "${SCRATCH}/completion.json" "${profiles_file}" || echo unknown
+    && jq_describe_readiness -nr "${SCRATCH}/completion.json" "${profiles_file}"
 }
 
 # Prints part of the profiles that probe_profiles has written for a node.
@@ -60,8 +60,8 @@ read_profiles() {
 change_node() {
   local database="$1" node="$2" target="$3" sql="$4"
   local name instance
-  name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
-  instance=$(read_profiles "${node}" ".profiles[\"${target}\"].instance")
+  name=$(jq -r .spec.database_name "${SCRATCH}/completion.json") || return
+  instance=$(read_profiles "${node}" ".profiles[\"${target}\"].instance") || return
   run query_within "${DEADLINE_TRANSFER}" "${database}" "${instance}" "${name}" "${sql}" </dev/null
 }
 
@@ -118,7 +118,7 @@ copy_own_sets() {
     change_node "${database}" "${node}" "${node}" "${sql}"
     wait_for_table_copies "${database}" "${node}"
   fi
-  if jq -e '.profiles[.rebuilt].subscriptions | all(.is_enabled)' "${SCRATCH}/profiles-${node}.json" >/dev/null; then
+  if is_true '.profiles[.rebuilt].subscriptions | all(.is_enabled)' "${SCRATCH}/profiles-${node}.json"; then
     return 0
   fi
   fill_gaps "${database}" "${node}" subscription
@@ -148,40 +148,40 @@ again, the Postgres log of ${node} says why. To open it as it is, add --skip-ver
 probe_table_copies() {
   local database="$1" node="$2"
   local state name source
-  state=$(probe_profiles "${database}" "${node}")
+  state=$(probe_profiles "${database}" "${node}") || return
   echo "${state}"
   if [[ "${state}" != 'copying '* ]]; then return 0; fi
-  name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
-  source=$(read_profiles "${node}" '.profiles[.profiles[.rebuilt].source // .rebuilt].instance')
-  restart_table_copies "${database}" "${node}" "${name}"
+  name=$(jq -r .spec.database_name "${SCRATCH}/completion.json") || return
+  source=$(read_profiles "${node}" '.profiles[.profiles[.rebuilt].source // .rebuilt].instance') || return
+  restart_table_copies "${database}" "${node}" "${name}" || return
   commit_empty_transaction "${database}" "${source}" "${name}"
 }
 
 restart_table_copies() {
   local database="$1" node="$2" database_name="$3"
   local instance sql tables
-  instance=$(read_profiles "${node}" '.profiles[.rebuilt].instance')
+  instance=$(read_profiles "${node}" '.profiles[.rebuilt].instance') || return
   # Rarely: Spock has failed to copy a table
   # Change: psql CREATE SCHEMA plan_sandbox ... ALTER ROLE (to run a statement as the table's owner; never committed)
-  sql=$(sql_run_as_owner && sql_restart_table_copies)
+  sql=$(sql_run_as_owner && sql_restart_table_copies) || return
   # Rarely: Spock has failed to copy a table
   # Change: psql LOCK ... DELETE FROM ... (on the rebuilt node only: the rows of that copy, which starts over)
   # Change: psql UPDATE spock.local_sync_status ... pg_terminate_backend(...) (on the rebuilt node: restarts the subscription's worker)
   tables=$(ask_instance "${database}" "${instance}" "${database_name}" "${sql}" "${DEADLINE_TRANSFER}" \
-    | jq -r 'arrays | join(", ")')
+    | jq -r 'arrays | join(", ")') || return 0 # the wait repeats it
   if [[ -n "${tables}" ]]; then warn "Spock failed to copy ${tables} to ${node} in database ${database}. Retrying"; fi
 }
 
 wait_until_received() {
   local database="$1" node="$2" subscriber="$3" provider="$4"
-  local name from to
+  local name from to restart
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
   from=$(read_profiles "${node}" ".profiles[\"${provider}\"].instance")
   to=$(read_profiles "${node}" ".profiles[\"${subscriber}\"].instance")
   if ! catch_up "${database}" "${name}" "${provider}" "${from}" "${to}"; then
+    restart=$(describe_restarting_instance "${to}")
     die 75 "node ${subscriber} of database ${database} does not catch up with ${provider}" \
-      "check the Postgres log of ${to}. If it shows no error, the connection may be dead: \
-$(describe_restarting_instance "${to}" || true). Then run this script again"
+      "check the Postgres log of ${to}. If it shows no error, the connection may be dead: ${restart}. Then run this script again"
   fi
 }
 
@@ -201,7 +201,7 @@ restore_sequences() {
 
 refresh_views() {
   local database="$1" node="$2"
-  if jq -e '.profiles[.rebuilt].views | all(.is_populated)' "${SCRATCH}/profiles-${node}.json" >/dev/null; then
+  if is_true '.profiles[.rebuilt].views | all(.is_populated)' "${SCRATCH}/profiles-${node}.json"; then
     return 0
   fi
   info "Refreshing the materialized views of ${node} in database ${database}"
@@ -224,10 +224,14 @@ report_uncopied_data() {
 # row that has just been copied. So a copy is compared with its source while it is still closed.
 repair_copies() {
   local database="$1" copied="$2"
-  local node sources
+  local node sources status=0
   sources=$(for node in ${copied}; do read_profiles "${node}" '.profiles[.rebuilt].source | values'; done)
-  if [[ -n "${sources}" ]] && ! run_repair_script "${database}" --apply; then
-    die 75 "node ${copied//$'\n'/, } of database ${database} has not been shown to have the rows of its source" \
-      "follow the advice above. To open it as it is, add --skip-verification ${database}"
+  if [[ -n "${sources}" ]]; then run_repair_script "${database}" --apply || status=$?; fi
+  if ((status == 78)); then # the repair script has said what it is waiting for
+    info "Node ${copied//$'\n'/, } of database ${database} stays closed. To open it as it is, add --skip-verification ${database}"
+    exit 75
+  elif ((status != 0)); then
+    die 75 "could not show that node ${copied//$'\n'/, } of database ${database} has the rows of its source" \
+      "follow the advice above, then run this script again. To open it as it is, add --skip-verification ${database}"
   fi
 }

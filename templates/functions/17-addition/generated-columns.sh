@@ -4,7 +4,7 @@
 set_column_lists() {
   local database="$1" sources="$2"
   local sql
-  sql=$(sql_set_column_lists sources="${sources}")
+  sql=$(sql_set_column_lists sources="${sources}") || return
   # Change: psql UPDATE spock.replication_set_table ... (leaves out generated columns on the source, until the copy is complete)
   change_primaries "${database}" "${sql}"
 }

@@ -5,14 +5,14 @@
 add_objects() {
   local database="$1" database_name="$2"
   local profiles instances schema_sql instance_sql
-  profiles=$(cat)
-  instances=$(jq -r '.[].instance' <<<"${profiles}")
-  schema_sql=$(sql_describe_schema)
-  instance_sql=$(sql_describe_instance)
+  profiles=$(cat) || return
+  instances=$(jq -r '.[].instance' <<<"${profiles}") || return
+  schema_sql=$(sql_describe_schema) || return
+  instance_sql=$(sql_describe_instance) || return
   ask_instances 60 "${database}" "${database_name}" "${instances}" schema "${schema_sql}" \
-    "${instances}" objects "${instance_sql}" | jq -ce --slurpfile profiles <(echo "${profiles}") '
+    "${instances}" objects "${instance_sql}" | jq -ce --slurpfile profiles /dev/fd/4 '
       select(all(.schema and .objects)) | map_values(.schema.digests + .objects) as $objects
-      | $profiles[0] | map_values(.objects = $objects[.instance])'
+      | $profiles[0] | map_values(.objects = $objects[.instance])' 4<<<"${profiles}"
 }
 
 # Prints a line for each object in which a copied node differs: see jq_compare_objects.
@@ -27,7 +27,7 @@ compare_objects() {
 
 is_copy() {
   local node="$1"
-  jq -e '.profiles[.profiles[.rebuilt].source // ""]' "${SCRATCH}/profiles-${node}.json" >/dev/null
+  is_true '.profiles[.profiles[.rebuilt].source // ""]' "${SCRATCH}/profiles-${node}.json"
 }
 
 restore_settings_and_grants() {
@@ -66,17 +66,17 @@ record_baseline() {
   local database_file="${SCRATCH}/baseline-database.json" name profiles gaps baseline
   get_database "${database}" >"${database_file}" || return
   can_query_database "${database_file}" || return 0
-  name=$(jq -r .spec.database_name "${database_file}")
+  name=$(jq -r .spec.database_name "${database_file}") || return
   profiles=$(get_profiles "${database}" "${database_file}" | add_objects "${database}" "${name}" \
     | add_baseline "${database}") || return
-  jq -e '.profiles != {}' <<<"${profiles}" >/dev/null || return
+  is_true '.profiles != {}' <<<"${profiles}" || return
   gaps=$(jq_find_gaps -c <<<"${profiles}") || return
   baseline=$(jq_merge_baseline -nc <<<"${profiles} ${gaps}") || return
   if [[ -z "${baseline}" ]]; then return 0; fi
   save_baseline "${database}" <<<"${baseline}" || return
   # The sequence of a column moves all the time, and is restored from the rows that have used it.
-  if jq -ne '[input.baseline, input] | del(.[][].sequences[]? | select(.table).next) | first != last' \
-    <<<"${profiles} ${baseline}" >/dev/null; then
+  if is_true -n '[input.baseline, input] | del(.[][].sequences[]? | select(.table).next) | first != last' \
+    <<<"${profiles} ${baseline}"; then
     : >"${SCRATCH}/changed-baseline"
   fi
 }

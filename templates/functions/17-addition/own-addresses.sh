@@ -22,11 +22,11 @@ extend_own_address() {
   local instance addresses sql answer
   addresses=$(for instance in ${instances}; do get_instance_access "${database}" "${instance}" || exit; done \
     | jq -Rnc '[inputs / " " | {PeerHost: .[1], PeerPort: (.[2] | tonumber)}]') || return
-  if has_moves; then addresses=$(replace_former_addresses . <<<"${addresses}"); fi
-  sql=$(sql_extend_own_address instances="${addresses}")
+  if has_moves; then addresses=$(replace_former_addresses . <<<"${addresses}") || return; fi
+  sql=$(sql_extend_own_address instances="${addresses}") || return
   for instance in ${instances}; do
     # Change: psql UPDATE spock.node_interface ... (adds a node's current instances to its own address)
-    answer=$(ask_instance "${database}" "${instance}" "${database_name}" "${sql}")
+    answer=$(ask_instance "${database}" "${instance}" "${database_name}" "${sql}") || continue
     if [[ "${answer}" == 'true' ]]; then return 0; fi
   done
   return 1

@@ -19,8 +19,8 @@ plan_lost_instance_removals() {
       if [[ -z "${rebuilt}" ]]; then continue; fi
       plan_removal "${database}" '' 'run recover.sh --replace'
       REMOVALS+=("${database}")
-    elif jq -e --arg host "${HOST}" 'all(.instances[]; .host_id == $host or .state == "stopped")' \
-      "${directory}/database.json" >/dev/null; then
+    elif is_true --arg host "${HOST}" 'all(.instances[]; .host_id == $host or .state == "stopped")' \
+      "${directory}/database.json"; then
       warn "skipping database ${database}: no other host has a running instance to copy from"
     else
       plan_removal "${database}" "${HOST}" 'run recover.sh --replace'
@@ -79,7 +79,7 @@ plan_addition() {
   awaited=$(read_plan "${database}" '.awaited_hosts | join(", ")')
   if [[ -n "${awaited}" ]]; then
     info "Database ${database} gets its nodes back once ${awaited} has joined too: with its name, they can only be added together"
-  elif jq -e .cannot_add_again "${directory}/addition-plan.json" >/dev/null; then
+  elif is_true .cannot_add_again "${directory}/addition-plan.json"; then
     die 78 "the node of database ${database} that --rebuild names would not be added again" \
       'make sure that its hosts are up, and add --all'
   fi
@@ -124,7 +124,7 @@ plan_actions() {
 read_plan() {
   local database="$1" filter="$2"
   local directory
-  directory=$(get_database_directory "${database}")
+  directory=$(get_database_directory "${database}") || return
   jq -rc "${filter}" "${directory}/addition-plan.json"
 }
 
@@ -167,7 +167,7 @@ require_possible_addition() {
 has_nodes_to_copy() {
   local database="$1"
   local nodes
-  nodes=$(read_plan "${database}" '.actions[].copies[]?.name')
+  nodes=$(read_plan "${database}" '.actions[].copies[]?.name') || abort
   [[ -n "${nodes}" ]]
 }
 
@@ -208,7 +208,11 @@ require_safe_copies() {
 }
 
 # An older Control Plane would ignore the field. Its version is no guide, because a build from source reports none.
-can_close_nodes() { api_query /v1/openapi.json -e 'any(.. | objects; has("pg_hba_conf"))' >/dev/null; }
+can_close_nodes() {
+  local answer http_error=22
+  answer=$(api_query /v1/openapi.json 'any(.. | objects; has("pg_hba_conf"))') || has_status "${http_error}" || abort
+  [[ "${answer}" == 'true' ]]
+}
 
 # The rule alone does not stop every client: see can_move in closing.jq.
 warn_of_kept_ports() {

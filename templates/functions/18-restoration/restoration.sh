@@ -127,7 +127,7 @@ open_restored_node() {
   local node known
   node=$(jq -r '.spec.nodes[0].name' "${SCRATCH}/request.json")
   # Completing a node restarts sequences, which clients may be using once its opening has been sent.
-  if ! jq -e '.update.kind == "opening"' "${SCRATCH}/record.json" >/dev/null; then
+  if ! is_true '.update.kind == "opening"' "${SCRATCH}/record.json"; then
     complete_nodes "${database}" "${node}"
   fi
   known=$(jq -c '.is_restoring = true' <<<"${observation}")
@@ -140,11 +140,13 @@ open_restored_node() {
 try_repositories() {
   local database="$1" resumed_task="$2"
   local directory node revised task description
-  local -a attempts
+  local listing
+  local -a attempts=()
   directory=$(get_database_directory "${database}")
   node=$(jq -r '.spec.nodes[0].name' "${directory}/creation.json")
-  mapfile -t attempts < <(jq -sc --arg resumed "${resumed_task}" '.[0].revised as $last | .[1:]
+  listing=$(jq -sc --arg resumed "${resumed_task}" '.[0].revised as $last | .[1:]
     | .[(select($resumed != "") | index([$last]) // -1 | . + 1) // 0:][]' "${directory}"/{order,attempts}.json)
+  if [[ -n "${listing}" ]]; then mapfile -t attempts <<<"${listing}"; fi
   for revised in "${attempts[@]}"; do
     build_creation_request "${database}" "${node}" <<<"${revised}" >"${directory}/creation.json"
     if [[ -n "${RESTORE_FAILURE:-}" ]]; then
@@ -168,11 +170,11 @@ wait_for_restore() {
   forget_instance_access "${database}"
   RESTORE_FAILURE=$(jq -r 'select(.status != "completed") | .error // .status' "${SCRATCH}/task.json")
   if [[ -z "${RESTORE_FAILURE}" ]]; then return 0; fi
-  if jq -e '.status == "canceled"' "${SCRATCH}/task.json" >/dev/null; then
+  if is_true '.status == "canceled"' "${SCRATCH}/task.json"; then
     die 1 "the restore of ${database} failed: it was cancelled" 'run this script again to retry'
   fi
   resources=$(get_database_resources "${database}") || die_unreadable "${database}"
-  if jq -e 'any(.["database.postgres_database"][]?; .)' <<<"${resources}" >/dev/null; then
+  if is_true 'any(.["database.postgres_database"][]?; .)' <<<"${resources}"; then
     die 1 "the data of ${database} was restored, but the Control Plane then failed to set it up: ${RESTORE_FAILURE}" \
       "the backups are readable. See GET /v1/databases/${database}/tasks/${task}/log, fix the cause, then run this \
 script again, which restores the data again"
@@ -194,10 +196,10 @@ report_dropped_repositories() {
 is_created_by_others() {
   local database="$1"
   local directory
-  directory=$(get_database_directory "${database}")
-  [[ -e "${directory}/database.json" ]] && jq -ne 'input.attempt as $attempt
+  directory=$(get_database_directory "${database}") || abort
+  [[ -e "${directory}/database.json" ]] && is_true -n 'input.attempt as $attempt
     | $attempt == null or input.spec.nodes[0].backup_config.repositories[0].id != $attempt' \
-    "${directory}"/{order,database}.json >/dev/null
+    "${directory}"/{order,database}.json
 }
 
 end_restoration() {
@@ -259,10 +261,10 @@ create_from_repository() {
 
 report_restore_point() {
   local database="$1"
-  local directory instance name created_at sql time
+  local directory fields instance name created_at sql time
   directory=$(get_database_directory "${database}")
-  read -r instance created_at name < <(jq -r '"\(.instances[0].id) \(.created_at) \(.spec.database_name)"' \
-    "${directory}/database.json")
+  fields=$(jq -r '"\(.instances[0].id) \(.created_at) \(.spec.database_name)"' "${directory}/database.json")
+  read -r instance created_at name <<<"${fields}"
   sql=$(sql_last_restored_commit created_at="${created_at}")
   time=$(retry_once query_instance "${database}" "${instance}" "${name}" "${sql}" 2>/dev/null) || time=''
   if [[ -n "${time}" ]]; then

@@ -124,7 +124,7 @@ collect_configuration() {
 # Prints what is really running, which the inventory only claims to describe.
 describe_control_plane() {
   local version tls_files service etcd_version
-  version=$(get_api_version "${API_URL}")
+  version=$(get_api_version "${API_URL}" 2>/dev/null) || version='unknown'
   tls_files=$(list_tls_files 2>/dev/null) || tls_files=''
   service=$(describe_service)
   etcd_version=$(get_tool_version etcdutl version)

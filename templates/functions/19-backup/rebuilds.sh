@@ -15,14 +15,14 @@ check_rebuilds() {
       continue
     fi
     warn_of_obstacles "${database}" <<<"${result}"
-    if jq -e 'any(.needs[]; test("^spock 5[.]0[.]([0-9]|1[0-2])$"))' <<<"${result}" >/dev/null; then
+    if is_true 'any(.needs[]; test("^spock 5[.]0[.]([0-9]|1[0-2])$"))' <<<"${result}"; then
       warn "upgrade database ${database} to Spock 5.0.13 or later. Its version can discard transactions, or apply them twice"
     fi
-    if jq -e 'any(.obstacles[]; .is_blocking)' <<<"${result}" >/dev/null; then
+    if is_true 'any(.obstacles[]; .is_blocking)' <<<"${result}"; then
       UNREBUILDABLE+="${UNREBUILDABLE:+, }${database}"
-    elif jq -e '.obstacles[0]' <<<"${result}" >/dev/null; then
+    elif is_true '.obstacles[0]' <<<"${result}"; then
       DOUBTFUL+="${DOUBTFUL:+, }${database}"
-    elif jq -e '.needs[0]' <<<"${result}" >/dev/null; then
+    elif is_true '.needs[0]' <<<"${result}"; then
       info "Database ${database} can be rebuilt on a host with $(jq -r '.needs | join(", ")' <<<"${result}")"
     fi
     figures+="${database} $(jq -r '.obstacles | "\(map(select(.is_blocking)) | length) \(length)"' <<<"${result}")"$'\n'
@@ -37,7 +37,7 @@ get_obstacles_of_any_loss() {
   local database_file="${SCRATCH}/rehearsed.json" survivors
   get_database "${database}" >"${database_file}" || return
   survivors=$(jq '.spec.nodes | length - 1' "${database_file}") || return
-  if jq -e '.spec | .locale and any(., .nodes[]; .backup_config)' "${database_file}" >/dev/null; then
+  if is_true '.spec | .locale and any(., .nodes[]; .backup_config)' "${database_file}"; then
     warn "database ${database} has a locale, so --restore-database could not restore it: see errors.md"
   fi
   get_obstacles "${database_file}" "${database_file}" "${survivors}"

@@ -25,11 +25,13 @@ forget_answers() { : >"/run/${PLAN}.answers" || true; } 2>/dev/null
 # Says how to give the same answers as options, after those that were typed.
 show_equivalent_command() {
   local words=("$@")
-  local flag
+  local flag command
   for flag in --fenced --hold-promotions --from --identity --replace --retire --reattach; do
     if is_one_of "${flag}" "${!ANSWERS[@]}"; then words+=("${flag}" ${ANSWERS["${flag}"]:+"${ANSWERS["${flag}"]}"}); fi
   done
-  if ((${#words[@]} > $#)); then info "Equivalent command: bash recover.sh $(quote_words "${words[@]}")"; fi
+  if ((${#words[@]} == $#)); then return 0; fi
+  command=$(quote_words "${words[@]}")
+  info "Equivalent command: bash recover.sh ${command}"
 }
 
 # Unlike printf %q, this leaves commas alone.

@@ -88,5 +88,7 @@ ask_about_partition() {
   info '  yes        a replica may have taken over there. Nodes with replicas stay read-only until all instances are compared'
   info '  not sure   the same as yes. It can prolong the outage, but loses no commit'
   typed=$(ask_to_choose 'Could they have kept running?' 'not sure' no yes 'not sure')
+  # A `no` is about one loss. As the default of a later one, it would let an outdated primary go on.
+  if [[ "${typed}" == 'no' ]]; then remember_answer 'Could they have kept running?' 'not sure'; fi
   if [[ "${typed}" != 'no' ]]; then OPTIONS['--hold-promotions']='yes' ANSWERS['--hold-promotions']=''; fi
 }

@@ -55,13 +55,13 @@ test.each([
 test('WAL that is gone proves nothing', async () => {
   const { wal, getVerdict } = await crashPrimary('', '');
   await $({ cwd: wal })`rm 0000*`;
-  expect(await getVerdict()).toBe('unknown');
+  expect(await getVerdict()).toBe('possible');
 });
 
 test('a missing segment is not the end of the WAL', async () => {
   const { wal, position, getVerdict } = await crashPrimary('', rollback + rollback + insert);
   rmSync(join(wal, nameSegment(Math.floor(position / segmentBytes) + 1)));
-  expect(await getVerdict()).toBe('unknown');
+  expect(await getVerdict()).toBe('possible');
 });
 
 test('a damaged record before the latest checkpoint is not the end of the WAL', async () => {
@@ -69,7 +69,7 @@ test('a damaged record before the latest checkpoint is not the end of the WAL', 
   const file = join(wal, nameSegment(Math.floor(position / segmentBytes)));
   const offset = position % segmentBytes;
   writeFileSync(file, readFileSync(file).fill(0, offset, offset + 32));
-  expect(await getVerdict()).toBe('unknown');
+  expect(await getVerdict()).toBe('possible');
 });
 
 test('a replica that has just followed a switchover reports the new timeline', async () => {

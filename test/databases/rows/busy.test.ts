@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { $ } from 'zx';
 import { expectExit } from '../host.ts';
 import { hasSpock } from '../real/nodes.ts';
-import { declareDelta, findChoice, type Site, startSurvivors } from './survivors.ts';
+import { declareDelta, findChoice, findProposal, type Site, startSurvivors } from './survivors.ts';
 
 const bank = `CREATE TABLE accounts (id int PRIMARY KEY, balance bigint NOT NULL); ${declareDelta('accounts', 'balance')};
   CREATE TABLE stock (id int PRIMARY KEY, sold int); INSERT INTO accounts VALUES (1, 0); INSERT INTO stock VALUES (1, 0)`;
@@ -56,7 +56,8 @@ withSpock('a busy balance is approved while it is written, and copied in a pause
   const { loseN3, startLoad, removeN3, launch, rowsOf, expectEqual } = await startSurvivors(bank);
   await loseN3(`${deposit(1000)} INSERT INTO heartbeat VALUES (1)`);
   const stops = [startLoad('n1', deposit(1)), startLoad('n2', deposit(1))];
-  const approval = ['--approve', findChoice((await removeN3()).output, 'n1 is right')];
+  const { output } = await removeN3();
+  const approval = ['--approve', `${findProposal(output)},${findChoice(output, 'n1 is right')}`];
   expectExit(await removeN3(...approval, '--no-repair'), 75, 'repairs are turned off');
   expectExit(await removeN3(...approval), 75, /can resume.*keep writing to public.accounts/su);
   expect(rowsOf('n2', 'heartbeat')).toBe('(0)');

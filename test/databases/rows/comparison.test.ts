@@ -128,7 +128,7 @@ test('an interruption stops the repair on the server too, and rolls it back', as
   await loseN3('DELETE FROM orders; INSERT INTO visits VALUES (1)');
   // This lock lets the comparison read, and stops the repair between its two tables.
   const held = await lock('n2', 'visits', 'SHARE');
-  const removal = launch('remove-host-3', '--apply');
+  const removal = launch('remove-host-3', '--apply', '--source-of-truth', 'db1=n1');
   await held.untilAwaited();
   removal.interrupt();
   expectExit(await removal.result, 130, 'Interrupted');

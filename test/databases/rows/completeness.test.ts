@@ -1,5 +1,5 @@
 // @module-tag slow
-// Rows are copied without approval only from a node that has every commit, and has discarded none.
+// Rows are proposed only from a node for which no missed or discarded commit is on record.
 
 import { expect, test } from 'vitest';
 import { expectExit } from '../host.ts';

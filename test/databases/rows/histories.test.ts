@@ -100,7 +100,9 @@ test.each(seeds)('history %i', async (seed) => {
   // The repair is whole or absent, whenever it is interrupted.
   let transcript = '';
   if (interruptionSeconds !== null) {
-    const run = site.launch('repair', '--apply', '--also', 'host-3');
+    const preview = await site.repair('--also', 'host-3');
+    const id = /again with --approve (\w+)/u.exec(preview.output)?.[1] ?? 'none';
+    const run = site.launch('repair', '--apply', '--also', 'host-3', '--approve', id);
     if ((await Promise.race([run.result, sleep(interruptionSeconds * 1000)])) === undefined)
       run.interrupt();
     transcript += (await run.result).output;
@@ -110,7 +112,11 @@ test.each(seeds)('history %i', async (seed) => {
   }
 
   const repairN2 = (...options: string[]) => site.repair('--apply', '--also', 'host-3', ...options);
-  // Without approval, n2 gets all that it has missed or nothing, and keeps its drift.
+  if (interruptionSeconds === null) {
+    const { output } = await site.runScript('repair', '--apply', '--also', 'host-3');
+    expect(format(read(site, 'n2', tables), isOld), output).toEqual(format(lagging, isOld));
+  }
+  // With the first choice, n2 gets all that it has missed or nothing, and keeps its drift.
   let repair = await repairN2();
   transcript += repair.output;
   if (discarded.length > 0) {

@@ -89,7 +89,7 @@ test.runIf(hasSpock).each(seeds)('ledger %i', async (seed) => {
     ? survivors.map((node) => site.startLoad(node, `${deposit(0, 1)}; ${hit(0)};`))
     : [];
 
-  // Without approval, no rule is broken, and only a complete node's rows are copied.
+  // With the first choice, no rule is broken, and only a complete node's rows are copied.
   const { output } = await repair();
   await Promise.all(stops.map((stop) => stop()));
   for (const node of survivors) await commit(node, 'SELECT 1');

@@ -25,7 +25,7 @@ test('a table with an untested feature is a question, which shows its keys but l
   expectExit(
     result,
     75,
-    'n1 has every commit',
+    'No missed or discarded commit is on record for n1',
     'check it against your ledger',
     'cannot check the constraint seats_place_key',
   );

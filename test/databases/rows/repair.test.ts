@@ -220,7 +220,7 @@ test('a row that is deleted while it is being copied does not come back', async 
   expect(rowsOf('n2', 'orders')).toBe('');
 });
 
-test('--source-of-truth approves every table of its database, after the missed rows have arrived', {
+test('--source-of-truth approves every table of its database, even from the node that lags', {
   tags: ['exhaustive'],
 }, async () => {
   const { commit, onlyOn, loseN3, removeN3, verifyWith, rowsOf } = await startSurvivors(orders);
@@ -237,10 +237,10 @@ test('--source-of-truth approves every table of its database, after the missed r
   expectExit(
     await removeN3('--source-of-truth', 'db1=n2'),
     0,
-    'on n1 (2 inserts, 1 update, 1 delete) and n2 (1 insert)',
+    'on n1 (2 inserts, 1 update, 2 deletes)',
   );
   for (const node of ['n1', 'n2'] as const)
-    expect(rowsOf(node, 'orders')).toBe('(1,same) (3,"only on n2") (4,missed)');
+    expect(rowsOf(node, 'orders')).toBe('(1,same) (3,"only on n2")');
   onlyOn('n2', 'INSERT INTO orders VALUES (5)');
   expectExit(
     await verifyWith('--source-of-truth db2=n1 --compare db1'),

@@ -129,8 +129,20 @@ export async function startSurvivors(schema: string) {
     cluster.database.spec.nodes.pop();
   }
 
+  /** Like an operator who approves the first choice whenever a script stops for that. */
+  async function runApproving(script: string, options: readonly string[]) {
+    let result = await nodes.runScript(script, ...options);
+    for (let round = 0; round < 3 && options.includes('--apply'); round++) {
+      const id = /again with --approve (\w+)/u.exec(result.output)?.[1];
+      if (id === undefined) break;
+      const next = await nodes.runScript(script, ...options, '--approve', id);
+      result = { ...next, output: result.output + next.output };
+    }
+    return result;
+  }
+
   async function removeN3(...options: readonly string[]) {
-    const result = await nodes.runScript('remove-host-3', '--apply', ...options);
+    const result = await runApproving('remove-host-3', ['--apply', ...options]);
     if (result.status === 0) forgetN3();
     return result;
   }
@@ -156,6 +168,13 @@ export async function startSurvivors(schema: string) {
       release: (statements = '') => void psql.stdin.end(statements),
     };
   }
+
+  const verifyWith = (option: string, typed = '') =>
+    nodes.call(
+      'verify',
+      `parse_options ${option}; require_valid_repair_options; verify_databases`,
+      typed,
+    );
 
   const rowsOf = (node: Survivor, ...tables: readonly string[]) =>
     sql(
@@ -186,13 +205,16 @@ export async function startSurvivors(schema: string) {
     rowsOf,
     expectEqual: (...tables: readonly string[]) =>
       expect(rowsOf('n2', ...tables)).toBe(rowsOf('n1', ...tables)),
-    repair: (...options: readonly string[]) => nodes.runScript('repair', ...options),
-    verifyWith: (option: string, typed = '') =>
-      nodes.call(
-        'verify',
-        `parse_options ${option}; require_valid_repair_options; verify_databases`,
-        typed,
-      ),
+    repair: (...options: readonly string[]) => runApproving('repair', options),
+    verifyWith,
+    /** Verifies, and approves the first choice if there is one. */
+    async verify() {
+      const result = await nodes.verify();
+      const id = /recover\.sh --approve (\w+)$/mu.exec(result.output)?.[1];
+      if (id === undefined || !result.output.includes('needs your approval')) return result;
+      const next = await verifyWith(`--approve ${id}`);
+      return { ...next, output: result.output + next.output };
+    },
   };
 }
 
@@ -212,5 +234,9 @@ export function findChoice(output: string, text: string): string {
   if (id === undefined) throw new Error(`no choice "${text}" in:\n${output}`);
   return id;
 }
+
+/** The id of the first choice: the rows of the missed commits. */
+export const findProposal = (output: string) =>
+  findChoice(output, 'give the rows of the missed commits');
 
 export const findRepair = (output: string) => /--undo ([\d-]+)/u.exec(output)?.[1] ?? '';

@@ -73,6 +73,7 @@ export function listRules(incident: Incident, habits: Habits): readonly Rule[] {
     visitMissingHost(({ step }) => [step]),
     fetchToken(copyToken),
     decideOnBalances,
+    approveFirstChoice,
     acceptOption,
     retry(incident),
   ];
@@ -93,6 +94,7 @@ function actOnVerdict(incident: Incident, { onVerdict }: Habits): Rule {
   return async (situation) => {
     const { status, output } = situation;
     const statements = findStatements(output, incident.databases);
+    if (output.includes('needs your approval')) return undefined; // the verdict follows the answer
     const isVerdict = isFinished(situation) || status === 75 || statements.length > 0;
     if (isVerdict && findTable(output).length > 0) await onVerdict?.(output);
     for (const statement of statements) await runStatement(incident, statement);
@@ -136,9 +138,9 @@ function typeRemedies({ type }: Incident): Rule {
   };
 }
 
-/** The owner takes the balances of the node that is said to have every commit. */
+/** The owner takes the balances of the node for which no missed commit is on record. */
 const decideOnBalances: Rule = ({ step, output }) => {
-  const complete = /(n\d) has every commit/u.exec(output)?.[1];
+  const complete = /commit is on record for (n\d)/u.exec(output)?.[1];
   const questions = output.match(/Undecided: .*\n(?:\S+ {6}.*\n)*/gu) ?? [];
   const balances = questions.findLast((text) => text.includes('delta-apply')) ?? '';
   const id = new RegExp(`--approve (\\w+) +${complete} is right`, 'u').exec(balances)?.[1];
@@ -147,8 +149,18 @@ const decideOnBalances: Rule = ({ step, output }) => {
     : [addOptions(step, '--approve', id)];
 };
 
+const approveFirstChoice: Rule = ({ step, output }) => {
+  const id = [...output.matchAll(/again with --approve (\w+)/gu)].at(-1)?.[1];
+  return id === undefined || step.options.includes(id)
+    ? undefined
+    : [addOptions(step, '--approve', id)];
+};
+
 const acceptOption: Rule = ({ step, output }) => {
-  const remedies = [...(output.match(/Fix: .*/gu) ?? []), ...findTable(output)].join('\n');
+  const remedies = [
+    ...(output.match(/(?:Fix: |has not been repaired).*/gu) ?? []),
+    ...findTable(output),
+  ].join('\n');
   // Rebuilding is offered before accepting the loss.
   const option = remedies.match(acceptedOption)?.find((one) => !formatStep(step).includes(one));
   return option === undefined ? undefined : [addOptions(step, ...option.split(' '))];

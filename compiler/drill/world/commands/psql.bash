@@ -40,7 +40,7 @@ answer_query() {
     *'SELECT max(at)'*) echo '2026-11-03 02:00:00+00' ;;
     *pg_temp.advance*) echo '{"is_planned":true,"tables":0,"compared":0,"changes":[],"questions":[],"doubts":[]}' ;;
     *forget_streaming*) echo '[]' ;;
-    *plan_comparison\ CASCADE*) echo true ;;
+    *plan_comparison\ CASCADE* | *'DELETE FROM plan_comparison.changes'*) echo true ;;
     *local_host*) jq -nc '[range(1; 10) | {"n\(.)": {id: ., dsn: "host=node"}}] | add' ;;
     *has_discards*) echo '{}' ;;
     *of_extensions*) echo '{"schema":{},"local":[],"digests":{}}' ;;
@@ -54,7 +54,7 @@ answer_query() {
     *awaited_standbys*) print_state ;;
     *jsonb_each_text*) compare_commits "${sql}" ;;
     *has_large_objects*) print_profile ;;
-    *spock_gen_slot_name*) print_peers ;;
+    *"'has_slot'"*) print_peers ;;
     *get_lsn_from_commit_ts*) printf '%s\n' "${LSN}" ;;
     *plan_recovery_* | *pg_replication_origin_advance* | *setval*) ;;
     *default_transaction_read_only* | *pg_reload_conf*) ;;

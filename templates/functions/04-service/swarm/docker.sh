@@ -6,11 +6,11 @@ docker_retry() {
   local output error deadline now spec_before LAST_STATE reported=''
   # A service is pinned to a manager that has just joined. From another region, that can block changes for minutes.
   if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
-  spec_before=$(get_spec_before_update "$@")
-  deadline=$(($(get_uptime) + limit))
-  until output=$(docker_once "$@" 2>"${error_file}"); do
-    error=$(tail -n 1 -- "${error_file}")
-    now=$(get_uptime)
+  spec_before=$(get_spec_before_update "$@") || return
+  deadline=$(($(get_uptime) + limit)) || return
+  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
+    error=$(tail -n 1 -- "${error_file}") || return
+    now=$(get_uptime) || return
     if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
       die 75 "docker $* failed: ${error:-no answer}" \
         'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
@@ -62,24 +62,27 @@ get_service_spec() {
   docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
 }
 
-# Prints a service's replica count, or unknown. It does not wait for the Swarm to find a leader.
+# Prints a service's replica count. It does not wait for the Swarm to find a leader.
 probe_replicas() {
   local service="$1"
-  with_timeout 3 'docker' service inspect "${service}" \
-    | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers' || echo unknown
+  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
 } 2>/dev/null
 
 # Prints all nodes as a JSON array.
 get_nodes() {
   local listing
   local -a ids
-  listing=$(docker_retry node ls --quiet)
+  listing=$(docker_retry node ls --quiet) || return
   mapfile -t ids <<<"${listing}"
   docker_retry node inspect "${ids[@]}"
 }
 
+# Prints elected or none. Without a leader, Docker says so or hangs.
 probe_swarm_leader() {
-  if docker_once node ls --quiet >/dev/null 2>&1; then echo elected; else echo unknown; fi
+  local error status=0 timed_out=124
+  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
+  ((status == timed_out)) || has_answered "${status}" "${error}" || return "${status}"
+  if ((status == 0)); then echo elected; else echo none; fi
 }
 
 # Requires that the Swarm has a leader.

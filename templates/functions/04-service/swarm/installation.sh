@@ -19,10 +19,10 @@ inspect_own_container() {
 list_tls_files() {
   local container mounts config
   container=$(inspect_own_container) || return
-  mounts=$(jq -c '.Mounts // []' <<<"${container}")
-  config=$(get_config_path "${container}")
+  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
+  config=$(get_config_path "${container}") || return
   {
-    jq -r '.Config.Env[]?' <<<"${container}" | filter_tls_variables
+    jq -r '.Config.Env[]?' <<<"${container}" | filter_tls_variables || return
     if [[ -n "${config}" ]]; then list_configured_files "${config}"; fi
   } | map_container_paths "${mounts}"
 }

@@ -17,11 +17,12 @@ set_service_address() {
 has_stale_swarm_address() {
   local address docker_root
   is_relocating || return 1
-  address=$(get_docker_info .Swarm.NodeAddr)
+  address=$(get_docker_info .Swarm.NodeAddr) || abort
   if [[ -z "${address}" ]]; then
-    docker_root=$(get_docker_info .DockerRootDir)
+    docker_root=$(get_docker_info .DockerRootDir) || abort
+    if [[ ! -s "${docker_root}/swarm/docker-state.json" ]]; then return 1; fi
     address=$(jq -r 'first(.AdvertiseAddr, .LocalAddr | select(. != ""))' "${docker_root}/swarm/docker-state.json") \
-      || return 1
+      || abort
     if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
   fi
   is_ip_address "${address}" && ! is_own_address "${address}"

@@ -4,21 +4,22 @@ get_pinned_node() {
   get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
 }
 
-# Prints the state of the node that a service runs on: ready, down or unknown.
+# Prints the state of the node that a service runs on, such as ready or down.
 probe_service_node() {
   local service="$1"
   local node task
   node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
-    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || node=''
-  if [[ -z "${node}" ]] && task=$(docker_once service ps -q "${service}" | sed -n 1p); then # placed by a label
-    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || node=''
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
+  if [[ -z "${node}" ]]; then # placed by a label
+    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
   fi
   probe_node "${node}"
 } 2>/dev/null
 
 probe_node() {
   local node="$1"
-  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep . || echo unknown
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
 } 2>/dev/null
 
 # Pins a service to the node of a replacement machine, and drops the node that it replaces.
@@ -36,11 +37,12 @@ pin_service() {
   done <<<"${constraints}"
   # Change: docker service update ... --constraint-add node.id==<node> ${service}
   run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
-  if [[ -n "${old_node}" ]]; then # a new Swarm does not know it
+  if [[ -n "${old_node}" ]] && is_successful docker_once node inspect "${old_node}"; then # a new Swarm does not know it
     # Irreversible: docker node demote <old node>
     run docker_once node demote "${old_node}" || true
     # Irreversible: docker node rm --force <old node>
-    run docker_once node rm --force "${old_node}" || true
+    run docker_once node rm --force "${old_node}" \
+      || warn "could not remove the former Swarm node. Run: docker node demote ${old_node}; docker node rm --force ${old_node}"
   fi
 }
 
@@ -49,7 +51,7 @@ start_client_service() {
   local host="$1"
   local service="${SERVICE_OF["${host}"]}"
   local node_state offer
-  node_state=$(probe_service_node "${service}")
+  node_state=$(retry_once probe_service_node "${service}") || node_state=''
   if [[ "${node_state}" != 'ready' ]]; then
     if ! is_machine_answering "${API_URL_OF["${host}"]}"; then info "${host} does not answer. If it is off, power it on now"; fi
     if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" 'ready.*' probe_client_node "${host}"; then
@@ -69,17 +71,18 @@ start_client_service() {
 # Prints `ready as NODE_ID` for a ready node at one of the host's addresses, or else the state of its service's node.
 probe_client_node() {
   local host="$1"
-  local address ip_addresses
-  ip_addresses=$(for address in ${ADDRESSES_OF["${host}"]}; do get_ip_addresses "${address}"; done)
-  get_nodes | jq -ner --arg addresses "${ip_addresses}" 'input
+  local address ip_addresses node
+  ip_addresses=$(for address in ${ADDRESSES_OF["${host}"]}; do get_ip_addresses "${address}" || return; done) || return
+  node=$(get_nodes | jq -nr --arg addresses "${ip_addresses}" 'input
     | map(select(.Status | .State == "ready" and (.Addr | IN($addresses | splits("\n")))))
-    | max_by(.CreatedAt) | "ready as \(.ID | strings)"' || probe_service_node "${SERVICE_OF["${host}"]}"
+    | max_by(.CreatedAt).ID | strings') || return
+  if [[ -n "${node}" ]]; then echo "ready as ${node}"; else probe_service_node "${SERVICE_OF["${host}"]}"; fi
 }
 
 # Fails unless the Swarm hears from the old machine of a host.
 describe_ready_node() {
   local host="$1"
   local state
-  state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}")
+  state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # only a manager with a leader can ask
   [[ "${state}" == 'ready' ]] && echo 'its old node is ready in the Swarm'
 }

@@ -8,30 +8,30 @@ get_spec_before_update() {
   fi
 }
 
-# Prints done if a failed Docker command has taken effect, repeatable if it may be run again, or unknown.
+# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
 probe_docker_result() {
   local spec_before="$1" command="${*:2}" target="${*: -1}"
   local is_done='false' name
   if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old')
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
   elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"')
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
   elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
     name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null')
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
   elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false)
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
   elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true)
+    is_done=$(probe_service_existence "${target}" false true) || return
   fi
   case "${is_done}" in
     true) echo 'done' ;;
     false) echo repeatable ;;
-    *) echo unknown ;;
+    *) return 1 ;;
   esac
 } 2>/dev/null
 
-# Prints one answer if a service exists and the other if it does not, or nothing if Docker cannot tell.
+# Prints one answer if a service exists and the other if it does not.
 probe_service_existence() {
   local service="$1" if_present="$2" if_absent="$3"
   local error
@@ -39,5 +39,7 @@ probe_service_existence() {
     echo "${if_present}"
   elif [[ "${error,,}" == *'no such service'* ]]; then
     echo "${if_absent}"
+  else
+    return 1
   fi
 }

@@ -60,18 +60,19 @@ require_planned_ports() {
 get_config_path() {
   local container="$1"
   local path mounts
-  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}")
+  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}") || return
   if [[ -z "${path}" ]]; then return 0; fi
-  mounts=$(jq -c '.Mounts // []' <<<"${container}")
+  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
   map_container_paths "${mounts}" <<<"${path}"
 }
 
 has_data_dir_among() {
   local sources="$1"
   local data_dir source resolved
-  data_dir=$(realpath -m -- "${DATA_DIR}")
+  data_dir=$(realpath -m -- "${DATA_DIR}") || abort
   while IFS= read -r source; do
-    if resolved=$(realpath -m -- "${source}") && [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
+    resolved=$(realpath -m -- "${source:-/nonexistent}") || abort
+    if [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
   done <<<"${sources}"
   return 1
 }
@@ -105,7 +106,7 @@ cancel_tasks() {
   if [[ -z "${tasks}" ]]; then
     echo stopped
   else
-    run docker_once service scale --detach "${SERVICE}=0"
+    run docker_once service scale --detach "${SERVICE}=0" || return
     echo scheduled
   fi
 }
@@ -133,7 +134,7 @@ start_returning_service() {
   local recovery_id="$1"
   local replicas
   # Swarm starts a gated service by itself, but a rollback may have scaled it down.
-  replicas=$(probe_replicas "${SERVICE}")
+  replicas=$(probe_replicas "${SERVICE}") || replicas='' # only a manager can ask
   # Rarely: a rollback has scaled it down
   # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE}
   if [[ "${replicas}" == 0 ]]; then gate_service "${SERVICE}" "${DATA_DIR}" "${recovery_id}"; fi
@@ -161,12 +162,12 @@ require_no_service_error() {
 # Docker gives up for good if it once fails to rejoin a Swarm that was revived without it.
 probe_returning_service() {
   local service_state node_state
-  service_state=$(get_service_state)
+  service_state=$(get_service_state) || return
   if [[ "${service_state}" == 'running' ]]; then
-    probe_api "${API_URL}"
+    probe_api "${API_URL}" || return
     return
   fi
-  node_state=$(docker_once info --format '{{json .}}' | jq -r .Swarm.LocalNodeState)
+  node_state=$(docker_once info --format '{{json .}}' | jq -r .Swarm.LocalNodeState) || return
   if [[ "${node_state}" == 'error' ]]; then echo 'swarm error'; else echo 'no container'; fi
 }
 
@@ -198,17 +199,19 @@ retire_service() {
   if is_listed "${service}" "${existing}"; then ungate_service "${service}" --replicas 0; fi
 }
 
-# Prints `stopped` if this Swarm controls another host and keeps its Control Plane stopped.
+# Prints `stopped` if this Swarm controls another host and keeps its Control Plane stopped. Without a leader it is silent.
 probe_remote_service() {
   local host="$1"
   local replicas node_state
-  replicas=$(probe_replicas "${SERVICE_OF["${host}"]}")
-  if [[ "${replicas}" != 0 ]]; then
+  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
+    echo silent
+  elif [[ "${replicas}" != 0 ]]; then
     echo "its replica count is ${replicas}"
-    return
+  elif node_state=$(probe_service_node "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
+    echo stopped
+  else
+    echo "its node is ${node_state:-silent}"
   fi
-  node_state=$(probe_service_node "${SERVICE_OF["${host}"]}")
-  if [[ "${node_state}" == 'ready' ]]; then echo stopped; else echo "its node is ${node_state}"; fi
 }
 
 # The mark tells other hosts that a recovery is in progress. It is a node label.

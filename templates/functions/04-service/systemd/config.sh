@@ -3,7 +3,7 @@ require_config_as_planned() {
   local credentials_dir="$1"
   local file="${CONFIG_FILE}" mode='client'
   if is_config_from_backup "${credentials_dir}"; then file="${credentials_dir}/files${CONFIG_FILE}"; fi
-  if ! jq -ne 'input | objects' "${file}" >/dev/null 2>&1; then
+  if ! is_successful jq -n 'input | {orchestrator}' "${file}"; then
     die 78 "${CONFIG_FILE} is missing or is not valid JSON" \
       "restore ${HOST}'s configuration, or correct systemd.configFile in the inventory"
   fi
@@ -46,7 +46,7 @@ is_config_from_backup() {
   if [[ ! -s "${saved}" ]]; then return 1; fi
   if [[ ! -s "${CONFIG_FILE}" ]]; then return 0; fi
   if [[ "$(<"${saved}")" == "$(<"${CONFIG_FILE}")" ]]; then return 1; fi
-  jq -e 'keys == ["data_dir", "orchestrator"]' "${CONFIG_FILE}" >/dev/null 2>&1
+  is_true -Rs '[fromjson? | objects | keys[]] == ["data_dir", "orchestrator"]' "${CONFIG_FILE}"
 }
 
 install_config() {

@@ -13,7 +13,7 @@ list_drop_ins() {
 get_drop_in_setting() {
   local name="$1"
   local drop_in
-  list_drop_ins | while IFS= read -r drop_in; do sed -n "s/^${name}=//p" -- "${drop_in}"; done
+  list_drop_ins | while IFS= read -r drop_in; do sed -n "s/^${name}=//p" -- "${drop_in}" || return; done
 }
 
 # A leading "-" makes a file optional.
@@ -26,8 +26,10 @@ list_environment_files() {
 
 list_tls_files() {
   local path
-  get_drop_in_setting Environment | xargs -r printf '%s\n' | filter_tls_variables
-  list_environment_files | while IFS= read -r path; do tr -d "\"'" <"${path}" | filter_tls_variables; done
+  get_drop_in_setting Environment | xargs -r printf '%s\n' | filter_tls_variables || return
+  list_environment_files | while IFS= read -r path; do
+    tr -d "\"'" <"${path}" | filter_tls_variables || return
+  done || return
   list_configured_files "${CONFIG_FILE}"
 }
 

@@ -25,7 +25,7 @@ get_installed_packages() {
 has_usable_postgres() {
   local packages="$1"
   local majors major
-  majors=$(sed -En 's/^pgedge-postgresql-?([0-9]+) .*/\1/p' <<<"${packages}")
+  majors=$(sed -En 's/^pgedge-postgresql-?([0-9]+) .*/\1/p' <<<"${packages}") || abort
   for major in ${majors}; do
     if grep -Eq "^pgedge-(postgresql-${major}-spock[0-9]+|spock[0-9]+_${major}) " <<<"${packages}"; then return 0; fi
   done

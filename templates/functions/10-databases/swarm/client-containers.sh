@@ -6,13 +6,14 @@ get_client_container() (
   local database="$1" instance="$2"
   local file="${SCRATCH}/client.${database}" lock expiry container
   exec {lock}>>"${file}"
-  flock "${lock}" # instances are queried side by side
+  flock "${lock}" || return # instances are queried side by side
   if ! read -r expiry container <"${file}" || ! is_before "${expiry}"; then
     container=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
       --filter "label=pgedge.database.id=${database}" | sed -n 1p) || return
     # When: the database has no instance on this host
     if [[ -z "${container}" ]]; then container=$(open_client_service "${database}" "${instance}") || return; fi
-    echo "$(($(get_uptime) + 5)) ${container}" >"${file}"
+    expiry=$(($(get_uptime) + 5)) || return
+    echo "${expiry} ${container}" >"${file}"
   fi
   echo "${container}"
 )
@@ -23,7 +24,7 @@ open_client_service() {
   local client_file="${SCRATCH%%/databases/*}/client-service.${database}" service container
   : >>"${client_file}"
   if [[ "$(<"${client_file}")" == 'failed' ]]; then return 0; fi
-  service=$(get_client_service_name "${database}")
+  service=$(get_client_service_name "${database}") || return
   container=$(find_service_container "${service}") || return
   if [[ -z "${container}" || "${container}" != "$(<"${client_file}")" ]]; then
     container=$(start_client_container "${database}" "${instance}" "${service}" "${container}") || container=''
@@ -36,7 +37,7 @@ open_client_service() {
 get_client_service_name() {
   local database="$1"
   local digest
-  digest=$(sha256sum <<<"${HOST} ${database}")
+  digest=$(sha256sum <<<"${HOST} ${database}") || return
   echo "plan-recovery-query-${digest:0:12}"
 }
 
@@ -92,7 +93,7 @@ create_client_service() {
   fi
   options[-1]="${image}"
   node=$(docker_retry info --format '{{json .}}' | jq -r .Swarm.NodeID) || return
-  disconnect_database "${database}" # a killed script may have left the service, without a container
+  disconnect_database "${database}" || return # a killed script may have left the service, without a container
   # Change: docker service create --name plan-recovery-query-<id> ... (for psql, until this script exits; even in a dry run)
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --stop-signal KILL --constraint "node.id==${node}" \
@@ -112,14 +113,14 @@ inspect_postgres_service() {
 disconnect_database() {
   local database="$1"
   local service
-  service=$(get_client_service_name "${database}")
+  service=$(get_client_service_name "${database}") || return
   # Change: docker service rm plan-recovery-query-<id>
   docker_once service rm "${service}" >/dev/null 2>&1 || true
 }
 
 close_client_services() {
   local file
-  for file in "${SCRATCH}"/own-client-service.*; do disconnect_database "${file##*.}"; done
+  for file in "${SCRATCH}"/own-client-service.*; do disconnect_database "${file##*.}" || return; done
 }
 
 # Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
@@ -133,7 +134,7 @@ run_beside_instance() (
   mapfile -t options <<<"${option_lines}"
 
   exec {lock}>"${SCRATCH}/${service}.lock"
-  flock "${lock}" # a database's queries take turns with the one service
+  flock "${lock}" || return # a database's queries take turns with the one service
   # Change: docker service rm ${service}
   docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
   # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
@@ -142,13 +143,13 @@ run_beside_instance() (
   poll_until "${DEADLINE_SWARM}" "a container beside ${instance}" "Running|${ended}" probe_service_task "${service}" \
     && poll_until "${seconds}" "the query on ${instance}" "${ended}" probe_service_task "${service}" \
     && docker_once service logs --raw "${service}" && [[ "${LAST_STATE}" == 'Complete' ]] || status=$?
-  docker_retry service rm "${service}" >/dev/null
+  docker_retry service rm "${service}" >/dev/null || return
   return "${status}"
 )
 
 probe_service_task() {
   local service="$1"
   local state
-  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || state='unknown'
+  state=$(docker_once service ps --format '{{.CurrentState}}' "${service}") || return
   echo "${state%% *}"
 }

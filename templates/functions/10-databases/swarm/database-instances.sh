@@ -14,7 +14,7 @@ list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
 
 # Prints the databases that have a service in the Swarm or an instance on this host's disk.
 list_deployed_databases() {
-  list_patroni_databases
+  list_patroni_databases || return
   get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
 }
 
@@ -41,7 +41,7 @@ query_within() {
   local -a psql_command
   connection=$(get_connection "${database}" "${instance}") || return
   container=$(get_client_container "${database}" "${instance}") || return
-  settings=$(sql_configure_session)
+  settings=$(sql_configure_session) || return
   psql_command=(env "PGDATABASE=${database_name}" psql -XAtwq -d "${connection}")
   for sql in "${settings}" "${@:5}"; do psql_command+=(-c "${sql}"); done
   if [[ -n "${container}" ]]; then

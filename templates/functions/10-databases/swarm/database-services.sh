@@ -12,7 +12,7 @@ restore_database_services() {
   # shellcheck disable=SC2016  # jq variables
   nodes=$(api_query /v1/hosts -c --arg ids "${node_ids}" '
     .hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
-    ') || die 75 "the API at ${RECOVERY_API} does not list the hosts" 'run this script again in a minute'
+    ') || die 75 "could not read the hosts from the API at ${RECOVERY_API}" 'run this script again in a minute'
   for database in ${databases}; do
     restore_database "${database}" "${nodes}"
   done
@@ -43,7 +43,7 @@ restore_database() {
   networks=$(docker_retry network ls --format '{{.Name}}')
   services=$(get_service_names)
   requests=$(jq_build_swarm_requests -r --argjson nodes "${nodes}" --arg stopped "${stopped}" \
-    --rawfile networks <(printf '%s' "${networks}") --rawfile services <(printf '%s' "${services}") <<<"${resources}")
+    --rawfile networks /dev/fd/4 --rawfile services /dev/fd/5 4<<<"${networks}" 5<<<"${services}" <<<"${resources}")
   if [[ -z "${requests}" ]]; then return 0; fi
   while read -r kind name body; do
     create_swarm_object "${kind}" "${name}" <<<"${body}"

@@ -48,10 +48,11 @@ read_wal() {
   local instance="$1" directory="$2" options=("${@:3}")
   local database image
   local mount="type=bind,\"source=${directory//\"/\"\"}\",target=/opt/pgedge/data,readonly" # a CSV record
-  database=$(jq -r .database <<<"${instance}")
-  image=$(get_stored_value "/resource_state/${database}" | jq -ner --argjson instance "${instance}" '
+  database=$(jq -r .database <<<"${instance}") || return
+  image=$(retry_once get_stored_value "/resource_state/${database}" | jq -ner --argjson instance "${instance}" '
     input.state.resources
-    | .["swarm.postgres_service_spec"][$instance.id].attributes.spec.TaskTemplate.ContainerSpec.Image') || return 2
+    | .["swarm.postgres_service_spec"][$instance.id].attributes.spec.TaskTemplate.ContainerSpec.Image') \
+    || return 255 # not a status that pg_waldump could have answered with
   # Change: docker run --rm --network none ... (pg_waldump, with the data mounted read-only)
   docker_once run --rm --network none --mount "${mount}" --entrypoint pg_waldump "${image}" \
     --path /opt/pgedge/data/pgdata/pg_wal "${options[@]}"

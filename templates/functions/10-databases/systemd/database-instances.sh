@@ -3,7 +3,7 @@
 list_patroni_configs() {
   local unit_file
   for unit_file in /etc/systemd/system/patroni-*.service; do
-    if [[ -f "${unit_file}" ]]; then sed -nE 's/^ExecStart=[^ ]+ //p' -- "${unit_file}"; fi
+    if [[ -f "${unit_file}" ]]; then sed -nE 's/^ExecStart=[^ ]+ //p' -- "${unit_file}" || return; fi
   done
 }
 
@@ -24,7 +24,7 @@ describe_stopping_instances() {
 # The superuser may only connect from the database's own hosts.
 can_query_database() {
   local database_file="$1"
-  jq -e --arg host "${HOST}" 'any(.spec.nodes[].host_ids[]; . == $host)' "${database_file}" >/dev/null
+  is_true --arg host "${HOST}" 'any(.spec.nodes[].host_ids[]; . == $host)' "${database_file}"
 }
 
 # Prints the results of queries on any host's instance, in one session.
@@ -32,7 +32,7 @@ query_within() {
   local seconds="$1" database="$2" instance="$3" database_name="$4"
   local settings sql
   local -a queries=()
-  settings=$(sql_configure_session)
+  settings=$(sql_configure_session) || return
   for sql in "${settings}" "${@:5}"; do queries+=(-c "${sql}"); done
   run_client "${seconds}" "${database}" "${instance}" "${database_name}" psql -XAtwq "${queries[@]}"
 }
@@ -52,7 +52,7 @@ run_client() {
   access=$(get_instance_access "${database}" "${instance}") || return
   read -r _ host port _ <<<"${access}"
   connection="host=${host} port=${port}"
-  if has_moves; then connection=$(replace_former_addresses . <<<"${connection}"); fi
+  if has_moves; then connection=$(replace_former_addresses . <<<"${connection}") || return; fi
   write_certificates "${access}" "${certificates}" || return
   # The newest comes first, because pg_dump refuses a newer server.
   for directory in /usr/pgsql-*/bin /usr/lib/postgresql/*/bin; do search_path=":${directory}${search_path}"; done
@@ -60,7 +60,7 @@ run_client() {
     PGSSLCERT="${certificates}.superuser_cert" PGSSLKEY="${certificates}.superuser_key" \
     with_timeout "${seconds}" "${program}" "${flags}" \
     -d "${connection} user=pgedge sslmode=verify-ca connect_timeout=10" "${arguments[@]}" || status=$?
-  rm -f -- "${certificates}".*
+  rm -f -- "${certificates}".* || return
   return "${status}"
 }
 

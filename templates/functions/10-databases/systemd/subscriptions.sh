@@ -13,7 +13,7 @@ repoint_subscriptions() {
   sql=$(sql_repoint_subscriptions moves="${moves}")
   for primary in ${primaries}; do
     # Change: psql COPY ... TO pg_service.conf (with the new addresses; the previous version is kept)
-    is_corrected=$(ask_instance "${database}" "${primary}" "${name}" "${sql}")
+    is_corrected=$(ask_instance "${database}" "${primary}" "${name}" "${sql}") || is_corrected='false'
     if [[ "${is_corrected}" != 'true' ]]; then
       warn "could not write the new addresses to the pg_service.conf of ${primary}: plan-recovery/log says why"
     fi

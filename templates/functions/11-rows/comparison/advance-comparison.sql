@@ -5,7 +5,8 @@
 --   tables              the number of replicated tables
 --   checked             {NODE: TIME} up to which the plan covers what the node has discarded
 --   accepted            {TABLE: ROWS} that the operator has decided to leave, as far as they still differ
---   changes             [{node, table, evidence, inserts, updates, deletes}] that are proved or approved
+--   changes             [{node, table, evidence, inserts, updates, deletes}] that are proposed or approved
+--   proposal            {id, is_approved} of the proposed changes, or null
 --   questions           [{table, rows, obstacle, is_blocking, is_expected, answer, choices: [{id, source, counts}]}], with
 --                       the `reason` for asking, how many rows are `busy` and how many of those `unseen`, and a `lookup` query.
 --                       It `needs_pause` if only its busy rows keep it from being settled
@@ -61,6 +62,7 @@ SELECT jsonb_build_object(
     SELECT jsonb_build_object('node', node, 'table', name, 'evidence', reason) || pg_temp.count_changes(
       sum(copies) FILTER (WHERE old_row IS NULL), sum(copies) FILTER (WHERE new_row IS NULL), sum(copies))
     FROM plan_comparison.changes GROUP BY node, name, reason ORDER BY node, name, reason),
+  'proposal', (SELECT to_jsonb(proposal) FROM proposal),
   'questions', ARRAY(
     SELECT to_jsonb(questions) - 'name' || jsonb_build_object('table', name, 'choices', ARRAY(
       SELECT to_jsonb(choices) - 'name' FROM choices WHERE choices.name = questions.name ORDER BY source))

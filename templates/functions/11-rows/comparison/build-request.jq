@@ -1,7 +1,7 @@
 # Reads an observation (see observe_rows), the nodes' addresses and {NODE: SOURCE} of the new copies. Prints the request.
 input | . as {$verdict} | input as $addresses | input as $copies
 | (.notes != "" and .notes != $verdict.notes) as $has_new_notes
-| {$database, $source, $is_accepting, $has_other_schema, $patience,
+| {$database, $run, $source, $is_accepting, $has_other_schema, $patience,
   nodes: [.nodes[] | {node, instance, replayed, recent_from, copy_of: $copies[.node]} + $addresses[.node]],
   losses: [.losses[] | select($is_accepting | not) | .origin_id = $addresses[.origin].id],
   is_total: ($is_requested or $is_accepting or $verdict.is_total or $has_new_notes),

@@ -1,6 +1,7 @@
 # Reads a request and its last plan, and prints the verdict. $obstacle says why the plan was not applied, if it was not.
+#   run                        the run of the repair script that has made it
 #   findings, remarks          sentences on what is left to do, and on what is left on purpose
-#   changes, questions         what is left of the plan
+#   changes, questions         what is left of the plan. `plan_id` approves those changes that no question covers
 #   is_unfinished, is_total    the comparison has run out of time, and was to cover all tables
 #   tables                     what to compare again
 #   gaps                       why nodes are not complete. Their evidence is dropped, so they are kept while rows differ
@@ -14,9 +15,10 @@ input as $request | input
 | if .is_planned | not then
     $request + {is_unfinished: true, findings: ["\(.waiting | if . == [] then "the rows that differ" else list end) "
       + "could not be compared in time: run bash recover.sh to go on, with --compare-for SECONDS for more time"]}
-    | {database, checked, tables, accepted, gaps: .earlier_gaps, is_total, is_unfinished, findings}
+    | {database, run, checked, tables, accepted, gaps: .earlier_gaps, is_total, is_unfinished, findings}
   else {
-    database: $request.database, accepted, changes, questions: (open_questions | map(del(.lookup))),
+    database: $request.database, run: $request.run, accepted,
+    changes, plan_id: .proposal.id, questions: (open_questions | map(del(.lookup))),
     notes: $request.notes,
     checked: ($request.checked + if $obstacle == "" then .checked else {} end),
     gaps: (if $obstacle == "" then remaining_gaps else $request.earlier_gaps end),

@@ -37,8 +37,11 @@ BEGIN
       END IF;
       RETURN;
     EXCEPTION WHEN lock_not_available THEN
-      IF clock_timestamp() > deadline THEN RAISE 'an application keeps a lock on a row or table of the plan'; END IF;
       PERFORM pg_temp.execute(target, 'ROLLBACK');
+      IF clock_timestamp() > deadline THEN
+        RAISE 'another transaction keeps a lock on a row or table of the plan%',
+          coalesce(pg_temp.describe_blockers(target), '');
+      END IF;
       PERFORM pg_temp.perform(target, 'pg_replication_origin_session_reset()');
       PERFORM pg_sleep(random() / 4);
     END;

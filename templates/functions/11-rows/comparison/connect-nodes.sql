@@ -41,6 +41,37 @@ CREATE FUNCTION pg_temp.describe_missing_standbys() RETURNS text LANGUAGE sql AS
     WHERE names <> '' AND (SELECT count(*) FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum'))
       < coalesce(substring(names, '(\d+) *\(')::int, 1) $sql$) AS (names text) $$;
 
+-- Names the transactions that have kept more than a reader's lock on a node. A prepared one has no session.
+CREATE FUNCTION pg_temp.describe_blockers(node text) RETURNS text LANGUAGE sql AS $$
+  SELECT '. Look at ' || string_agg(name, ', and ') FROM pg_temp.query(node, $sql$
+    SELECT name FROM (
+      SELECT format('session %s (user %s, application "%s")', pid, usename, application_name), xact_start
+      FROM pg_stat_activity WHERE backend_type = 'client backend' AND datname = current_database()
+        AND xact_start < now() - interval '1 s'
+        AND pid IN (SELECT pid FROM pg_locks WHERE granted AND relation IS NOT NULL AND mode <> 'AccessShareLock')
+      UNION ALL SELECT format('the prepared transaction %L', gid), prepared FROM pg_prepared_xacts
+      WHERE database = current_database()) AS blockers (name, began)
+    ORDER BY began LIMIT 3 $sql$) AS (name text) $$;
+
+-- An apply worker that has received a commit applies it even after its provider is gone, and so would a repair.
+CREATE FUNCTION pg_temp.wait_for_lost_providers() RETURNS void LANGUAGE plpgsql AS $$
+DECLARE held record; deadline timestamptz := clock_timestamp() + patience * interval '1 s' FROM request;
+BEGIN
+  LOOP
+    SELECT node, provider INTO held FROM nodes, pg_temp.query(node, $sql$
+      SELECT node_name FROM spock.subscription JOIN spock.node ON node_id = sub_origin
+      JOIN pg_stat_activity ON backend_type = format('spock apply %s:%s', datid, sub_id)
+      WHERE backend_xid IS NOT NULL OR wait_event_type = 'Lock' $sql$) AS (provider text)
+    WHERE provider NOT IN (SELECT node FROM nodes);
+    EXIT WHEN NOT FOUND;
+    IF clock_timestamp() > deadline THEN
+      RAISE connection_exception USING MESSAGE = format('%s is still applying a commit of %s%s',
+        held.node, held.provider, pg_temp.describe_blockers(held.node));
+    END IF;
+    PERFORM pg_sleep(0.1);
+  END LOOP;
+END $$;
+
 -- Returns once every node has applied all that the others have committed so far.
 CREATE FUNCTION pg_temp.catch_up() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE events jsonb; behind text; is_final boolean;
@@ -67,6 +98,7 @@ BEGIN
 END $$;
 
 SELECT pg_temp.open_connection(node, nodes) FROM nodes;
+SELECT pg_temp.wait_for_lost_providers();
 SELECT pg_temp.catch_up();
 SELECT pg_temp.execute(node, prelude) FROM nodes, request;
 
@@ -84,6 +116,23 @@ FROM nodes, pg_temp.query(node,
 GROUP BY 1;
 CREATE UNIQUE INDEX ON tables (name);
 
+-- A node is meant to lack the rows of a set that only other subscriptions have, unless it gets them through another.
+CREATE TEMP TABLE split_tables AS
+WITH subscriptions AS (
+    SELECT sets FROM nodes, pg_temp.query(node, 'SELECT sub_replication_sets FROM spock.subscription') AS (sets text[])),
+  memberships AS (
+    SELECT name COLLATE "C", set, bool_or(is_partial) AS is_partial FROM nodes, pg_temp.query(node, $sql$
+      SELECT set_reloid::regclass, set_name, set_row_filter IS NOT NULL OR NOT replicate_insert
+      FROM spock.replication_set_table JOIN spock.replication_set USING (set_id) $sql$)
+      AS (name text, set text, is_partial boolean) GROUP BY 1, 2),
+  reach AS (
+    SELECT set, every(set = ANY (sets)) AS has_all, bool_or(set = ANY (sets)) AS has_some
+    FROM (SELECT DISTINCT set FROM memberships) AS names, subscriptions GROUP BY set)
+SELECT name FROM memberships JOIN reach USING (set) GROUP BY name
+HAVING bool_or(has_some AND NOT has_all) AND NOT bool_or(has_all AND NOT is_partial);
+DELETE FROM split_tables WHERE name IN (SELECT name FROM tables WHERE NOT is_alike);
+UPDATE tables SET is_alike = false WHERE name IN (TABLE split_tables);
+
 CREATE TEMP VIEW links AS
 SELECT DISTINCT root, other FROM nodes, pg_temp.query(node, 'TABLE links') AS (root text, other text);
 
@@ -95,7 +144,7 @@ BEGIN
   FOR batch IN EXECUTE format($sql$
     SELECT array_agg(line)::text FROM (
       SELECT line, sum(length(line) + 200) OVER (ROWS UNBOUNDED PRECEDING) / 4000000 AS number FROM (
-        SELECT ROW(key, old_row, new_row, copies, NULL, NULL)::text AS line FROM (%s) AS s) AS lines) AS numbered
+        SELECT ROW(key, old_row, new_row, copies, NULL, NULL, xid)::text AS line FROM (%s) AS s) AS lines) AS numbered
     GROUP BY number $sql$, query)
   LOOP
     PERFORM pg_temp.execute(connection, format('INSERT INTO staged SELECT * FROM unnest(%L::staged[])', batch));

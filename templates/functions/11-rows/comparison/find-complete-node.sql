@@ -1,5 +1,5 @@
--- Defines `complete_node`: a node that has every commit that any other has, and has discarded none.
--- Its rows are a state that Spock itself has made. If that cannot be shown of any node, the view is empty.
+-- Defines `complete_node`: a node for which no missed or discarded commit is on record, if there is one. Spock can skip
+-- a change without a trace, so that only makes its rows the first choice, which the operator still has to approve.
 -- Writes: temporary tables
 
 -- Why a node is not complete, with each table that this is known to concern. A gap `is_new` unless an earlier

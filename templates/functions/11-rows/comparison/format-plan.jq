@@ -9,8 +9,8 @@ def describe_choice: "    --approve \(.id)   " + if .source == null then "leave 
     + if .is_open_ended then ", and update any other row of it that differs by then" else "" end end;
 def describe_completeness: select(.gaps | length > 0)
   | (.gaps | map("\(.node) \(.cause)") | unique | join("; ")) as $gaps
-  | if .complete then "  \(.complete) has every commit, and has discarded none; \($gaps)"
-    else "  No node is known to have every commit, so nothing is repaired without your approval: \($gaps)" end;
+  | if .complete then "  No missed or discarded commit is on record for \(.complete); \($gaps)"
+    else "  No node is known to have every commit: \($gaps)" end;
 
 (select(.changes != [] or open_questions != []) | describe_completeness),
 (.changes | select(. != []) | [["NODE", "TABLE", "INSERTS", "UPDATES", "DELETES", "EVIDENCE"]]
@@ -18,6 +18,8 @@ def describe_completeness: select(.gaps | length > 0)
 (select(.questions and ($is_final | not)) | open_questions | select(. != [])
   | "  Left as they are, with choices to follow: \(map(.table) | list)"),
 (select($is_final) | (
+  (select(needs_approval) | "    --approve \(.proposal.id)   give the rows of the missed commits the version of \(.complete), "
+    + "and also any that Spock discards in these tables until then"),
   (select(open_questions != []) | .doubts[]
     | "  The commits that \(.node) has \(if .origin then "missed from \(.origin)" else "discarded" end) \(.text)"),
   (open_questions[]
@@ -28,5 +30,5 @@ def describe_completeness: select(.gaps | length > 0)
     | "  Or answer for all \(.joint_choices[0].tables) tables at once, which keeps their foreign keys intact:",
       (.joint_choices[] | "    --approve \(.id)   "
         + if .source then "\(.source) is right in all of them" else "leave them as they are" end)),
-  (select(is_held and .changes != []) | "  Once you have answered, the changes at the top of this plan are made too, whichever node you choose"),
-  (select(open_questions != []) | "  To take choices, add them to the same command: --approve ID,ID")))
+  (select(is_held and .changes != []) | "  The changes at the top of this plan wait for these answers too, and are the same whichever node you choose"),
+  (select(open_questions != [] or needs_approval) | "  To take choices, add them to the same command: --approve ID,ID")))

@@ -71,7 +71,9 @@ CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
   JOIN tables USING (name) GROUP BY name, is_strict, has_deltas
   UNION ALL
   SELECT name, 0, format('%s cannot be compared, because %s', name,
-      CASE WHEN is_alike THEN error ELSE 'its columns or replication sets differ between the nodes' END),
+      CASE WHEN is_alike THEN error
+        WHEN name IN (TABLE split_tables) THEN 'the nodes subscribe to different parts of it'
+        ELSE 'its columns or replication sets differ between the nodes' END),
     is_touched OR is_alike AND EXISTS (SELECT FROM nodes WHERE copy_of IS NOT NULL),
     NOT is_touched AND is_alike IS NOT TRUE
   FROM plan_comparison.scans LEFT JOIN tables USING (name),

@@ -49,9 +49,21 @@ CREATE FUNCTION pg_temp.offer_choices() RETURNS void LANGUAGE sql AS $$
     AND (choices.source IS NOT DISTINCT FROM sources.source OR rows = 0)
   GROUP BY 1 HAVING count(*) > 1 AND (sources.source IS NULL OR sum(rows) > 0) $$;
 
+-- The proposed changes have one id. Applications and Spock keep changing their counts, so it stands for their source and
+-- their tables. It expires with the comparison that records it as done.
+CREATE TEMP VIEW targets AS
+SELECT DISTINCT format('%s on %s from %s', name, node, (TABLE complete_node)) COLLATE "C" AS name
+FROM plan_comparison.changes WHERE is_proposed;
+
+CREATE TEMP VIEW proposal AS
+SELECT pg_temp.make_id(ROW(database, nullif(checked, '{}'), ARRAY(TABLE targets ORDER BY 1))::text) AS id,
+  source <> '' OR NOT EXISTS (TABLE targets EXCEPT SELECT name FROM plan_comparison.answers) AS is_approved
+FROM request WHERE EXISTS (TABLE targets);
+
 -- Two choices for one table contradict each other, so neither counts. A table's own choice goes before a joint one.
 CREATE FUNCTION pg_temp.take_answers() RETURNS void LANGUAGE sql AS $$
-  DELETE FROM plan_comparison.answers WHERE approved <> (SELECT approved FROM request);
+  DELETE FROM plan_comparison.answers WHERE NOT approved <@ (SELECT approved FROM request);
+  INSERT INTO plan_comparison.answers SELECT name, id, approved FROM targets, proposal, request WHERE id = ANY (approved);
   INSERT INTO plan_comparison.answers SELECT name, id, approved FROM choices, request WHERE id = ANY (approved);
   INSERT INTO plan_comparison.answers SELECT name, id, approved FROM choices, request
   WHERE name NOT IN (SELECT name FROM plan_comparison.answers)
@@ -67,7 +79,7 @@ CREATE FUNCTION pg_temp.take_answers() RETURNS void LANGUAGE sql AS $$
     AND (answer IS NOT NULL OR name IN (SELECT name FROM plan_comparison.answers));
 
   INSERT INTO plan_comparison.changes
-  SELECT node, name, key, old_row, new_row, copies, format('approved: %s is right', source)
+  SELECT node, name, key, old_row, new_row, copies, xid, format('approved: %s is right', source)
   FROM questions JOIN proposals USING (name) WHERE source = answer AND is_possible;
 
   -- A new copy stays closed while a busy row may be wrong on it. The other changes come first, because they may

@@ -12,3 +12,4 @@ def describe_question: .obstacle
 def open_questions: [.questions[] | select(.answer == null and (.is_expected | not))];
 def is_held: any(open_questions[]; .is_blocking);
 def tables_to_pause: [.questions[] | select(.needs_pause).table];
+def needs_approval: .proposal != null and (.proposal.is_approved | not);

@@ -1,11 +1,11 @@
--- Defines `prove_changes`, which plans what needs no approval: a row that a missed commit has written gets the version of
--- the complete node. A difference alone proves nothing, because nodes may have differed since before the incident.
+-- Defines `prove_changes`. It proposes that each row which a missed commit has written gets the version of the complete
+-- node, and plans to make a new copy equal to its source. Nodes may have differed in other rows since before the incident.
 -- Writes: plan_comparison, and temporary tables
 
 -- What each node has of a key. It `is_unmoved` if both readings agree.
 CREATE TEMP TABLE states (name text COLLATE "C", key text COLLATE "C", node text, copy_of text, has_key boolean,
   hash bigint, copies bigint, origin oid, at timestamptz, row_json jsonb, is_repaired boolean,
-  is_unmoved boolean, is_still_there boolean);
+  is_unmoved boolean, is_still_there boolean, xid bigint);
 
 CREATE FUNCTION pg_temp.collect_states() RETURNS void LANGUAGE sql AS $$
   WITH keys AS (SELECT name, key FROM readings GROUP BY 1, 2 HAVING every(is_shared))
@@ -13,7 +13,7 @@ CREATE FUNCTION pg_temp.collect_states() RETURNS void LANGUAGE sql AS $$
   SELECT keys.name, keys.key, nodes.node, copy_of, true, first.hash, coalesce(first.copies, 0),
     first.origin, first.at, first.row_json,
     (first.node, first.xid) IN (SELECT node, xid FROM plan_comparison.repairs) IS TRUE,
-    (first.xid, first.hash) IS NOT DISTINCT FROM (later.xid, later.hash), later.hash IS NOT NULL
+    (first.xid, first.hash) IS NOT DISTINCT FROM (later.xid, later.hash), later.hash IS NOT NULL, first.xid
   FROM keys JOIN tables ON tables.name = keys.name AND has_key CROSS JOIN nodes
   LEFT JOIN readings AS first
     ON (first.name, first.key, first.node, first.is_later) = (keys.name, keys.key, nodes.node, false)
@@ -27,12 +27,12 @@ CREATE FUNCTION pg_temp.collect_states() RETURNS void LANGUAGE sql AS $$
   FROM readings JOIN tables USING (name), nodes WHERE NOT has_key GROUP BY 1, 2, 3, 4;
   ANALYZE states (name, key, node, has_key, origin, at) $$;
 
--- The change that gives a node what another has of a key, if they differ.
+-- The change that gives a node what another has of a key, if they differ. `xid` has written the old row.
 CREATE FUNCTION pg_temp.follow(own states, source states)
-RETURNS TABLE (old_row jsonb, new_row jsonb, copies bigint) LANGUAGE sql STABLE AS $$
+RETURNS TABLE (old_row jsonb, new_row jsonb, copies bigint, xid bigint) LANGUAGE sql STABLE AS $$
   SELECT CASE WHEN own.has_key OR own.copies > source.copies THEN own.row_json END,
     CASE WHEN own.has_key OR own.copies < source.copies THEN source.row_json END,
-    greatest(abs(own.copies - source.copies), 1)
+    greatest(abs(own.copies - source.copies), 1), own.xid
   WHERE (own.hash, own.copies) IS DISTINCT FROM (source.hash, source.copies) $$;
 
 -- The writes that a node has missed, or has applied twice. A delete has no hash. Identical rows without a key
@@ -58,7 +58,7 @@ CREATE FUNCTION pg_temp.list_missed_writes() RETURNS void LANGUAGE sql AS $$
   GROUP BY name, key, node, origin, at, hash HAVING count(*) > 1;
   ANALYZE missed_writes $$;
 
--- The tables that only the operator may have repaired. One rejection may be due to a concurrent write.
+-- The tables that need a choice of their own. One rejection may be due to a concurrent write.
 CREATE TEMP TABLE withheld (name text COLLATE "C", reason text);
 
 CREATE FUNCTION pg_temp.withhold_tables() RETURNS void LANGUAGE sql AS $$
@@ -72,9 +72,10 @@ CREATE FUNCTION pg_temp.withhold_tables() RETURNS void LANGUAGE sql AS $$
   GROUP BY name $$;
 
 -- The missed writes have to account for the difference, and the node must have no later version of its own.
+-- If --source-of-truth names another node, these rows are left to that.
 CREATE FUNCTION pg_temp.prove_missed_writes() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.changes
-  SELECT own.node, name, key, change.*, reason
+  SELECT own.node, name, key, change.*, reason, true
   FROM (
     SELECT name, key, node, hash, max(at) AS at, sum(copies) AS copies,
       (array_agg(reason ORDER BY at DESC))[1] AS reason
@@ -82,6 +83,7 @@ CREATE FUNCTION pg_temp.prove_missed_writes() RETURNS void LANGUAGE sql AS $$
   JOIN states AS own USING (name, key, node) JOIN states AS source USING (name, key),
     pg_temp.follow(own, source) AS change
   WHERE source.node = (TABLE complete_node) AND own.copy_of IS NULL AND name NOT IN (SELECT name FROM withheld)
+    AND (SELECT request.source FROM request) IN ('', source.node)
     AND CASE WHEN own.has_key THEN source.hash IS NOT DISTINCT FROM missed.hash
         AND (source.hash IS NULL OR source.is_still_there)
         AND own.is_unmoved AND (own.hash IS NULL OR own.at <= missed.at)

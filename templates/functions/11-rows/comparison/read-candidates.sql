@@ -82,7 +82,8 @@ END $$;
 
 CREATE FUNCTION pg_temp.stage_keys(connection text, source regclass, wanted text) RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.stage(connection, format(
-    'SELECT key, NULL AS old_row, NULL AS new_row, 1 AS copies FROM %s WHERE name = %L', source, wanted)) $$;
+    'SELECT key, NULL AS old_row, NULL AS new_row, 1 AS copies, NULL AS xid FROM %s WHERE name = %L',
+    source, wanted)) $$;
 
 CREATE FUNCTION pg_temp.read_table(wanted text, n nodes, connection text, is_later boolean) RETURNS void
 LANGUAGE plpgsql AS $$

@@ -7,7 +7,7 @@
 --   changes      the latest plan; `repairs` has the transactions that have applied one
 -- Writes: CREATE SCHEMA plan_comparison, which is dropped when the comparison ends
 CREATE TEMP VIEW subject AS
-SELECT ROW('layout 3', losses, checked, tables, is_total,
+SELECT ROW('layout 4', losses, checked, tables, is_total,
   ARRAY(SELECT ROW(node, copy_of, replayed IS NULL) FROM pg_temp.nodes))::text AS subject
 FROM request;
 
@@ -27,7 +27,7 @@ BEGIN
     rejections int DEFAULT 0, rejection text);
   CREATE UNLOGGED TABLE candidates (name text COLLATE "C", key text COLLATE "C", PRIMARY KEY (name, key));
   CREATE UNLOGGED TABLE changes (node text, name text COLLATE "C", key text, old_row jsonb, new_row jsonb,
-    copies bigint, reason text);
+    copies bigint, xid bigint, reason text, is_proposed boolean DEFAULT false);
   CREATE UNLOGGED TABLE answers (name text COLLATE "C", id text, approved text[]);
   CREATE UNLOGGED TABLE repairs (node text, xid bigint);
   SET LOCAL search_path = pg_catalog, pg_temp;

@@ -118,7 +118,8 @@ LEFT JOIN (SELECT id, string_agg(DISTINCT caveat, '; ') AS caveat FROM caveats G
 CREATE UNIQUE INDEX ON tables (name);
 
 -- The keys or rows of one table, for the statement that runs next. Only this session can see them.
-CREATE TEMP TABLE staged (key text[], old_row jsonb, new_row jsonb, copies bigint, origin oid, at timestamptz);
+CREATE TEMP TABLE staged (key text[], old_row jsonb, new_row jsonb, copies bigint, origin oid, at timestamptz,
+  old_xid bigint);
 GRANT SELECT ON staged TO PUBLIC;
 
 CREATE FUNCTION pg_temp.get_table(wanted text) RETURNS tables LANGUAGE plpgsql AS $$ DECLARE t tables;

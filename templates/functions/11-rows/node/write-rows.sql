@@ -1,5 +1,5 @@
 -- Defines how a node writes the `staged` changes of a table. Each one has a key, and the row as it was read and as it
--- should be, or null for none. A row that has changed since is left alone.
+-- should be, or null for none. A row that has been written since is left alone, whatever its value.
 -- Writes: INSERT, UPDATE and DELETE in the application's tables, and CREATE SCHEMA plan_recovery for the record of them
 
 -- With an origin, Spock does not replicate the transaction. Its commit time lets every later change win against it.
@@ -30,16 +30,21 @@ CREATE FUNCTION pg_temp.list_columns(t tables, sample jsonb, OUT names text, OUT
   SELECT string_agg(quote_ident(name), ', '), string_agg(format('(s.new_row ->> %L)::%s', name, type), ', ')
   FROM columns WHERE id = t.id AND is_writable AND sample ? name $$;
 
+-- An undo knows only the values that its repair has written.
+CREATE FUNCTION pg_temp.match_old_row(t tables) RETURNS text LANGUAGE sql
+RETURN format('%s AND %s @> s.old_row AND (s.old_xid IS NULL OR t.xmin::text::bigint = s.old_xid)',
+  pg_temp.match_key(t), t.whole_json);
+
 CREATE FUNCTION pg_temp.delete_rows(repair text, t tables) RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.write_as_owner(repair, t, format(CASE WHEN t.has_key THEN $sql$
-      DELETE FROM ONLY %1$s AS t USING pg_temp.staged AS s WHERE s.new_row IS NULL AND %2$s AND %3$s @> s.old_row
+      DELETE FROM ONLY %1$s AS t USING pg_temp.staged AS s WHERE s.new_row IS NULL AND %2$s
       RETURNING s.key, %3$s, NULL::jsonb $sql$
     ELSE $sql$
       DELETE FROM ONLY %1$s AS t WHERE ctid = ANY (ARRAY(SELECT tid FROM (
         SELECT t.ctid AS tid, s.copies, row_number() OVER (PARTITION BY s.key ORDER BY age(t.xmin)) AS number
-        FROM ONLY %1$s AS t, pg_temp.staged AS s WHERE s.new_row IS NULL AND %2$s AND %3$s @> s.old_row
+        FROM ONLY %1$s AS t, pg_temp.staged AS s WHERE s.new_row IS NULL AND %2$s
       ) AS rows WHERE number <= copies)) RETURNING %4$s, %3$s, NULL::jsonb $sql$ END,
-    t.name, pg_temp.match_key(t), t.whole_json, t.key_text))
+    t.name, pg_temp.match_old_row(t), t.whole_json, t.key_text))
   WHERE EXISTS (SELECT FROM staged WHERE new_row IS NULL) $$;
 
 -- UPDATE cannot swap the values of a unique column, or set an identity column. Such rows are deleted and inserted
@@ -49,7 +54,7 @@ DECLARE
   sample jsonb := new_row FROM staged WHERE old_row IS NOT NULL AND new_row IS NOT NULL LIMIT 1;
   changed record := pg_temp.list_columns(t, sample - t.key_names);
   whole record := pg_temp.list_columns(t, (SELECT jsonb_object_agg(name, true) FROM columns WHERE id = t.id));
-  condition text := format('s.new_row IS NOT NULL AND %s AND %s @> s.old_row', pg_temp.match_key(t), t.whole_json);
+  condition text := 's.new_row IS NOT NULL AND ' || pg_temp.match_old_row(t);
 BEGIN
   IF sample IS NULL THEN RETURN; END IF;
   PERFORM pg_temp.write_as_owner(repair, t, format(

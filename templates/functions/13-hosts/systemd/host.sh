@@ -1,7 +1,7 @@
 # Prints the directory below which this host will keep its instances, or its nearest parent that exists.
 get_instance_storage() {
   local directory
-  directory=$(jq -r '.systemd.instance_data_dir // empty' "${CONFIG_FILE}") || directory=''
+  directory=$(jq -r '.systemd.instance_data_dir // empty' "${CONFIG_FILE}")
   if [[ -z "${directory}" && -d /var/lib/postgresql ]]; then directory='/var/lib/postgresql'; fi
   directory="${directory:-/var/lib/pgsql}"
   while [[ "${directory}" == */* && ! -d "${directory}" ]]; do directory="${directory%/*}"; done

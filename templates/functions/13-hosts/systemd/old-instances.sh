@@ -27,7 +27,8 @@ forget_old_instance() {
 stop_old_services() {
   local unit_file
   for unit_file in /etc/systemd/system/{postgrest,mcp,rag}-*.service; do
+    if [[ ! -f "${unit_file}" ]] || ! has_match 'ServiceInstanceID=' -- "${unit_file}"; then continue; fi
     # Change: systemctl disable --now <the unit of an old supporting service>
-    if grep -qs 'ServiceInstanceID=' -- "${unit_file}"; then run systemctl disable --now "${unit_file##*/}"; fi
+    run systemctl disable --now "${unit_file##*/}"
   done
 }

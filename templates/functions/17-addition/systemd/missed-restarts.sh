@@ -7,7 +7,7 @@ retry_opening_after_restart() {
   local node_count attempt
   node_count=$(read_action '.nodes | length')
   for ((attempt = 0; attempt < node_count; attempt++)); do
-    if ! jq -e '.status == "failed"' "${SCRATCH}/task.json" >/dev/null; then return 0; fi
+    if ! is_true '.status == "failed"' "${SCRATCH}/task.json"; then return 0; fi
     if ! restart_closed_instances "${database}"; then return 0; fi
     # Change: POST ${RECOVERY_API}/v1/databases/${database} (repeats the opening)
     attempt_update "${database}" opening ''
@@ -31,17 +31,12 @@ restart_closed_instances() {
   done <"${SCRATCH}/missed-restarts"
 }
 
-# Prints yes, no or unknown, and saves the list to a file.
+# Prints yes or no, and saves the list to a file.
 probe_missed_restarts() {
   local database="$1"
   local nodes
-  nodes=$(read_action .nodes)
-  if ! get_keys_below "/patroni/${database}:" \
-    | jq_list_missed_restarts -r --argjson nodes "${nodes}" >"${SCRATCH}/missed-restarts"; then
-    echo unknown
-  elif [[ -s "${SCRATCH}/missed-restarts" ]]; then
-    echo yes
-  else
-    echo no
-  fi
+  nodes=$(read_action .nodes) || return
+  get_keys_below "/patroni/${database}:" \
+    | jq_list_missed_restarts -r --argjson nodes "${nodes}" >"${SCRATCH}/missed-restarts" || return
+  if [[ -s "${SCRATCH}/missed-restarts" ]]; then echo yes; else echo no; fi
 }

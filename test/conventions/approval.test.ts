@@ -1,0 +1,30 @@
+// There is one way to the SQL that writes an application's rows, so test/databases/rows/approval.test.ts covers every script.
+// @module-tag slow
+
+import { expect, test } from 'vitest';
+import { parseFunctions } from '../../compiler/bash/functions.ts';
+import { everyScript } from '../tools/every-script.ts';
+
+const writers = everyScript.filter(({ text }) => /\bsql_(write_rows|change_nodes)\b/u.test(text));
+
+test('only the repair script can write rows, and only to apply a plan or to undo one', () => {
+  expect(writers.length).toBeGreaterThan(0);
+  for (const { path, text } of writers) {
+    const functions = parseFunctions(text);
+    const listCallers = (callee: string) =>
+      functions.flatMap(({ name, words }) => (name !== callee && words.has(callee) ? name : []));
+    expect(path).toMatch(/\/repair-on-/u);
+    expect(listCallers('sql_write_rows')).toEqual(['change_nodes']);
+    expect(listCallers('change_nodes')).toEqual(['apply_plan', 'undo_repair']);
+    expect(listCallers('apply_plan')).toEqual(['repair_database']);
+  }
+});
+
+test('no script supplies an approval of its own', () => {
+  const approving = everyScript.filter(({ text }) =>
+    /OPTIONS\['?--(approve|source-of-truth)'?\]\+?=|(set_option|record_answer) --(approve|source-of-truth)/u.test(
+      text,
+    ),
+  );
+  expect(approving.map(({ path }) => path)).toEqual([]);
+});

@@ -1,0 +1,81 @@
+// "Could not tell" is a failed status, and never becomes "no". See templates/functions/01-base/README.md.
+// @module-tag slow
+
+import { expect, test } from 'vitest';
+import { type BashFunction, parseFunctions } from '../../compiler/bash/functions.ts';
+import { everyScript } from '../tools/every-script.ts';
+import {
+  findFailuresAsAnswers,
+  findJqConditions,
+  findMaskedSubstitutions,
+  findUncheckedCommands,
+  type Lapse,
+} from './failures.ts';
+
+/** One script of each kind that a recovery runs. */
+const scripts = [
+  ...new Map(
+    everyScript
+      .filter(({ path }) => !/before\/|triage|review|set-up/u.test(path))
+      .map(({ orchestrator, path, text }) => [
+        orchestrator + path.replace(/h-\d|\d\d-/gu, ''),
+        text,
+      ]),
+  ).values(),
+].map(parseFunctions);
+
+const functions = [...new Map(scripts.flat().map((one) => [one.text, one])).values()];
+
+const format = (lapses: readonly Lapse[]) => [
+  ...new Set(lapses.map(({ caller, code }) => `${caller}: ${code}`)),
+];
+
+const listCallers = (lapses: readonly Lapse[]) =>
+  [...new Set(lapses.map(({ caller }) => caller))].sort();
+
+test('whatever a condition calls guards each of its reads', { timeout: 300_000 }, () => {
+  expect(scripts.length).toBeGreaterThan(30);
+  expect(format(scripts.flatMap(findUncheckedCommands))).toEqual([]);
+});
+
+test('no substitution loses its status', () => {
+  expect(format(functions.flatMap(findMaskedSubstitutions))).toEqual([]);
+});
+
+test('no condition rests on jq -e', () => {
+  expect(format(functions.flatMap(findJqConditions))).toEqual([]);
+});
+
+test('a predicate aborts if it cannot tell, unless its caller asks again or then takes the careful way', () => {
+  expect(listCallers(functions.flatMap(findFailuresAsAnswers))).toEqual([
+    'has_foreign_swarm_certificate', // the wait for the Swarm asks again
+    'has_too_few_managers', // nothing is revived, and the next script requires a leader
+    'has_workflow_ended', // the wait for the task asks again
+    'is_successful', // it judges the status itself
+    'was_data_current', // every node is held
+  ]);
+});
+
+test('no function prints a word in place of failing', () => {
+  const printing = functions.filter(({ text }) => /\becho '?(unknown|null)\b/u.test(text));
+  expect(printing.map(({ name }) => name)).toEqual(['get_age']); // for a message, of a backup without a date
+});
+
+const checkEach =
+  (find: (one: BashFunction) => readonly Lapse[]) => (all: readonly BashFunction[]) =>
+    all.flatMap(find);
+
+test.each([
+  ['a() { if b; then :; fi; }\nb() { x=$(jq .); echo; }', findUncheckedCommands, 1],
+  ['a() { b || die; }\nb() { c; echo; }\nc() { jq .; }', findUncheckedCommands, 1],
+  ['a() { wait_for 1 b; }\nb() { for x in 1; do jq .; done; }', findUncheckedCommands, 1],
+  ['a() { if b; then :; fi; }\nb() { x=$(jq .) || return; jq .; }', findUncheckedCommands, 0],
+  ['a() { b; }\nb() { x=$(jq .); echo; }', findUncheckedCommands, 0],
+  ['a() { for x in $(b); do :; done; mapfile < <(b); }', checkEach(findMaskedSubstitutions), 2],
+  ['a() { x=$(b) y=$(b); z=$(<file); }', checkEach(findMaskedSubstitutions), 1],
+  ['a() { if jq -e .x file >/dev/null; then :; fi; }', checkEach(findJqConditions), 1],
+  ['is_a() { x=$(b) || return; [[ -n $x ]]; }', checkEach(findFailuresAsAnswers), 1],
+  ['is_a() { x=$(b) || abort; [[ -n $x ]]; }', checkEach(findFailuresAsAnswers), 0],
+])('the rules judge %j', (source, find, count) => {
+  expect(find(parseFunctions(source))).toHaveLength(count);
+});

@@ -1,0 +1,187 @@
+// Finds the places where a read can fail without anybody noticing. Bash turns `set -e` off inside a condition, for
+// everything that the condition calls, and it never sees the status of a substitution in an argument.
+
+import { forEachChild, parse, type SyntaxNode } from 'unbash';
+import { type BashFunction, selectFunctions } from '../../compiler/bash/functions.ts';
+import { memoize } from '../../compiler/emit/memoize.ts';
+
+export interface Lapse {
+  readonly caller: string;
+  readonly code: string;
+}
+
+/**
+ * What becomes of a command's status: a condition has `tested` it, it is `returned` as that of its function or
+ * substitution, or only `set -e` would see it.
+ */
+type Fate = 'tested' | 'returned' | 'unwatched';
+
+interface Use {
+  readonly node: SyntaxNode;
+  readonly fate: Fate;
+  /** Whether it is inside a condition of the same function. */
+  readonly isInCondition: boolean;
+}
+
+/** Its status is its answer. The table of recover.sh has some that also find a row. */
+const isPredicate = (name: string) =>
+  /^(is|are|has|can|may|must|needs|was|covers)_|^find_(reattachment|\w+_(server|client)|other_host|replacement)$/u.test(
+    name,
+  );
+
+/** They only print, or end the script. */
+const outputs =
+  /^(print_line|print_detail|log|info|debug|warn|remind|advise|add_to_summary|announce_consequences?|die.*|abort|exit_.*|report_error)$/u;
+
+/** They call their arguments as a condition. */
+const testers = /^(poll_until|wait_for|wait_for_service|retry_once|ask_each)$/u;
+
+/** Their arguments are only words, even if a function has the same name. */
+const comparers = /^(declare|is_one_of|is_listed)$/u;
+
+const builtins =
+  /^(:|true|break|continue|declare|echo|exec|exit|export|local|mapfile|printf|read|return|set|shift|sleep|trap|unset)$/u;
+
+function listChildren(node: SyntaxNode): readonly SyntaxNode[] {
+  const children: SyntaxNode[] = [];
+  forEachChild(node, (child) => void children.push(child));
+  return children;
+}
+
+const listNodes = (node: SyntaxNode): readonly SyntaxNode[] => [
+  node,
+  ...listChildren(node).flatMap(listNodes),
+];
+
+/** Every simple command and pipeline below a node, with the fate of its status. */
+function listUses(node: SyntaxNode, fate: Fate, isInCondition: boolean): readonly Use[] {
+  const visit = (child: SyntaxNode, childFate: Fate) =>
+    listUses(child, childFate, isInCondition || childFate === 'tested');
+  const children = listChildren(node);
+  switch (node.type) {
+    case 'Script':
+    case 'CompoundList':
+      return children.flatMap((child) =>
+        visit(child, child === children.at(-1) ? fate : 'unwatched'),
+      );
+    case 'Statement':
+      return visit(node.command, node.background ? 'returned' : fate);
+    case 'AndOr':
+      return children.flatMap((child) => visit(child, child === children.at(-1) ? fate : 'tested'));
+    case 'If':
+    case 'Elif':
+      return children.flatMap((child) => visit(child, child === node.clause ? 'tested' : fate));
+    case 'While':
+      return [...visit(node.clause, 'tested'), ...visit(node.body, 'unwatched')];
+    case 'For':
+    case 'ArithmeticFor':
+      return children.flatMap((child) => visit(child, 'unwatched'));
+    case 'CommandExpansion':
+    case 'ArithmeticCommandExpansion':
+    case 'ProcessSubstitution':
+      return children.flatMap((child) => visit(child, 'returned'));
+    case 'Pipeline': {
+      const own = node.prefixes.length > 0 ? 'tested' : fate;
+      const stages = node.commands.flatMap((stage) =>
+        listUses(stage, 'returned', isInCondition || own === 'tested'),
+      );
+      return [{ node, fate: own, isInCondition: isInCondition || own === 'tested' }, ...stages];
+    }
+    case 'Command':
+      return [{ node, fate, isInCondition }, ...children.flatMap((child) => visit(child, fate))];
+    default:
+      return children.flatMap((child) => visit(child, fate));
+  }
+}
+
+const listUsesIn = memoize((text) => listUses(parse(text), 'returned', false));
+const getUses = ({ text }: BashFunction) => listUsesIn(text);
+
+/** `$(<FILE)` starts no process. */
+const isSubstitution = (node: SyntaxNode) =>
+  /^(CommandExpansion|ArithmeticCommandExpansion|ProcessSubstitution)$/u.test(node.type) &&
+  'text' in node &&
+  !node.text.startsWith('$(<');
+
+/** The functions that may run without `set -e`. */
+function findUnguarded(functions: readonly BashFunction[]): ReadonlySet<string> {
+  const tested = functions.flatMap(getUses).flatMap(({ node, isInCondition }) => {
+    if (node.type !== 'Command' || node.name === undefined) return [];
+    const words = [node.name, ...node.args].map(({ text }) => text);
+    if (isInCondition) return comparers.test(node.name.text) ? node.name.text : words;
+    return testers.test(node.name.text) ? words.slice(1) : [];
+  });
+  const workers = functions.filter(({ name }) => !outputs.test(name));
+  const predicates = workers.map(({ name }) => name).filter(isPredicate);
+  return new Set(selectFunctions(workers, [...tested, ...predicates]).map(({ name }) => name));
+}
+
+/** Whether a command can come back with a failure that it has not reported. */
+function canFail(node: SyntaxNode, functions: readonly BashFunction[], seen: string[]): boolean {
+  if (node.type !== 'Command') return true;
+  if (node.name === undefined) return listNodes(node).some(isSubstitution);
+  const { text: name } = node.name;
+  if (builtins.test(name) || outputs.test(name) || seen.includes(name)) return false;
+  const called = functions.find((each) => each.name === name);
+  if (called === undefined) return true;
+  return getUses(called).some(
+    (use) =>
+      (use.fate !== 'tested' && canFail(use.node, functions, [...seen, name])) ||
+      (use.node.type === 'Command' &&
+        use.node.name?.text === 'return' &&
+        use.node.args[0]?.text !== '0' &&
+        use.node.args.length + Number(called.text.includes('|| return\n')) > 0),
+  );
+}
+
+const describe = ({ name, text }: BashFunction, { pos, end }: SyntaxNode): Lapse => ({
+  caller: name,
+  code: text.slice(pos, end),
+});
+
+/** The commands that may run without `set -e`, and whose failure nothing else would notice. */
+export function findUncheckedCommands(functions: readonly BashFunction[]): readonly Lapse[] {
+  const unguarded = findUnguarded(functions);
+  return functions.flatMap((each) =>
+    getUses(each)
+      .filter(
+        ({ fate, isInCondition }) =>
+          fate === 'unwatched' && (isInCondition || unguarded.has(each.name)),
+      )
+      .filter(({ node }) => canFail(node, functions, []))
+      .map(({ node }) => describe(each, node)),
+  );
+}
+
+/** The substitutions whose status bash drops, because they are not all that an assignment does. */
+export function findMaskedSubstitutions(one: BashFunction): readonly Lapse[] {
+  const nodes = listNodes(parse(one.text));
+  const assigned = nodes.flatMap((node) =>
+    node.type === 'Command' && node.name === undefined
+      ? findOutermostSubstitutions(node).slice(-1)
+      : [],
+  );
+  return nodes
+    .filter((node) => isSubstitution(node) && !assigned.includes(node))
+    .map((node) => describe(one, node));
+}
+
+function findOutermostSubstitutions(node: SyntaxNode): readonly SyntaxNode[] {
+  return isSubstitution(node) ? [node] : listChildren(node).flatMap(findOutermostSubstitutions);
+}
+
+/** The reads of a predicate whose failure would be its answer. */
+export function findFailuresAsAnswers(one: BashFunction): readonly Lapse[] {
+  if (!isPredicate(one.name)) return [];
+  return getUses(one)
+    .filter(({ node, fate }) => fate !== 'unwatched' && listNodes(node).some(isSubstitution))
+    .filter(({ node }) => !/^(.|\\\n)*\|\| abort\b/u.test(one.text.slice(node.end)))
+    .map(({ node }) => describe(one, node));
+}
+
+/** `jq -e` fails in the same way for `false` as for a crash. That is right only if its output is the answer. */
+export function findJqConditions(one: BashFunction): readonly Lapse[] {
+  return getUses(one)
+    .map(({ node }) => describe(one, node))
+    .filter(({ code }) => /^jq\w* (-\w+ )*-[a-z]*e[a-z]* .* >\/dev\/null( 2>&1)?$/su.test(code));
+}

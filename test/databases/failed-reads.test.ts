@@ -1,0 +1,50 @@
+// Reads that fail or are killed, in cases that the sweep's sample may not include.
+// @module-tag slow
+
+import { expect, test } from 'vitest';
+import { expectExit, startHost } from './host.ts';
+
+const kill = (name: string) => `${name}() { kill -KILL "$BASHPID"; }`;
+
+test('ask_each prints all answers in order, and fails if one of them is missing', async () => {
+  const { call } = await startHost();
+  const ask = (lost: number) =>
+    call(
+      'verify',
+      `answer() { if (($1 == ${lost})); then kill -KILL "$BASHPID"; fi; echo "$1"; }
+      answers=$(ask_each "$(seq 100)" answer); echo $answers`,
+    );
+  expectExit(await ask(0), 0, Array.from({ length: 100 }, (_, index) => index + 1).join(' '));
+  for (const lost of [1, 50, 100]) expectExit(await ask(lost), 1, 'ERROR: could not read answers');
+});
+
+test('a database whose inspection is killed does not pass verification', async () => {
+  const { call } = await startHost();
+  const result = await call('verify', `${kill('inspect_database')}; verify_databases`);
+  expect(result.status, result.output).not.toBe(0);
+  expect(result.output).toMatch(/ERROR: .*could not/u);
+});
+
+test('a promotion stays unfinished if the search for missed commits is killed', async () => {
+  const { call } = await startHost();
+  const record = '{"peers": {"n2": {"sent_until": "10", "received_until": "10"}}}';
+  const result = await call(
+    'promote',
+    `${kill('find_loss')}; get_promotion() { echo '${record}'; }; save_promotion() { echo saved; }
+    check_gaps db1:n1 n2 app a b`,
+  );
+  expectExit(result, 0, 'could not tell whether db1:n1 or n2 has missed commits');
+  expect(result.output).not.toContain('saved');
+});
+
+test('slots are not parked before the way back is on record', async () => {
+  const { call } = await startHost();
+  const result = await call(
+    'promote',
+    `observe_slots() { echo '{"obstacle": "", "peers": {"n2": {}}, "progress": {}}'; }
+    save_promotion() { return 1; }; ask_instance() { echo parked >&2; }
+    park_slots db1:n1 a false || echo promoted`,
+  );
+  expectExit(result, 1, /ERROR: could not .* for park_slots/u);
+  expect(result.output).not.toMatch(/parked|promoted/u);
+});
