@@ -12,6 +12,7 @@ import { loadTemplates, type Templates } from '../../compiler/emit/templates.ts'
 import { emitTriage } from '../../compiler/emit/triage.ts';
 import { parseInventory } from '../../compiler/inventory/parse.ts';
 import { buildPlans } from '../../compiler/pipeline/compile.ts';
+import { recordFacts } from './facts.ts';
 import { createInventory, type Scenario } from './scenario.ts';
 
 const { WORLD_SHARED: shared = '' } = process.env;
@@ -19,6 +20,7 @@ if (shared === '') throw new Error('Start the simulation with test/simulation/ru
 connectWorld({ root: join(shared, 'world'), command: ['env'] });
 
 /** Every machine sees this directory at the same path. */
+export const sharedDirectory = shared;
 export const bundlesDirectory = join(shared, 'bundles');
 
 const templates = disableFunction(loadTemplates());
@@ -54,6 +56,13 @@ function compileBundle(text: string) {
   });
 }
 
+let editScript = (script: string, _path: string) => script;
+
+/** Passes every script that is written from now on through a function. */
+export function editScripts(edit: typeof editScript): void {
+  editScript = edit;
+}
+
 const compileSharedBundle = memoize(compileBundle);
 
 function writeBundle(scenario: Scenario, recoveryHost: string, directory: string): void {
@@ -62,7 +71,12 @@ function writeBundle(scenario: Scenario, recoveryHost: string, directory: string
   for (const file of compile(JSON.stringify(createInventory(scenario, recoveryHost)))) {
     const path = join(directory, file.path);
     mkdirSync(dirname(path), { recursive: true });
-    writeFileSync(path, file.text);
+    writeFileSync(
+      path,
+      path.endsWith('.sh')
+        ? editScript(recordFacts(file.text, bundlesDirectory), file.path)
+        : file.text,
+    );
   }
 }
 

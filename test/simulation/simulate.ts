@@ -32,8 +32,9 @@ import {
   type Result,
   runOnHost,
 } from '../../compiler/drill/world.ts';
+import { checkFacts } from './facts.ts';
 import { createHesitantOperator } from './hesitation.ts';
-import { locateScript, offsiteBackup, stageIncident } from './incident.ts';
+import { bundlesDirectory, locateScript, offsiteBackup, stageIncident } from './incident.ts';
 import type { Scenario } from './scenario.ts';
 
 /** Without a fault in between, the same command with the same outcome this often is a circle. */
@@ -88,6 +89,7 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
     checkShellErrors(result.output);
     checkRefusal(result);
     checkVerdict(result);
+    checkFacts(bundlesDirectory);
     updateLedger(ledger, commandLine, result);
     for (const write of findReportedLosses(commandLine, result)) reportedLosses.add(write);
 

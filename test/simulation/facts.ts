@@ -1,0 +1,43 @@
+// Checks every document that verification and promotion judge in the fake world against its schema.
+
+import { execFileSync } from 'node:child_process';
+import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { z } from 'zod';
+import { Finding } from '../../compiler/drill/invariants.ts';
+import { listWorld, readWorld } from '../../compiler/drill/world.ts';
+import { databaseFacts, heldNode, holdAnswers, promotionRecord } from '../databases/facts.ts';
+
+const schemas = {
+  jq_assess_database: z.array(databaseFacts),
+  jq_decide_hold: z.tuple([heldNode], holdAnswers),
+};
+
+/** Makes those functions of a script append their input to a file in the directory. */
+export const recordFacts = (script: string, directory: string): string =>
+  script.replace(
+    new RegExp(`^(${Object.keys(schemas).join('|')})\\(\\) \\{$`, 'gmu'),
+    (start, name) =>
+      `${start} local input; IFS= read -rd '' input || true; printf '%s\\0' "\${input}" >>${join(directory, name)}; exec <<<"\${input}"`,
+  );
+
+function requireValid(schema: z.ZodType, subject: string, document: unknown): void {
+  const { error } = schema.safeParse(document);
+  if (error !== undefined) throw new Finding(`${subject}: ${z.prettifyError(error)}`);
+}
+
+/** Checks what has been recorded since the last call. */
+export function checkFacts(directory: string): void {
+  for (const [name, schema] of Object.entries(schemas)) {
+    const file = join(directory, name);
+    if (!existsSync(file)) continue;
+    for (const input of readFileSync(file, 'utf8').split('\0').filter(Boolean)) {
+      const parts = execFileSync('jq', ['--slurp', '.'], { input, encoding: 'utf8' });
+      requireValid(schema, `the input of ${name}`, JSON.parse(parts));
+    }
+    rmSync(file);
+  }
+  const keys = `state/keys/${readWorld('state/current') || 'old'}`;
+  for (const key of listWorld(keys).filter((each) => each.includes('%promotions%')))
+    requireValid(promotionRecord, key, JSON.parse(readWorld(`${keys}/${key}`)));
+}
