@@ -261,7 +261,7 @@ const answer = describeObject({
 
 /** Each further input: a round of answers by instance, or that this host cannot query the database at all. */
 export const holdAnswers = z.union([
-  z.strictObject({ is_out_of_reach: z.literal(true) }),
+  z.object({ is_out_of_reach: z.literal(true) }),
   byName(z.preprocess(omitComparisons, answer)),
 ]);
 

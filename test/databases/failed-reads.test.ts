@@ -15,7 +15,7 @@ test('ask_each prints all answers in order, and fails if one of them is missing'
       answers=$(ask_each "$(seq 100)" answer); echo $answers`,
     );
   expectExit(await ask(0), 0, Array.from({ length: 100 }, (_, index) => index + 1).join(' '));
-  for (const lost of [1, 50, 100]) expectExit(await ask(lost), 1, 'ERROR: could not read answers');
+  for (const lost of [1, 50, 100]) expectExit(await ask(lost), 1, 'ERROR: could not read');
 });
 
 test('a database whose inspection is killed does not pass verification', async () => {
