@@ -45,7 +45,7 @@ is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
 # Reports a command that failed unexpectedly.
 report_failure() {
-  local status="$1" line="$2" failed_command="$3" etcd_request="$4"
+  local status="$1" line="$2" failed_command="$3"
   local output retry="run this script again: bash ${COMMAND_LINE}"
   if is_reported "${status}"; then exit "${status}"; fi
   if is_guided; then retry='run recover.sh again'; fi
@@ -53,8 +53,6 @@ report_failure() {
     output=$(tail -n 20 -- "${SCRATCH}/output") || output=''
     if [[ -n "${output}" ]]; then info "${output}"; fi
     die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
-  elif [[ -n "${etcd_request}" ]]; then
-    die 75 "etcdctl ${etcd_request} failed" "wait a minute, then ${retry}"
   fi
   report_failed_read "${status}" "${line}"
 }
@@ -135,7 +133,7 @@ main() {
     || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
   LOG_FILE="${SCRATCH}/log"
   trap 'clean_up "$?"' EXIT
-  trap 'report_failure "$?" "${LINENO}" "${running_command:-}" "${etcd_request:-}"' ERR
+  trap 'report_failure "$?" "${LINENO}" "${running_command:-}"' ERR
   trap 'report_interrupt 130' INT
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery

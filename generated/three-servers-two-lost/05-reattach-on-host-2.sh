@@ -459,9 +459,13 @@ is_reported() {
 report_failed_read() {
   local status="$1" line="$2"
   local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}"
-  local -a code
+  local -a code etcd_failure=()
   if is_reported "${status}"; then exit "${status}"; fi
   if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
+  if [[ -e "${SCRATCH:-}/failed-etcd-request" ]]; then mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"; fi
+  if is_listed "${line}" "${etcd_failure[0]:-}"; then
+    die 75 "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run the same command again'
+  fi
   mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
   if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
   if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
@@ -1435,11 +1439,16 @@ require_api_certificates() {
 
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
+# Leaves a failed request, after the lines that have led to it, for report_failed_read.
 etcdctl_within() {
   local seconds="$1"
-  # shellcheck disable=SC2034  # for the ERR trap
-  local etcd_request="${*:2}"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+  local status=0
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}" \
+    || status=$?
+  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
+    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
+  fi
+  return "${status}"
 }
 
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
@@ -3335,7 +3344,7 @@ is_dry_run() { [[ -z "${OPTIONS[--apply]:-}" ]]; }
 
 # Reports a command that failed unexpectedly.
 report_failure() {
-  local status="$1" line="$2" failed_command="$3" etcd_request="$4"
+  local status="$1" line="$2" failed_command="$3"
   local output retry="run this script again: bash ${COMMAND_LINE}"
   if is_reported "${status}"; then exit "${status}"; fi
   if is_guided; then retry='run recover.sh again'; fi
@@ -3343,8 +3352,6 @@ report_failure() {
     output=$(tail -n 20 -- "${SCRATCH}/output") || output=''
     if [[ -n "${output}" ]]; then info "${output}"; fi
     die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
-  elif [[ -n "${etcd_request}" ]]; then
-    die 75 "etcdctl ${etcd_request} failed" "wait a minute, then ${retry}"
   fi
   report_failed_read "${status}" "${line}"
 }
@@ -3425,7 +3432,7 @@ main() {
     || die 75 'could not create a directory for secrets in /dev/shm' 'make room there, then run this script again'
   LOG_FILE="${SCRATCH}/log"
   trap 'clean_up "$?"' EXIT
-  trap 'report_failure "$?" "${LINENO}" "${running_command:-}" "${etcd_request:-}"' ERR
+  trap 'report_failure "$?" "${LINENO}" "${running_command:-}"' ERR
   trap 'report_interrupt 130' INT
   trap 'report_interrupt 143' TERM
   trap '' HUP PIPE # a dropped SSH session must not interrupt a recovery

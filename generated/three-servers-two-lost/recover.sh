@@ -1355,9 +1355,13 @@ is_reported() {
 report_failed_read() {
   local status="$1" line="$2"
   local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}"
-  local -a code
+  local -a code etcd_failure=()
   if is_reported "${status}"; then exit "${status}"; fi
   if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
+  if [[ -e "${SCRATCH:-}/failed-etcd-request" ]]; then mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"; fi
+  if is_listed "${line}" "${etcd_failure[0]:-}"; then
+    die 75 "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run the same command again'
+  fi
   mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
   if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
   if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
@@ -2117,11 +2121,16 @@ is_registered() {
 
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
+# Leaves a failed request, after the lines that have led to it, for report_failed_read.
 etcdctl_within() {
   local seconds="$1"
-  # shellcheck disable=SC2034  # for the ERR trap
-  local etcd_request="${*:2}"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+  local status=0
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}" \
+    || status=$?
+  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
+    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
+  fi
+  return "${status}"
 }
 
 # Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.

@@ -31,10 +31,10 @@ load case
   assert_file_contains "$(here plan-recovery/log)" 'exit status 1'
 }
 
-@test "a failure in a preflight check is reported once, with its command" {
+@test "a failure in a preflight check is reported once, with what it could not read" {
   build_world "${three}"
   fault 'df -k *' fail '1 df: Input/output error'
-  refused 1 'df -k' "${prepare}"
+  refused 1 'could not read available for require_free_space' "${prepare}"
   assert_equal "$(grep -c ERROR <<<"${output}")" 1
 }
 

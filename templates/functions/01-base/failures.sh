@@ -19,9 +19,13 @@ is_reported() {
 report_failed_read() {
   local status="$1" line="$2"
   local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}"
-  local -a code
+  local -a code etcd_failure=()
   if is_reported "${status}"; then exit "${status}"; fi
   if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
+  if [[ -e "${SCRATCH:-}/failed-etcd-request" ]]; then mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"; fi
+  if is_listed "${line}" "${etcd_failure[0]:-}"; then
+    die 75 "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run the same command again'
+  fi
   mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
   if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
   if ((status > 128)); then cause="killed by signal $((status - 128))"; fi

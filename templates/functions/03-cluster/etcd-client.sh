@@ -1,10 +1,15 @@
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
+# Leaves a failed request, after the lines that have led to it, for report_failed_read.
 etcdctl_within() {
   local seconds="$1"
-  # shellcheck disable=SC2034  # for the ERR trap
-  local etcd_request="${*:2}"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}"
+  local status=0
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}" \
+    || status=$?
+  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
+    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
+  fi
+  return "${status}"
 }
 
 # Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.

@@ -6,7 +6,7 @@ require_deployable_stack() {
   path=$(get_stack_file)
   fix="save a corrected stack file as ${path}, then run this script again"
   if is_new_machine_view; then fix="correct ${path}, take a backup, then run this script again"; fi
-  if grep -qE '^([^#$]|[$][$]|[$]\{\w+:?[-+])*[$](\{\w+(\}|:?[?])|[A-Za-z_])' -- "${file}"; then
+  if has_match -E '^([^#$]|[$][$]|[$]\{\w+:?[-+])*[$](\{\w+(\}|:?[?])|[A-Za-z_])' -- "${file}"; then
     die 78 'the stack file uses environment variables, which this script does not inherit' "${fix}"
   fi
   stack=$(read_stack_file "${file}")
@@ -65,7 +65,7 @@ require_mount_sources() {
   while IFS= read -r path; do
     if [[ -z "${path}" || -S "${path}" || "${DATA_DIR}/" == "${path%/}/"* ]] || locate_file "${path}" >/dev/null; then
       continue
-    elif has_archive_files && grep -qxF -- "${path}" <<<"${directories}"; then
+    elif has_archive_files && has_match -xF -- "${path}" <<<"${directories}"; then
       continue
     elif [[ -e "${path}" ]]; then
       warn "a new machine also needs ${path}, which ${SERVICE} mounts and no backup holds"

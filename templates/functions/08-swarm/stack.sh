@@ -88,7 +88,7 @@ deploy_stack() (
 add_stack_version() {
   local file="$1"
   cat -- "${file}"
-  if ! grep -qE '^(version| *\{? *"version") *:' -- "${file}"; then printf '\nversion: "3.8"\n'; fi
+  if ! has_match -E '^(version| *\{? *"version") *:' -- "${file}"; then printf '\nversion: "3.8"\n'; fi
 }
 
 # Prints NAME NODE_ID for each service of the stack that is pinned to a node.
@@ -163,8 +163,9 @@ report_stack_file() {
     remind "${file} has replaced nodes or former addresses, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
     file+='.corrected'
   fi
+  if [[ ! -f "${file}" ]]; then file='/dev/null'; fi
   while read -r name node; do
-    if has_marker pins && ! grep -qsF -- "${node}" "${RUN_DIR}/pins" "${file}"; then
+    if has_marker pins && ! has_match -F -- "${node}" "${RUN_DIR}/pins" "${file}"; then
       remind "before the next docker stack deploy, pin service ${name} to node.id==${node} in your stack file, or it will stop"
     fi
   done <<<"${PINS}"

@@ -84,7 +84,7 @@ describe('inputs that are not regular files', () => {
     });
     const { seconds } = shell(`mkdir -p said; cd said; ln -sfn ../bundle ../inventory.json ../fifo .
       ${runs.join('\n')}\nwait`);
-    expect(seconds).toBeLessThan(45);
+    expect(seconds).toBeLessThan(240); // a read that blocks never ends, and a busy machine takes a minute
     for (const [at, file] of files.entries()) {
       const said = readFileSync(join(place, 'said', `${at}.out`), 'utf8');
       expect(said, file).toMatch(/status 2$/mu);

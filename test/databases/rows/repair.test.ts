@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { expectExit } from '../host.ts';
 import { logWrites } from '../real/logged-writes.ts';
 import { hasSpock, startNodes } from '../real/nodes.ts';
-import { findChoice, findRepair, startSurvivors } from './survivors.ts';
+import { findChoice, findProposal, findRepair, startSurvivors } from './survivors.ts';
 
 const schema = `
 CREATE TABLE "Order Lines" (id int GENERATED ALWAYS AS IDENTITY, "Part No" text, note text UNIQUE, data bytea,
@@ -32,7 +32,9 @@ test('a survivor gets the inserts, updates and deletes that it has missed, and o
   const [complete, lagging] = [rowsOf('n1', ...tables), rowsOf('n2', ...tables)];
 
   const row = /n2 +public."Order Lines" +2 +1 +1 +missed commits of n3/u;
-  expectExit(await runScript('remove-host-3'), 3, row, 'compared 3 of its 4 replicated tables');
+  const preview = await runScript('remove-host-3');
+  expectExit(preview, 78, row, 'compared 3 of its 4 replicated tables');
+  expectExit(await runScript('remove-host-3', '--approve', findProposal(preview.output)), 3, row);
   const plan = JSON.parse((await repair('--also', 'host-3', '--json')).stdout).databases.db1;
   expect(plan.changes).toContainEqual({
     node: 'n2',

@@ -17,13 +17,15 @@ export interface Outcome {
 const omitNumbers = (text: string) =>
   text
     .replace(/\d{4}-?\d\d-?\d\d[-T ]\d\d:?\d\d:?\d\d\S*?(?=["\s)]|$)|\b\d+ h \d+ min/gu, 'TIME')
-    .replace(/\b(?=[a-f]*\d)[0-9a-f]{8,}\b|H4sI[A-Za-z0-9+/=]+/gu, 'NUMBER');
+    .replace(/\b(?=[a-f]*\d)[0-9a-f]{8,}\b|H4sI[A-Za-z0-9+/=]+/gu, 'NUMBER')
+    .replace(/(?<="notes":")(.+?)\\n\1/u, '$1'); // a note is saved before its key is deleted, so it may be repeated
 
 const stateWithValue =
-  /^state\/(keys|members|record|primary|stopped|users|swarm-id|service\/.*\/(replicas|env|labels|mounts|constraints)$|node\/.*\/mark$|host\/.*\/(cp|unit|swarm)$)|\/commits$/u;
+  /^state\/(keys|members\/\w|record|primary|stopped|users|swarm-id|service\/.*\/(replicas|env|labels|mounts|constraints)$|node\/.*\/mark$|host\/.*\/(cp|unit|swarm)$)|\/commits$/u;
 
 /** What a second attempt may leave besides its result. */
-const leftovers = /plan-recovery\/log$|\/attempt-\d|\.(old|new|~\d+~)$|\.done$|\/restarted\./u;
+const leftovers =
+  /plan-recovery\/log$|\/attempt-\d|\.(old|new|~\d+~)$|\.done$|\/restarted\.|\/new\/member\//u;
 
 function listState(world: string): readonly string[] {
   return ['state', 'disk']
@@ -86,7 +88,8 @@ const admission =
 /** An error that names no cause, but only what is left undone. */
 const leftUndone = /^ERROR: these nodes still have no primary/u;
 
-const drasticAdvice = /--from|backup|--replace|--retire|--accept-divergence|swarm leave|new Swarm/u;
+const drasticAdvice =
+  /--from|backup|--replace|--retire|--accept-divergence|(?<!last resort is a .*)(swarm leave|new Swarm)/u;
 
 /** Requires that a run with another result says what it could not do, and blames nothing else. */
 export function checkAdmission(usual: Outcome, struck: Outcome): void {

@@ -27,9 +27,9 @@ has_usable_postgres() {
   local majors major
   majors=$(sed -En 's/^pgedge-postgresql-?([0-9]+) .*/\1/p' <<<"${packages}") || abort
   for major in ${majors}; do
-    if grep -Eq "^pgedge-(postgresql-${major}-spock[0-9]+|spock[0-9]+_${major}) " <<<"${packages}"; then return 0; fi
+    if has_match -E "^pgedge-(postgresql-${major}-spock[0-9]+|spock[0-9]+_${major}) " <<<"${packages}"; then return 0; fi
   done
   # Since 1.0, the Control Plane accepts any Postgres that has a pg_config, with or without Spock.
-  if ! grep -q '^pgedge-control-plane [1-9]' <<<"${packages}"; then return 1; fi
+  if ! has_match '^pgedge-control-plane [1-9]' <<<"${packages}"; then return 1; fi
   { type -P pg_config || compgen -G '/usr/pgsql-*/bin/pg_config'; } >/dev/null
 }
