@@ -266,13 +266,13 @@ test('survivors that differ are repaired before the removal, but not in a dry ru
 });
 
 test.each([
-  [heldPlan, 'differ in 160 rows of public.t'],
-  [null, 'could not be compared'],
+  [heldPlan, /differ in 160 rows of public.t.*add --accept-divergence db1/su],
+  [null, /could not be compared(?!.*--accept-divergence)/su],
 ])('a comparison that ends with %j keeps the lost node', async (plan, message) => {
   const { cluster, remove } = await loseHost2();
   cluster.progress.n3 = { n2: 1000 };
   cluster.plans = [plan];
-  expectExit(await remove(), 75, message, 'add --accept-divergence db1');
+  expectExit(await remove(), 75, message);
   expect(cluster.changes).toEqual([]);
 });
 
@@ -398,6 +398,7 @@ test('without a local instance, one service runs all queries, and is removed at 
   storeCertificates(cluster);
   cluster.progress.n3 = { n2: 1000 };
   cluster.docker = {
+    info: '{}',
     'service ls': 'service',
     'service inspect': JSON.stringify(readRecording('swarm-services')),
     get 'ps --quiet --latest'() {
@@ -417,6 +418,7 @@ test('without the image either, each query gets a service beside its instance', 
   cluster.failingCommand = 'image inspect';
   cluster.progress.n3 = { n2: 1000 };
   cluster.docker = {
+    info: '{}',
     'service ls': 'service',
     'service inspect': JSON.stringify(readRecording('swarm-services')),
     'service ps': 'Complete 1 second ago',
@@ -433,6 +435,7 @@ test('without the image either, each query gets a service beside its instance', 
 test('a temporary service that never starts is given up, however long its query may take', async () => {
   const { cluster, call } = await loseHost2();
   cluster.docker = {
+    info: '{}',
     'service ls': 'service',
     'service inspect': JSON.stringify(readRecording('swarm-services')),
     'service ps': 'Pending 1 second ago',

@@ -282,7 +282,7 @@ test('a node that cannot be opened holds up no other, and still fails the script
   const steps = `read_records() { echo '${JSON.stringify({ promotions, holds: {} })}'; }
     open_promoted_node() { if [[ $1 == db1:n1 ]]; then die 75 'n1 is stuck' retry; fi; echo "opened $1"; }
     resume_subscribers() { echo resumed; }
-    finish_promotions`;
+    finish_promotions "$(read_records)"`;
   expectExit(await call('promote', steps), 75, 'n1 is stuck', /opened db1:n2.*resumed/su);
 });
 

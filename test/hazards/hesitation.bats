@@ -41,7 +41,7 @@ world_with_replica() {
 
   assert_output --partial 'kept running? [not sure]'
   answer host-1 return return host-2 host-3 'not sure' no
-  assert_output --partial 'kept running? [no]'
+  assert_output --partial 'kept running? [not sure]' # an earlier no may have been about another incident
   assert_line --partial 'bash recover.sh --fenced host-2,host-3 --hold-promotions'
   assert_line --regexp 'app/n1 +is read-only until it can be compared with host-2'
   refute_output --partial 'promoting a replica'

@@ -10,4 +10,4 @@ for ((lane = 1; lane <= lanes; lane++)); do
 done | mawk -W interactive -v lanes="${lanes}" '
   $1 != "lane:" { print; next }
   { passed += $2; failed += $4; runs += $6; lanes-- }
-  END { failed += lanes; printf "sweep: %d passed, %d failed, in %d runs\n", passed, failed, runs; exit failed > 0 }'
+  END { failed += lanes + (runs == 0); printf "sweep: %d passed, %d failed, in %d runs\n", passed, failed, runs; exit failed > 0 }'
