@@ -63,6 +63,24 @@ test('verification and an addition ask too, and a terminal can answer', async ()
   site.expectEqual('orders');
 });
 
+test('the ID of a plan does not approve the rows of a later loss', async () => {
+  const site = await startSurvivors(orders);
+  await site.loseN3();
+  expectExit(await site.removeN3(), 0);
+  const loseOrder = (id: number) => {
+    const readClock = () => Number(site.sql('n1', 'SELECT extract(epoch FROM now())'));
+    const after = readClock();
+    site.onlyOn('n1', `INSERT INTO orders VALUES (${id})`);
+    const loss = { node: 'n2', origin: 'n1', after, before: readClock() };
+    site.cluster.etcd.set(`plan-recovery/losses/db1/${id}`, JSON.stringify(loss));
+  };
+  loseOrder(1);
+  const id = findProposal((await site.verifyWith('--apply')).output);
+  loseOrder(2);
+  expectExit(await site.verifyWith(`--approve ${id}`), 0, 'needs your approval');
+  expect(site.rowsOf('n2', 'orders')).toBe('');
+});
+
 test('a row that is written after the plan keeps that value, even if it is the old one', async () => {
   const site = await startSurvivors('CREATE TABLE switches (id int PRIMARY KEY, is_on boolean)');
   await site.commit('n3', 'INSERT INTO switches VALUES (1, true)');

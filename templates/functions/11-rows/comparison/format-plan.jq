@@ -3,7 +3,8 @@ include "plan-words";
 
 def table: map(map(tostring)) | (transpose | map(map(length) | max + 2)) as $widths
   | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | "  " + add;
-def describe_choice: "    --approve \(.id)   " + if .source == null then "leave it as it is"
+def describe_choice: "    --approve \(.id)   " + if .source == null then
+    "leave it as it is" + if .is_open_ended then ", however many of its rows differ by then" else "" end
   elif .counts == [] then "\(.source) is right: change the busy rows that turn out to differ"
   else "\(.source) is right: change \(.counts | describe_by_node)"
     + if .is_open_ended then ", and update any other row of it that differs by then" else "" end end;
@@ -25,6 +26,7 @@ def describe_completeness: select(.gaps | length > 0)
   (open_questions[]
     | "  Undecided: \(describe_question)\(if .obstacle then "" else ", and \(.reason // "nothing proves which is right")" end)",
       (.busy | values | "    Applications keep writing \(.) of these rows. If you name a node, you will be asked to pause the writes briefly"),
+      (select(.unseen > 0) | "    Rows that changed too often may be equal. To find out, pause their writes, and run the same command again"),
       (.choices[] | describe_choice)),
   (select(.joint_choices[0].tables == (open_questions | map(select(.obstacle | not)) | length))
     | "  Or answer for all \(.joint_choices[0].tables) tables at once, which keeps their foreign keys intact:",

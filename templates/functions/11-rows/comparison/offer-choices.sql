@@ -49,14 +49,15 @@ CREATE FUNCTION pg_temp.offer_choices() RETURNS void LANGUAGE sql AS $$
     AND (choices.source IS NOT DISTINCT FROM sources.source OR rows = 0)
   GROUP BY 1 HAVING count(*) > 1 AND (sources.source IS NULL OR sum(rows) > 0) $$;
 
--- The proposed changes have one id. Applications and Spock keep changing their counts, so it stands for their source and
--- their tables. It expires with the comparison that records it as done.
+-- The proposed changes have one id. Applications and Spock keep changing their counts, so it stands for their source,
+-- their tables and the losses. It expires with a further loss, and with the comparison that records it as done.
 CREATE TEMP VIEW targets AS
 SELECT DISTINCT format('%s on %s from %s', name, node, (TABLE complete_node)) COLLATE "C" AS name
 FROM plan_comparison.changes WHERE is_proposed;
 
 CREATE TEMP VIEW proposal AS
-SELECT pg_temp.make_id(ROW(database, nullif(checked, '{}'), ARRAY(TABLE targets ORDER BY 1))::text) AS id,
+SELECT pg_temp.make_id(ROW(database, nullif(checked, '{}'), ARRAY(TABLE targets ORDER BY 1),
+    ARRAY(SELECT loss FROM jsonb_to_recordset(losses) AS loss (node text, origin text) ORDER BY 1))::text) AS id,
   source <> '' OR NOT EXISTS (TABLE targets EXCEPT SELECT name FROM plan_comparison.answers) AS is_approved
 FROM request WHERE EXISTS (TABLE targets);
 
