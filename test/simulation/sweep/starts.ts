@@ -35,6 +35,8 @@ export interface Start {
   readonly expected?: RegExp;
   /** Whether it runs on a terminal, where the operator answers every question but declines the step. */
   readonly isAttended?: boolean;
+  /** Whether it runs as the step of another script, which has found work for it. */
+  readonly isStep?: boolean;
 }
 
 export interface Fault {
@@ -103,6 +105,7 @@ export const getPromotion = (start: Start): Start => ({
     '--finish-only',
   ],
   isAttended: false,
+  isStep: true,
 });
 
 const omitSites = ({ sites: _, ...start }: Start): Start => start;
@@ -127,8 +130,8 @@ export function restoreWorld({ copy, change }: Start, fault?: Fault): void {
 
 /** Runs the command, and then lets the world react for as long as an operator takes to read its output. */
 export async function runStart({ scenario }: World, start: Start): Promise<Result> {
-  const { host, words, isAttended } = start;
-  const command = `bash ${words.join(' ')}`;
+  const { host, words, isAttended, isStep } = start;
+  const command = `${isStep ? 'env PLAN_LOCK_FD=none ' : ''}bash ${words.join(' ')}`;
   const notes = { incident: scenario, backup: offsiteBackup, recoveryHost: scenario.firstHost };
   const answers = { ...createAnswers(notes, host), confirmation: () => 'no' };
   const result = isAttended
