@@ -2806,16 +2806,16 @@ has_valid_trailer() {
   [[ "${actual}" == "${expected}" ]]
 }
 
-# Prints the manifest fields that describe a snapshot, or fails if etcdutl finds its pages inconsistent.
+# Prints the manifest fields that describe a snapshot, or nothing if etcdutl finds its pages inconsistent.
 get_snapshot_facts() {
-  local file="$1" size token
+  local file="$1" size token report
   size=$(stat -L -c %s -- "${file}") || return
   # The cluster's join token starts with the fingerprint of its CA.
-  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || token=''
+  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || has_status 1 || return
+  report=$(get_response timeout --foreground 1h etcdutl snapshot status -w json -- "${file}") || return
   # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
-  timeout --foreground 1h etcdutl snapshot status -w json -- "${file}" 2>/dev/null \
-    | jq --argjson size "${size}" --arg ca "${token:7:64}" \
-      '{revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}'
+  jq -R --argjson size "${size}" --arg ca "${token:7:64}" 'fromjson? | objects | select(has("totalKey"))
+    | {revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}' <<<"${report}"
 }
 
 # Prints the voting members in a snapshot. etcd stores each as JSON, and a learner has a further field before its name.
@@ -2823,7 +2823,7 @@ get_snapshot_facts() {
 get_snapshot_voters() {
   local file="$1"
   local entries
-  entries=$(grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" | tr '\0' '\n') || entries=''
+  entries=$(grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" | tr '\0' '\n') || has_status 1 || return
   sed -n 's/.*"name":"\(.*\)"/\1/p' <<<"${entries}" | sort -u
 }
 
@@ -2834,14 +2834,14 @@ open_snapshot() {
   created=$(stat -L -c %Y -- "${file}")
   # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum.
   if ((size % 512 == 32)); then
-    has_valid_trailer "${file}" || exit 1 &
+    has_valid_trailer "${file}" || exit 3 &
     trailer_check="$!"
   elif ((size == 0 || size % 512 != 0)); then
     reject_backup "${file}" 'is truncated, or is not a backup'
   fi
-  facts=$(get_snapshot_facts "${file}") || facts=''
-  if [[ -n "${trailer_check}" ]] && ! wait "${trailer_check}"; then
-    reject_backup "${file}" 'is damaged: its checksum does not match'
+  facts=$(get_snapshot_facts "${file}")
+  if [[ -n "${trailer_check}" ]]; then
+    wait "${trailer_check}" || { has_status 3 || abort && reject_backup "${file}" 'is damaged: its checksum does not match'; }
   fi
   if [[ -z "${facts}" ]]; then reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'; fi
   voters=$(get_snapshot_voters "${file}")
@@ -3139,9 +3139,9 @@ has_expired_certificate() {
 
 # Installs the opened archive's files and mounted directories, except for those that this machine has.
 install_archived_files() {
-  local paths path
+  local paths='' path
   if ! has_archive_files; then return; fi
-  paths=$(find "${ARCHIVE_DIR}/files" -type f -printf '/%P\n' 2>/dev/null) || paths=''
+  if [[ -d "${ARCHIVE_DIR}/files" ]]; then paths=$(find "${ARCHIVE_DIR}/files" -type f -printf '/%P\n'); fi
   while IFS= read -r path; do
     if [[ -z "${path}" || -s "${path}" ]]; then continue; fi
     # Change: write <path> (each other file of the backup that is missing here)
@@ -4090,7 +4090,8 @@ was_data_current() {
   local revision
   has_marker current || return 1
   if is_data_set_aside; then return 0; fi
-  revision=$(get_own_revision) && ((revision <= $(<"${RUN_DIR}/current")))
+  revision=$(get_own_revision) || abort
+  [[ -n "${revision}" ]] && ((revision <= $(<"${RUN_DIR}/current")))
 }
 
 record_data_currency() {
@@ -4440,7 +4441,8 @@ report_backup_loss() {
   local age own_revision
   age=$(get_age_of_source)
   info "Data loss: every Control Plane change after revision ${BACKUP_REVISION} (backup age: ${age}). Postgres data is not rolled back"
-  if own_revision=$(get_own_revision) && ((own_revision > BACKUP_REVISION)); then
+  own_revision=$(get_own_revision)
+  if ((${own_revision:-0} > BACKUP_REVISION)); then
     warn "this host's etcd has newer data (revision ${own_revision}), which will be set aside"
   fi
 }
@@ -4451,7 +4453,7 @@ get_age_of_source() {
   get_age "${created}"
 }
 
-# Prints the revision of this host's data, whether or not its etcd is running. Fails if it is unreadable.
+# Prints the revision of this host's data, whether or not its etcd is running, or nothing if it is damaged.
 get_own_revision() {
   if [[ "${REVISION_OF["${HOST}"]}" == 'unknown' ]]; then
     get_intact_database_revision
@@ -4468,7 +4470,7 @@ announce_source() {
     announce_consequence 'etcd' "starts from revision $(<"${RUN_DIR}/revision"), already restored from $(<"${RUN_DIR}/source")"
     return
   fi
-  own_revision=$(get_own_revision) || own_revision=''
+  own_revision=$(get_own_revision)
   if [[ "${SOURCE}" == 'local' ]] && ((${BACKUP_REVISION:-0} <= ${own_revision:-0})); then
     RESTORED_FILE='etcd/member/snap/db'
     if [[ -n "${own_revision}" ]]; then
@@ -4492,7 +4494,8 @@ die_with_backups() {
   local backups revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db" database_revision
   backups=$(list_backups)
   # Without its log, the database lacks at most the last few changes, so it is usually newer than any backup.
-  if database_revision=$(get_intact_database_revision); then
+  database_revision=$(get_intact_database_revision)
+  if [[ -n "${database_revision}" ]]; then
     info "Database file: revision ${database_revision}, intact: ${database}"
     revision="${backups%%$'\t'*}"
     if [[ ! "${revision}" =~ ^[0-9]+$ ]] || ((database_revision >= revision)); then best="${database}"; fi
@@ -4512,13 +4515,21 @@ die_with_backups() {
   die 78 "${problem}" "restore a backup: bash recover.sh --from ${best}"
 }
 
-# Prints the revision of this host's database file, or fails unless it is idle, consistent and of this cluster.
+# Prints the revision of this host's database file, or nothing unless it is idle, consistent and of this cluster.
 get_intact_database_revision() {
-  local database='etcd/member/snap/db' fingerprint
-  [[ -f "${database}" ]] && flock --shared --nonblock "${database}" true || return
+  local database='etcd/member/snap/db' fingerprint facts
+  if [[ ! -f "${database}" ]] || is_in_use "${database}"; then return 0; fi
+  if ! is_successful openssl x509 -noout -in certificates/ca.crt; then return 0; fi
   fingerprint=$(get_ca_fingerprint certificates/ca.crt) || return
-  get_snapshot_facts "${database}" | jq -ne --arg ca "${fingerprint}" 'input | select(.ca == $ca).revision'
-} 2>/dev/null
+  facts=$(get_snapshot_facts "${database}") || return
+  jq --arg ca "${fingerprint}" 'select(.ca == $ca).revision' <<<"${facts}"
+}
+
+is_in_use() {
+  local file="$1"
+  flock --shared --nonblock --conflict-exit-code 3 "${file}" true && return 1
+  has_status 3 || abort
+}
 
 # Writes RUN_DIR/snapshot.db, with its revision and its source next to it.
 prepare_snapshot() {

@@ -52,7 +52,6 @@ test('a predicate aborts if it cannot tell, unless its caller asks again or then
     'has_too_few_managers', // nothing is revived, and the next script requires a leader
     'has_workflow_ended', // the wait for the task asks again
     'is_successful', // it judges the status itself
-    'was_data_current', // every node is held
   ]);
 });
 

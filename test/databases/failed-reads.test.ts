@@ -48,3 +48,16 @@ test('slots are not parked before the way back is on record', async () => {
   expectExit(result, 1, /ERROR: could not .* for park_slots/u);
   expect(result.output).not.toMatch(/parked|promoted/u);
 });
+
+test('a snapshot whose check is killed is not called damaged', async () => {
+  const { call } = await startHost();
+  const open = (fault: string) =>
+    call(
+      'prepare',
+      `head -c 544 /dev/zero >"$SCRATCH/backup.db"; ${fault}; open_snapshot "$SCRATCH/backup.db" "$SCRATCH"`,
+    );
+  const status = `timeout() { echo '{"revision": 1, "totalKey": 1}'; }`;
+  expectExit(await open(status), 78, 'its checksum does not match');
+  for (const fault of [kill('timeout'), `${status}; ${kill('hash_stream')}`])
+    expectExit(await open(fault), 1, 'ERROR: could not read');
+});

@@ -83,7 +83,7 @@ export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[
       etcd: 'Only its own keys.',
       hosts: queries,
       data: repairsRows
-        ? '**Inserts, updates and deletes rows** that a node has missed, or that you approve. Reads whole tables, may lock them, and adds its own schemas.'
+        ? '**Inserts, updates and deletes rows**, once you have approved that plan. Reads whole tables, may lock them, and adds its own schemas.'
         : 'Changes no row, because the inventory forbids it. Reads whole tables, and adds its own schema while it compares them.',
       irreversible: '',
     },

@@ -71,16 +71,16 @@ has_valid_trailer() {
   [[ "${actual}" == "${expected}" ]]
 }
 
-# Prints the manifest fields that describe a snapshot, or fails if etcdutl finds its pages inconsistent.
+# Prints the manifest fields that describe a snapshot, or nothing if etcdutl finds its pages inconsistent.
 get_snapshot_facts() {
-  local file="$1" size token
+  local file="$1" size token report
   size=$(stat -L -c %s -- "${file}") || return
   # The cluster's join token starts with the fingerprint of its CA.
-  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || token=''
+  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || has_status 1 || return
+  report=$(get_response timeout --foreground 1h etcdutl snapshot status -w json -- "${file}") || return
   # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
-  timeout --foreground 1h etcdutl snapshot status -w json -- "${file}" 2>/dev/null \
-    | jq --argjson size "${size}" --arg ca "${token:7:64}" \
-      '{revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}'
+  jq -R --argjson size "${size}" --arg ca "${token:7:64}" 'fromjson? | objects | select(has("totalKey"))
+    | {revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}' <<<"${report}"
 }
 
 # Prints the voting members in a snapshot. etcd stores each as JSON, and a learner has a further field before its name.
@@ -88,7 +88,7 @@ get_snapshot_facts() {
 get_snapshot_voters() {
   local file="$1"
   local entries
-  entries=$(grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" | tr '\0' '\n') || entries=''
+  entries=$(grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" | tr '\0' '\n') || has_status 1 || return
   sed -n 's/.*"name":"\(.*\)"/\1/p' <<<"${entries}" | sort -u
 }
 
@@ -99,14 +99,14 @@ open_snapshot() {
   created=$(stat -L -c %Y -- "${file}")
   # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum.
   if ((size % 512 == 32)); then
-    has_valid_trailer "${file}" || exit 1 &
+    has_valid_trailer "${file}" || exit 3 &
     trailer_check="$!"
   elif ((size == 0 || size % 512 != 0)); then
     reject_backup "${file}" 'is truncated, or is not a backup'
   fi
-  facts=$(get_snapshot_facts "${file}") || facts=''
-  if [[ -n "${trailer_check}" ]] && ! wait "${trailer_check}"; then
-    reject_backup "${file}" 'is damaged: its checksum does not match'
+  facts=$(get_snapshot_facts "${file}")
+  if [[ -n "${trailer_check}" ]]; then
+    wait "${trailer_check}" || { has_status 3 || abort && reject_backup "${file}" 'is damaged: its checksum does not match'; }
   fi
   if [[ -z "${facts}" ]]; then reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'; fi
   voters=$(get_snapshot_voters "${file}")

@@ -75,9 +75,9 @@ has_expired_certificate() {
 
 # Installs the opened archive's files and mounted directories, except for those that this machine has.
 install_archived_files() {
-  local paths path
+  local paths='' path
   if ! has_archive_files; then return; fi
-  paths=$(find "${ARCHIVE_DIR}/files" -type f -printf '/%P\n' 2>/dev/null) || paths=''
+  if [[ -d "${ARCHIVE_DIR}/files" ]]; then paths=$(find "${ARCHIVE_DIR}/files" -type f -printf '/%P\n'); fi
   while IFS= read -r path; do
     if [[ -z "${path}" || -s "${path}" ]]; then continue; fi
     # Change: write <path> (each other file of the backup that is missing here)

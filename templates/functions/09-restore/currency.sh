@@ -16,7 +16,8 @@ was_data_current() {
   local revision
   has_marker current || return 1
   if is_data_set_aside; then return 0; fi
-  revision=$(get_own_revision) && ((revision <= $(<"${RUN_DIR}/current")))
+  revision=$(get_own_revision) || abort
+  [[ -n "${revision}" ]] && ((revision <= $(<"${RUN_DIR}/current")))
 }
 
 record_data_currency() {

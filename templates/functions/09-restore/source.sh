@@ -190,7 +190,8 @@ report_backup_loss() {
   local age own_revision
   age=$(get_age_of_source)
   info "Data loss: every Control Plane change after revision ${BACKUP_REVISION} (backup age: ${age}). Postgres data is not rolled back"
-  if own_revision=$(get_own_revision) && ((own_revision > BACKUP_REVISION)); then
+  own_revision=$(get_own_revision)
+  if ((${own_revision:-0} > BACKUP_REVISION)); then
     warn "this host's etcd has newer data (revision ${own_revision}), which will be set aside"
   fi
 }
@@ -201,7 +202,7 @@ get_age_of_source() {
   get_age "${created}"
 }
 
-# Prints the revision of this host's data, whether or not its etcd is running. Fails if it is unreadable.
+# Prints the revision of this host's data, whether or not its etcd is running, or nothing if it is damaged.
 get_own_revision() {
   if [[ "${REVISION_OF["${HOST}"]}" == 'unknown' ]]; then
     get_intact_database_revision
@@ -218,7 +219,7 @@ announce_source() {
     announce_consequence 'etcd' "starts from revision $(<"${RUN_DIR}/revision"), already restored from $(<"${RUN_DIR}/source")"
     return
   fi
-  own_revision=$(get_own_revision) || own_revision=''
+  own_revision=$(get_own_revision)
   if [[ "${SOURCE}" == 'local' ]] && ((${BACKUP_REVISION:-0} <= ${own_revision:-0})); then
     RESTORED_FILE='etcd/member/snap/db'
     if [[ -n "${own_revision}" ]]; then
@@ -242,7 +243,8 @@ die_with_backups() {
   local backups revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db" database_revision
   backups=$(list_backups)
   # Without its log, the database lacks at most the last few changes, so it is usually newer than any backup.
-  if database_revision=$(get_intact_database_revision); then
+  database_revision=$(get_intact_database_revision)
+  if [[ -n "${database_revision}" ]]; then
     info "Database file: revision ${database_revision}, intact: ${database}"
     revision="${backups%%$'\t'*}"
     if [[ ! "${revision}" =~ ^[0-9]+$ ]] || ((database_revision >= revision)); then best="${database}"; fi
@@ -262,13 +264,21 @@ die_with_backups() {
   die 78 "${problem}" "restore a backup: bash recover.sh --from ${best}"
 }
 
-# Prints the revision of this host's database file, or fails unless it is idle, consistent and of this cluster.
+# Prints the revision of this host's database file, or nothing unless it is idle, consistent and of this cluster.
 get_intact_database_revision() {
-  local database='etcd/member/snap/db' fingerprint
-  [[ -f "${database}" ]] && flock --shared --nonblock "${database}" true || return
+  local database='etcd/member/snap/db' fingerprint facts
+  if [[ ! -f "${database}" ]] || is_in_use "${database}"; then return 0; fi
+  if ! is_successful openssl x509 -noout -in certificates/ca.crt; then return 0; fi
   fingerprint=$(get_ca_fingerprint certificates/ca.crt) || return
-  get_snapshot_facts "${database}" | jq -ne --arg ca "${fingerprint}" 'input | select(.ca == $ca).revision'
-} 2>/dev/null
+  facts=$(get_snapshot_facts "${database}") || return
+  jq --arg ca "${fingerprint}" 'select(.ca == $ca).revision' <<<"${facts}"
+}
+
+is_in_use() {
+  local file="$1"
+  flock --shared --nonblock --conflict-exit-code 3 "${file}" true && return 1
+  has_status 3 || abort
+}
 
 # Writes RUN_DIR/snapshot.db, with its revision and its source next to it.
 prepare_snapshot() {

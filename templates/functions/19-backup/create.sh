@@ -154,7 +154,8 @@ write_manifest() {
   hash_stream <"${snapshot}" >"${SCRATCH}/snapshot.sha256" &
   hashing="$!"
   voters=$(get_voters)
-  facts=$(get_snapshot_facts "${snapshot}") || reject_new_backup 'etcdutl cannot read the snapshot'
+  facts=$(get_snapshot_facts "${snapshot}")
+  if [[ -z "${facts}" ]]; then reject_new_backup 'etcdutl cannot read the snapshot'; fi
   wait "${hashing}"
   snapshot_ca=$(jq -r .ca <<<"${facts}")
   own_ca=$(get_ca_fingerprint "${directory}/certificates/ca.crt")

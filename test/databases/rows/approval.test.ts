@@ -81,6 +81,31 @@ test('the ID of a plan does not approve the rows of a later loss', async () => {
   expect(site.rowsOf('n2', 'orders')).toBe('');
 });
 
+withSpock('an ID expires if the lost node returns, and is lost again', async () => {
+  const site = await startSurvivors(orders);
+  await site.loseN3('INSERT INTO orders VALUES (1)');
+  const id = findProposal((await removeUnapproved(site)).output);
+  site.start('n3');
+  await site.loseN3('INSERT INTO orders VALUES (2)');
+  const removal = await site.runScript('remove-host-3', '--apply', '--approve', id);
+  expectExit(removal, 75, `--approve ${id} does not cover this plan`);
+  expect(site.rowsOf('n2', 'orders')).toBe('');
+});
+
+test('a table that stays locked is no reason to give up rows', {
+  tags: ['exhaustive'],
+}, async () => {
+  const site = await startSurvivors(orders);
+  await site.loseN3('INSERT INTO orders VALUES (1)');
+  const held = await site.lock('n2', 'orders');
+  const removal = await removeUnapproved(site);
+  expectExit(removal, 75, /public.orders stays locked. Look at session \d+ .* on n2/u);
+  expect(removal.output).not.toMatch(/--approve|--rebuild|--accept-divergence/u);
+  held.release();
+  expectExit(await site.removeN3(), 0);
+  site.expectEqual('orders');
+});
+
 test('a row that is written after the plan keeps that value, even if it is the old one', async () => {
   const site = await startSurvivors('CREATE TABLE switches (id int PRIMARY KEY, is_on boolean)');
   await site.commit('n3', 'INSERT INTO switches VALUES (1, true)');
@@ -138,6 +163,29 @@ withSpock('a table that is split by region is left out', async () => {
   const ids = `${findProposal(held.output)},${findChoice(held.output, 'leave it')}`;
   expectExit(await site.runScript('remove-host-3', '--apply', '--approve', ids), 0);
   expect(site.rowsOf('n2', 'customers', 'orders')).toBe('(2,us)\n(1)');
+});
+
+withSpock('a node that takes only the inserts of a table is sent no delete', async () => {
+  const site = await startSurvivors(orders);
+  const nodes = ['n1', 'n2', 'n3'] as const;
+  for (const node of nodes)
+    site.sql(
+      node,
+      `SELECT spock.repset_remove_table('default', 'orders');
+      SELECT spock.repset_add_table('default_insert_only', 'orders');
+      SELECT spock.repset_create('edits', replicate_insert := false);
+      SELECT spock.repset_add_table('edits', 'orders')`,
+    );
+  for (const node of nodes)
+    site.sql(
+      node,
+      `SELECT spock.sub_add_repset(sub_name, 'edits') FROM spock.subscription WHERE sub_name <> 'sub_n3_n2'`,
+    );
+  site.sql('n1', 'SELECT pg_sleep(3)');
+  await site.commit('n3', 'INSERT INTO orders VALUES (1)');
+  await site.loseN3('DELETE FROM orders');
+  expectExit(await site.removeN3(), 75, 'the nodes subscribe to different parts of it');
+  expect(site.rowsOf('n2', 'orders')).toBe('(1)');
 });
 
 withSpock('a commit that was skipped without a record costs nothing without approval', async () => {

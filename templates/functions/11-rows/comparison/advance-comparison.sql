@@ -1,5 +1,6 @@
 -- Scans for a few seconds, or plans the repair once all is scanned. A table that fails is tried again by the next call,
--- which sees whether it has been dropped or altered. After three failures it is left out. Returns the plan so far:
+-- which sees whether it has been dropped or altered. After three failures it is left out, but a lock ends the comparison:
+-- that says nothing about the table, and may be gone in a minute. Returns the plan so far:
 --   is_planned          false while there is more to do
 --   compared, waiting   the number of tables that have been compared, and the names of the rest, with `percent` of their rows
 --   tables              the number of replicated tables
@@ -17,6 +18,7 @@
 --   doubts              [{node, origin, text}] why the missed commits may have done more than is proved
 -- Writes: plan_comparison
 CREATE FUNCTION pg_temp.advance(deadline timestamptz) RETURNS boolean LANGUAGE plpgsql AS $$
+DECLARE failed record;
 BEGIN
   PERFORM pg_temp.turn_to(NULL);
   IF NOT pg_temp.scan_tables(deadline) THEN RETURN false; END IF;
@@ -35,8 +37,14 @@ BEGIN
   RETURN true;
 EXCEPTION WHEN OTHERS THEN
   UPDATE plan_comparison.scans SET failures = failures + 1, error = SQLERRM
-  WHERE name = (SELECT name FROM table_numbers WHERE number = currval('current_table')) AND SQLSTATE !~ '^(08|57)';
+  WHERE name = (SELECT name FROM table_numbers WHERE number = currval('current_table')) AND SQLSTATE !~ '^(08|57)'
+  RETURNING name, failures INTO failed;
   IF NOT FOUND THEN RAISE; END IF;
+  IF failed.failures >= 3 AND SQLSTATE = '55P03' THEN
+    PERFORM pg_temp.open_connection('locks of ' || node, nodes) FROM nodes; -- the others may be in the middle of a query
+    RAISE '% stays locked%', failed.name,
+      (SELECT coalesce(string_agg(pg_temp.describe_blockers('locks of ' || node) || ' on ' || node, ''), '') FROM nodes);
+  END IF;
   RETURN false;
 END $$;
 

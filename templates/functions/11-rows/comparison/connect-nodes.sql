@@ -116,20 +116,22 @@ FROM nodes, pg_temp.query(node,
 GROUP BY 1;
 CREATE UNIQUE INDEX ON tables (name);
 
--- A node is meant to lack the rows of a set that only other subscriptions have, unless it gets them through another.
+-- A node is meant to lack the changes of a set that only other subscriptions have, unless it gets them through another.
 CREATE TEMP TABLE split_tables AS
 WITH subscriptions AS (
     SELECT sets FROM nodes, pg_temp.query(node, 'SELECT sub_replication_sets FROM spock.subscription') AS (sets text[])),
   memberships AS (
-    SELECT name COLLATE "C", set, bool_or(is_partial) AS is_partial FROM nodes, pg_temp.query(node, $sql$
-      SELECT set_reloid::regclass, set_name, set_row_filter IS NOT NULL OR NOT replicate_insert
-      FROM spock.replication_set_table JOIN spock.replication_set USING (set_id) $sql$)
-      AS (name text, set text, is_partial boolean) GROUP BY 1, 2),
+    SELECT name COLLATE "C", set, operation, bool_or(has_filter) AS has_filter FROM nodes, pg_temp.query(node, $sql$
+      SELECT set_reloid::regclass, set_name, operation, set_row_filter IS NOT NULL
+      FROM spock.replication_set_table JOIN spock.replication_set USING (set_id),
+        LATERAL (VALUES ('insert', replicate_insert), ('update', replicate_update), ('delete', replicate_delete),
+          ('truncate', replicate_truncate)) AS operations (operation, is_replicated)
+      WHERE is_replicated $sql$) AS (name text, set text, operation text, has_filter boolean) GROUP BY 1, 2, 3),
   reach AS (
     SELECT set, every(set = ANY (sets)) AS has_all, bool_or(set = ANY (sets)) AS has_some
     FROM (SELECT DISTINCT set FROM memberships) AS names, subscriptions GROUP BY set)
-SELECT name FROM memberships JOIN reach USING (set) GROUP BY name
-HAVING bool_or(has_some AND NOT has_all) AND NOT bool_or(has_all AND NOT is_partial);
+SELECT DISTINCT name FROM memberships JOIN reach USING (set) GROUP BY name, operation
+HAVING bool_or(has_some AND NOT has_all) AND NOT bool_or(has_all AND NOT has_filter);
 DELETE FROM split_tables WHERE name IN (SELECT name FROM tables WHERE NOT is_alike);
 UPDATE tables SET is_alike = false WHERE name IN (TABLE split_tables);
 

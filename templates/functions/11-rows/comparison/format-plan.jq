@@ -16,6 +16,7 @@ def describe_completeness: select(.gaps | length > 0)
 (select(.changes != [] or open_questions != []) | describe_completeness),
 (.changes | select(. != []) | [["NODE", "TABLE", "INSERTS", "UPDATES", "DELETES", "EVIDENCE"]]
   + map([.node, .table, .inserts, .updates, .deletes, .evidence]) | table),
+(select(needs_approval and ($is_final | not)) | "  Approving also covers any rows that Spock discards in these tables until then"),
 (select(.questions and ($is_final | not)) | open_questions | select(. != [])
   | "  Left as they are, with choices to follow: \(map(.table) | list)"),
 (select($is_final) | (

@@ -56,8 +56,7 @@ SELECT DISTINCT format('%s on %s from %s', name, node, (TABLE complete_node)) CO
 FROM plan_comparison.changes WHERE is_proposed;
 
 CREATE TEMP VIEW proposal AS
-SELECT pg_temp.make_id(ROW(database, nullif(checked, '{}'), ARRAY(TABLE targets ORDER BY 1),
-    ARRAY(SELECT loss FROM jsonb_to_recordset(losses) AS loss (node text, origin text) ORDER BY 1))::text) AS id,
+SELECT pg_temp.make_id(ROW(database, losses, nullif(checked, '{}'), ARRAY(TABLE targets ORDER BY 1))::text) AS id,
   source <> '' OR NOT EXISTS (TABLE targets EXCEPT SELECT name FROM plan_comparison.answers) AS is_approved
 FROM request WHERE EXISTS (TABLE targets);
 
