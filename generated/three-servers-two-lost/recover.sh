@@ -2665,10 +2665,12 @@ die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RE
 # arguments are further prefixes. The key root is usually empty, and looking it up would take another login.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_records() {
-  local root
-  read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null && return
-  root=$(retry_once get_key_root) || die_etcd_unreadable
-  read_records_below "${root}" "$@" || die_etcd_unreadable
+  local records root
+  if ! records=$(read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null); then
+    root=$(retry_once get_key_root) || die_etcd_unreadable
+    records=$(read_records_below "${root}" "$@") || die_etcd_unreadable
+  fi
+  printf '%s\n' "${records}"
 }
 
 read_records_below() {
