@@ -4696,7 +4696,9 @@ announce_age() {
   local written_at age='unknown'
   if [[ "${RESTORED_FILE}" == "${BACKUP_FILE}" ]]; then
     age=$(get_age_of_source)
-  elif written_at=$(jq -er .written_at <<<"${state}") && written_at=$(date -d "${written_at}" +%s); then
+  elif is_true .written_at <<<"${state}"; then
+    written_at=$(jq -r .written_at <<<"${state}")
+    written_at=$(date -d "${written_at}" +%s)
     age=$(get_age "${written_at}")
   fi
   announce_consequence 'etcd' "age of that data: ${age}"

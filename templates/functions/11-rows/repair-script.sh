@@ -24,6 +24,7 @@ get_source_of_truth() {
   local database="$1" nodes="$2"
   local source choices
   source=$(get_named_node --source-of-truth "${database}")
+  # shellcheck disable=SC2016  # a jq variable
   if [[ -n "${source}" ]] && ! is_true --arg source "${source}" 'index($source)' <<<"${nodes}"; then
     choices=$(jq -r --arg database "${database}" 'map("\($database)=\(.)") | join(" or ")' <<<"${nodes}")
     die 64 "${source} is not one of the remaining nodes of database ${database}" "use --source-of-truth ${choices}"

@@ -43,7 +43,7 @@ join_cluster() {
   fi
   # Change: POST <the API of the joining host>/v1/cluster/join
   run api_request "${DEADLINE_JOIN}" -S -w '\n%{http_code}' -H 'Content-Type: application/json' \
-    --data-binary "@${SCRATCH}/join-token" "${api_url}/v1/cluster/join" || true
+    --data-binary "@${SCRATCH}/join-token" "${api_url}/v1/cluster/join" || is_peer_failure || abort
   http_status=$(tail -n 1 -- "${SCRATCH}/output")
   if [[ "${http_status}" != 204 ]]; then
     die 75 "the join failed: $(<"${SCRATCH}/output")" \

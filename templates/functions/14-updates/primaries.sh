@@ -9,6 +9,7 @@ change_primaries() {
   name=$(jq -r .spec.database_name "${database_file}") || return
   instances=$(jq -r '.instances[]?.id' "${database_file}") || return
   answers=$(ask_instances 30 "${database}" "${name}" "${instances}" result "${sql}") || return
+  # shellcheck disable=SC2016  # a jq variable
   is_true 'input as $answers | .instances // [] | group_by(.node_name) | all(any($answers[.id].result == true))' \
     "${database_file}" - <<<"${answers}"
 }

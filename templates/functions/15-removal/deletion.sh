@@ -5,6 +5,7 @@ has_node_outside() {
   local database="$1" hosts="$2"
   local directory
   directory=$(get_database_directory "${database}") || abort
+  # shellcheck disable=SC2016  # a jq variable
   is_true --arg hosts "${hosts}" '[.spec.nodes[].host_ids[]] - $hosts / "," != []' "${directory}/request.json"
 }
 

@@ -32,6 +32,7 @@ require_rebuildable_node() {
   local directory choices hosts
   directory=$(get_database_directory "${database}")
   if is_set_aside "${database}" "${node}"; then return 0; fi
+  # shellcheck disable=SC2016  # a jq variable
   if ! is_true -s --arg node "${node}" 'any(.[0].spec.nodes[]; .name == $node) and .[1].spec.nodes != []' \
     "${directory}"/{request,removal}.json; then
     choices=$(jq -r '[.spec.nodes[].name] | join(", ")' "${directory}/request.json")

@@ -92,6 +92,7 @@ inspect_database() {
 # Succeeds if a report asks for an action that begins with this text.
 has_action() {
   local action="$1" reports="$2"
+  # shellcheck disable=SC2016  # a jq variable
   is_true -s --arg action "${action}" 'any(.[].actions[]; startswith($action))' <<<"${reports}"
 }
 

@@ -197,6 +197,7 @@ is_created_by_others() {
   local database="$1"
   local directory
   directory=$(get_database_directory "${database}") || abort
+  # shellcheck disable=SC2016  # a jq variable
   [[ -e "${directory}/database.json" ]] && is_true -n 'input.attempt as $attempt
     | $attempt == null or input.spec.nodes[0].backup_config.repositories[0].id != $attempt' \
     "${directory}"/{order,database}.json

@@ -24,6 +24,7 @@ describe_stopping_instances() {
 # The superuser may only connect from the database's own hosts.
 can_query_database() {
   local database_file="$1"
+  # shellcheck disable=SC2016  # a jq variable
   is_true --arg host "${HOST}" 'any(.spec.nodes[].host_ids[]; . == $host)' "${database_file}"
 }
 
