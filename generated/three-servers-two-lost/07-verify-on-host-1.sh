@@ -402,7 +402,9 @@ report_failed_read() {
   local -a code etcd_failure=()
   if is_reported "${status}"; then exit "${status}"; fi
   if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
-  if [[ -e "${SCRATCH:-}/failed-etcd-request" ]]; then mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"; fi
+  if [[ -n "${SCRATCH:-}" && -e "${SCRATCH}/failed-etcd-request" ]]; then
+    mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"
+  fi
   if is_listed "${line}" "${etcd_failure[0]:-}"; then
     die 75 "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run the same command again'
   fi
@@ -1253,9 +1255,9 @@ is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
 list_moves() {
-  local host
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${host} ${FORMER_ADDRESS_OF["${host}"]} ${ADDRESSES_OF["${host}"]%% *}"
+  local moved_host
+  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
   done | sort
 }
 

@@ -135,7 +135,6 @@ accept_survivors() {
 # The repair script has said what it is waiting for.
 die_diverged() {
   local database="$1"
-  info "Database ${database} has not been repaired, so its lost nodes stay. To remove them and leave the rows as they are, \
-add --accept-divergence ${database}"
+  info "Database ${database} has not been repaired, so its lost nodes stay. To remove them and leave the rows as they are, add --accept-divergence ${database}"
   exit 78
 }

@@ -23,9 +23,9 @@ const omitNumbers = (text: string) =>
 const stateWithValue =
   /^state\/(keys|members\/\w|record|primary|stopped|users|swarm-id|service\/.*\/(replicas|env|labels|mounts|constraints)$|node\/.*\/mark$|host\/.*\/(cp|unit|swarm)$)|\/commits$/u;
 
-/** What a second attempt may leave besides its result. */
+/** What a second attempt may leave besides its result. With `old-logins`, it only takes a precaution more. */
 const leftovers =
-  /plan-recovery\/log$|\/attempt-\d|\.(old|new|~\d+~)$|\.done$|\/restarted\.|\/new\/member\//u;
+  /plan-recovery\/log$|\/attempt-\d|\.(old|new|~\d+~)$|\.done$|\/old-logins$|\/restarted\.|\/new\/member\//u;
 
 function listState(world: string): readonly string[] {
   return ['state', 'disk']

@@ -116,7 +116,7 @@ FROM nodes, pg_temp.query(node,
 GROUP BY 1;
 CREATE UNIQUE INDEX ON tables (name);
 
--- A node is meant to lack the changes of a set that only other subscriptions have, unless it gets them through another.
+-- A node is meant to lack the changes of a set that only other subscriptions have, unless another set brings them.
 CREATE TEMP TABLE split_tables AS
 WITH subscriptions AS (
     SELECT sets FROM nodes, pg_temp.query(node, 'SELECT sub_replication_sets FROM spock.subscription') AS (sets text[])),
@@ -146,7 +146,8 @@ BEGIN
   FOR batch IN EXECUTE format($sql$
     SELECT array_agg(line)::text FROM (
       SELECT line, sum(length(line) + 200) OVER (ROWS UNBOUNDED PRECEDING) / 4000000 AS number FROM (
-        SELECT ROW(key, old_row, new_row, copies, NULL, NULL, xid)::text AS line FROM (%s) AS s) AS lines) AS numbered
+        SELECT ROW(key, old_row, new_row, copies, NULL, NULL, xid)::text AS line
+        FROM (%s) AS s) AS lines) AS numbered
     GROUP BY number $sql$, query)
   LOOP
     PERFORM pg_temp.execute(connection, format('INSERT INTO staged SELECT * FROM unnest(%L::staged[])', batch));

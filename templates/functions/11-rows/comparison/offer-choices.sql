@@ -49,8 +49,8 @@ CREATE FUNCTION pg_temp.offer_choices() RETURNS void LANGUAGE sql AS $$
     AND (choices.source IS NOT DISTINCT FROM sources.source OR rows = 0)
   GROUP BY 1 HAVING count(*) > 1 AND (sources.source IS NULL OR sum(rows) > 0) $$;
 
--- The proposed changes have one id. Applications and Spock keep changing their counts, so it stands for their source,
--- their tables and the losses. It expires with a further loss, and with the comparison that records it as done.
+-- The proposed changes have one id. Applications and Spock keep changing their counts, so it stands for their
+-- source, their tables and the losses. It expires with a further loss, and once a comparison records it as done.
 CREATE TEMP VIEW targets AS
 SELECT DISTINCT format('%s on %s from %s', name, node, (TABLE complete_node)) COLLATE "C" AS name
 FROM plan_comparison.changes WHERE is_proposed;
@@ -63,7 +63,8 @@ FROM request WHERE EXISTS (TABLE targets);
 -- Two choices for one table contradict each other, so neither counts. A table's own choice goes before a joint one.
 CREATE FUNCTION pg_temp.take_answers() RETURNS void LANGUAGE sql AS $$
   DELETE FROM plan_comparison.answers WHERE NOT approved <@ (SELECT approved FROM request);
-  INSERT INTO plan_comparison.answers SELECT name, id, approved FROM targets, proposal, request WHERE id = ANY (approved);
+  INSERT INTO plan_comparison.answers SELECT name, id, approved FROM targets, proposal, request
+  WHERE id = ANY (approved);
   INSERT INTO plan_comparison.answers SELECT name, id, approved FROM choices, request WHERE id = ANY (approved);
   INSERT INTO plan_comparison.answers SELECT name, id, approved FROM choices, request
   WHERE name NOT IN (SELECT name FROM plan_comparison.answers)
