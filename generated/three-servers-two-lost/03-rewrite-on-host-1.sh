@@ -323,7 +323,7 @@ report_failed_read() {
     mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"
   fi
   if is_listed "${line}" "${etcd_failure[0]:-}"; then
-    die 75 "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run the same command again'
+    die 75 "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
   fi
   mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
   if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
@@ -855,7 +855,8 @@ require_etcd_tools() {
   for name in "$@"; do
     if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "${fix}"; fi
     if [[ "${name}" == 'etcd' ]]; then argument='--version'; else argument='version'; fi
-    version=$(get_response command "${name}" "${argument}")
+    version=$(get_response command "${name}" "${argument}") \
+      || die 69 "${name} 3.6 is required, and its version could not be read" "run this script again, or else ${fix}"
     if [[ "${version,,}" != "${name} version: 3.6."* ]]; then
       die 69 "${name} 3.6 is required, found: ${version%%$'\n'*}" "${fix}"
     fi

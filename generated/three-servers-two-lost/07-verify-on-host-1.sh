@@ -406,7 +406,7 @@ report_failed_read() {
     mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"
   fi
   if is_listed "${line}" "${etcd_failure[0]:-}"; then
-    die 75 "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run the same command again'
+    die 75 "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
   fi
   mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
   if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi

@@ -1362,7 +1362,7 @@ report_failed_read() {
     mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"
   fi
   if is_listed "${line}" "${etcd_failure[0]:-}"; then
-    die 75 "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run the same command again'
+    die 75 "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
   fi
   mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
   if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
@@ -1727,7 +1727,7 @@ ask_for_secret() {
   local line
   info "${request}:"
   while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_refusal "${line}"; do
-    # A key file begins with comments, and Docker's message with a sentence.
+    # A key file begins with comments, and a pasted join command with a sentence.
     if [[ ! -t 0 || "${line}" == '#'* ]] || read -rt 0; then continue; fi
     info "That line lacks ${marker}. Paste it again, or type no to stop:"
   done

@@ -81,7 +81,7 @@ fails() {
   back_up
   wrap tar 'echo "tar (busybox) 1.35.0"'
   fails 69 'GNU tar is required, found: tar (busybox)'
-  wrap df 'exit 1'
+  wrap df 'echo "df: unrecognized option" >&2; exit 1'
   rehearse 69 'install coreutils'
   wrap jq 'echo jq-1.5-1-a5b5cbe'
   rehearse 69 'jq 1.6 or later is required, found: 1.5'

@@ -98,7 +98,7 @@ test.each([1600, 16_000])('missed job with %i deletes', async (deletes) => {
     INSERT INTO orders SELECT generate_series(-${1.5 * deletes}, -1)`);
   await site.commit('n1', 'UPDATE orders SET customer = -2 WHERE id BETWEEN -100 AND -1');
   await measure(site, `${deletes} deletes: plan`, 1, async () =>
-    expectExit(await site.repair('--also', 'host-3'), 3, ` ${deletes} `),
+    expectExit(await site.repair('--also', 'host-3'), 78, ` ${deletes} `),
   );
 });
 

@@ -64,7 +64,8 @@ require_etcd_tools() {
   for name in "$@"; do
     if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "${fix}"; fi
     if [[ "${name}" == 'etcd' ]]; then argument='--version'; else argument='version'; fi
-    version=$(get_response command "${name}" "${argument}")
+    version=$(get_response command "${name}" "${argument}") \
+      || die 69 "${name} 3.6 is required, and its version could not be read" "run this script again, or else ${fix}"
     if [[ "${version,,}" != "${name} version: 3.6."* ]]; then
       die 69 "${name} 3.6 is required, found: ${version%%$'\n'*}" "${fix}"
     fi

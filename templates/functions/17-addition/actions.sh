@@ -189,7 +189,7 @@ accept_copies() {
   local database="$1"
   local nodes
   nodes=$(read_action '.nodes[]')
-  if [[ -n "${nodes}" ]] && ! record_baseline "${database}"; then
+  if [[ -n "${nodes}" ]] && ! retry_once record_baseline "${database}" >/dev/null; then
     warn "could not record the new nodes of database ${database} as complete. Take a backup, which does that"
   fi
   save_record "${database}" record

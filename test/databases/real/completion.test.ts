@@ -237,7 +237,8 @@ test('a copy gets its settings and grants back, and what else only the lost node
     '"$user", "My, Schema", public, spock, pg_catalog\n2MB\n8s\non',
   );
   expect(sql('n2', "SELECT has_database_privilege('public', 'app', 'CONNECT')")).toBe('f');
-  expect(read('plan-recovery/repairs/db1').trim().split('\n')).toEqual([
+  const notes = read('plan-recovery/repairs/db1').replaceAll(/ \(noted [^)]*\)/gu, '');
+  expect(notes.trim().split('\n')).toEqual([
     'n2 differs from the lost n2 in public.t',
     'n2 lacks the ALTER SYSTEM setting jit, unlike the lost n2',
     'n2 lacks the database reports, unlike the lost n2',

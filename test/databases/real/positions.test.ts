@@ -29,7 +29,7 @@ async function startWithReplica() {
     sql('n1b', 'SELECT pg_promote()');
   }
   async function finish() {
-    const result = await call('promote', 'finish_promotions');
+    const result = await call('promote', 'finish_pending_promotions');
     expectExit(result, 0);
     expect(result.output).not.toContain('Could not');
   }

@@ -44,7 +44,7 @@ async function startWithLaggingReplica(
     cluster.etcd.set('/patroni/db1:n1/leader', idOf('n1b'));
     sql('n1b', 'SELECT pg_promote()');
   }
-  return { ...nodes, promote, finish: () => call('promote', 'finish_promotions') };
+  return { ...nodes, promote, finish: () => call('promote', 'finish_pending_promotions') };
 }
 
 test.each(hasSpock ? (['with slots', 'without slots'] as const) : (['without slots'] as const))(
@@ -323,7 +323,7 @@ test('a promotion waits for no synchronous standby, but says that applications d
   cluster.etcd.set('/patroni/db1:n1/leader', idOf('n1b'));
   sql('n1b', 'SELECT pg_promote()');
   expectExit(
-    await call('promote', 'finish_promotions'),
+    await call('promote', 'finish_pending_promotions'),
     0,
     'commits on db1:n1 wait for a synchronous standby (lost)',
   );

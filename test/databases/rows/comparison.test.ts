@@ -163,7 +163,7 @@ test('a missed purge is planned in time', async () => {
   fill(site, 20_000);
   await site.loseN3('DELETE FROM orders WHERE id <= 16000');
   const plan = await site.repair('--also', 'host-3', '--compare-for', '90');
-  expectExit(plan, 3, /n2 +public.orders +0 +0 +16000 /u);
+  expectExit(plan, 78, /n2 +public.orders +0 +0 +16000 /u, 'needs your approval');
 });
 
 test('identical rows without a key are counted, and a difference in them is named', async () => {
