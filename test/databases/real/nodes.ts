@@ -344,11 +344,29 @@ export async function startNodes(...nodes: readonly Instance[]) {
   );
   describe(...nodes);
   const verify = () => call('verify', 'verify_databases');
+  const verifyWith = (option: string, typed = '') =>
+    call(
+      'verify',
+      `parse_options ${option}; require_valid_repair_options; verify_databases`,
+      typed,
+    );
+
+  /** Verifies, and approves the first choice of a repair if there is one. */
+  async function verifyAndApprove() {
+    const result = await verify();
+    const id = /recover\.sh --approve (\w+)$/mu.exec(result.output)?.[1];
+    if (id === undefined || !result.output.includes('needs your approval')) return result;
+    const next = await verifyWith(`--approve ${id}`);
+    return { ...next, output: result.output + next.output };
+  }
+
   return {
     ...host,
     runScript: host.run,
     call,
     verify,
+    verifyWith,
+    verifyAndApprove,
     followAdvice,
     sql,
     waitUntil,

@@ -50,7 +50,7 @@ async function startWithLaggingReplica(
 test.each(hasSpock ? (['with slots', 'without slots'] as const) : (['without slots'] as const))(
   'a subscriber that is ahead, and away at the promotion of a replica %s, skips no new row',
   async (slots) => {
-    const { sql, replicate, applyFrom, start, stop, promote, finish, verify, waitUntil } =
+    const { sql, replicate, applyFrom, start, stop, promote, finish, verifyAndApprove, waitUntil } =
       await startWithLaggingReplica(slots);
     const deliver = (statement: string) => applyFrom('n1', 'n2', Date.now() / 1000, statement);
     if (hasSpock) await replicate('n1', insert(1, 5000));
@@ -72,7 +72,7 @@ test.each(hasSpock ? (['with slots', 'without slots'] as const) : (['without slo
     expectExit(await finish(), 0, 'n2 has the last commits of the old primary');
     await waitUntil('n2', 'SELECT count(*) FROM t WHERE id > 6000', '10');
     expect(sql('n1b', 'SELECT slot_name FROM pg_replication_slots')).toBe(slot);
-    expectExit(await verify(), 0, 'on n1 (5000 inserts)', /db1 +ok +2\/2 +- +2\/2/u);
+    expectExit(await verifyAndApprove(), 0, 'on n1 (5000 inserts)', /db1 +ok +2\/2 +- +2\/2/u);
   },
 );
 
@@ -91,7 +91,7 @@ test('a replica that has everything but its slots is promoted without an alarm',
 });
 
 test('rows that only the old primary had received from a provider are copied again', async () => {
-  const { replicate, promote, finish, verify, waitUntil, sql } =
+  const { replicate, promote, finish, verifyAndApprove, waitUntil, sql } =
     await startWithLaggingReplica('without slots');
   await replicate('n2', insert(1, 10));
   const position = sql('n2', 'SELECT pg_current_wal_lsn()');
@@ -105,14 +105,14 @@ test('rows that only the old primary had received from a provider are copied aga
   await sleep(5000); // later commits count as still on their way
   expectExit(await finish(), 0);
   expect(sql('n1b', 'SELECT count(*) FROM t')).toBe('0');
-  expectExit(await verify(), 0, 'on n1 (10 inserts)', /db1 +ok/u);
+  expectExit(await verifyAndApprove(), 0, 'on n1 (10 inserts)', /db1 +ok/u);
   expect(sql('n1b', 'SELECT count(*) FROM t')).toBe('10');
 });
 
 test.runIf(hasSpock)(
   'rows that a slot skips until it has a consistent snapshot are copied again',
   async () => {
-    const { start, promote, finish, verify, sql } = await startWithLaggingReplica(
+    const { start, promote, finish, verifyAndApprove, sql } = await startWithLaggingReplica(
       'with slots',
       async ({ sql, stop, waitUntil, startLoad }) => {
         startLoad('n1', 'SELECT pg_current_xact_id(), pg_sleep(200);');
@@ -130,7 +130,7 @@ test.runIf(hasSpock)(
     start('n2');
     expectExit(await finish(), 0);
     expect(sql('n2', 'SELECT count(*) FROM t')).toBe('0');
-    expectExit(await verify(), 0, 'on n2 (10 inserts)', /db1 +ok/u);
+    expectExit(await verifyAndApprove(), 0, 'on n2 (10 inserts)', /db1 +ok/u);
   },
 );
 
@@ -138,7 +138,7 @@ test.skipIf(hasSpock)(
   'rows of a new primary that its slot has not delivered are copied again',
   { tags: ['exhaustive'] },
   async () => {
-    const { start, stop, promote, finish, verify, sql, call } =
+    const { start, stop, promote, finish, verifyAndApprove, sql, call } =
       await startWithLaggingReplica('without slots');
     const mayRepair = (nodes: string) =>
       call('remove-host-2', `require_checked_promotions db1 '${nodes}'`);
@@ -152,7 +152,7 @@ test.skipIf(hasSpock)(
     expectExit(await mayRepair('["n1", "n3"]'), 0);
     expectExit(await finish(), 0);
     expectExit(await mayRepair('["n1", "n2"]'), 0);
-    expectExit(await verify(), 0, 'on n2 (10 inserts)', /db1 +ok/u);
+    expectExit(await verifyAndApprove(), 0, 'on n2 (10 inserts)', /db1 +ok/u);
   },
 );
 

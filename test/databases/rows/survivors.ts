@@ -169,13 +169,6 @@ export async function startSurvivors(schema: string) {
     };
   }
 
-  const verifyWith = (option: string, typed = '') =>
-    nodes.call(
-      'verify',
-      `parse_options ${option}; require_valid_repair_options; verify_databases`,
-      typed,
-    );
-
   const rowsOf = (node: Survivor, ...tables: readonly string[]) =>
     sql(
       node,
@@ -206,15 +199,7 @@ export async function startSurvivors(schema: string) {
     expectEqual: (...tables: readonly string[]) =>
       expect(rowsOf('n2', ...tables)).toBe(rowsOf('n1', ...tables)),
     repair: (...options: readonly string[]) => runApproving('repair', options),
-    verifyWith,
-    /** Verifies, and approves the first choice if there is one. */
-    async verify() {
-      const result = await nodes.verify();
-      const id = /recover\.sh --approve (\w+)$/mu.exec(result.output)?.[1];
-      if (id === undefined || !result.output.includes('needs your approval')) return result;
-      const next = await verifyWith(`--approve ${id}`);
-      return { ...next, output: result.output + next.output };
-    },
+    verify: nodes.verifyAndApprove,
   };
 }
 
