@@ -19,7 +19,7 @@ respond() {
     rsync) fake_rsync "${@: -2}" ;;
     rclone) if [[ "$1" == copy ]]; then fake_rsync "${@: -2}"; else printf '{"Features":{"IsLocal":false}}\n'; fi ;;
     ss) if [[ "$*" == *':7946' ]]; then echo 'LISTEN 0 4096 *:7946 *:*'; fi ;;
-    flock) exec flock --timeout 0.3 "${@:3}" ;;
+    flock) fake_flock "$@" ;;
     hostname) printf '%s\n' "${WORLD_HOST}" ;;
     touch) if [[ " $*" =~ \ (-r|--reference) ]]; then exec touch "$@"; else exec touch -d "@${CLOCK}" "$@"; fi ;;
     mv | rm)
@@ -28,6 +28,14 @@ respond() {
       ;;
     *) exec "${COMMAND}" "$@" ;;
   esac
+}
+
+# A running member holds the lock of its database.
+fake_flock() {
+  if [[ "$1" == --timeout ]]; then exec flock --timeout 0.3 "${@:3}"; fi
+  load cluster
+  if runs_etcd "${WORLD_HOST}"; then exit 3; fi
+  exec flock "$@"
 }
 
 fake_df() {
