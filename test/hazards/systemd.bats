@@ -75,6 +75,8 @@ with_config() {
 }
 
 @test "systemd: Spock must match the Postgres version, and is optional from Control Plane 1.0" {
+  # shellcheck source=templates/functions/01-base/failures.sh
+  source "${BATS_TEST_DIRNAME}/../../templates/functions/01-base/failures.sh"
   # shellcheck source=templates/functions/04-service/systemd/packages.sh
   source "${BATS_TEST_DIRNAME}/../../templates/functions/04-service/systemd/packages.sh"
   install /dev/null "${BATS_TEST_TMPDIR}/pg_config"

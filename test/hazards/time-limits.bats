@@ -57,7 +57,7 @@ stops_on_signal() {
 @test "a waiting line puts the result of a query into words, and shows any other state as it is" {
   build_world "${three}"
   # shellcheck disable=SC2016  # for the script
-  run_function "${prepare}" 'for state in false null "a] \$(b) *"; do poll_until 7 it true echo "${state}" || true; done'
+  run_function "${prepare}" 'for state in false silent "a] \$(b) *"; do poll_until 7 it true echo "${state}" || true; done'
   assert_line --regexp 'Waiting for it .*: not yet$'
   assert_line --regexp 'Waiting for it .*: no answer$'
   assert_line --regexp 'Waiting for it .*: a\] \$\(b\) \*$'
