@@ -97,7 +97,9 @@ export function checkAdmission(usual: Outcome, struck: Outcome): void {
   const statements = subtract(struck.statements, usual.statements);
   const errors = statements.filter((line) => line.startsWith('ERROR'));
   const blame = errors.find((line) => !admission.test(line) && !leftUndone.test(line));
-  const advice = statements.find((line) => line.startsWith('Fix') && drasticAdvice.test(line));
+  const advice = statements
+    .map((line) => line.replace(/what is left: .*/u, '')) // the title of a step
+    .find((line) => line.startsWith('Fix') && drasticAdvice.test(line));
   if (blame !== undefined) throw new Finding(`it blames something else: ${blame}`);
   if (advice !== undefined) throw new Finding(`its advice is drastic: ${advice}`);
   if (usual.status !== 0 && struck.status === 0) throw new Finding('it succeeds, but must not');
