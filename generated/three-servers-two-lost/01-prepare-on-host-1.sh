@@ -68,7 +68,7 @@
 #       docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-1  @set_service_address:10
 #   install_credentials:  [rarely, if this host has lost its credentials]
 #       mv {certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:12
-#       write {certificates,generated.config.json}  (from the backup)  @install_credentials:10
+#       write {certificates,generated.config.json}  (from the backup)  @install_credentials:12
 #       write <path>  (each other file of the backup that is missing here)  @install_archived_files:8
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
@@ -2809,6 +2809,14 @@ has_valid_trailer() {
   [[ "${actual}" == "${expected}" ]]
 }
 
+# Waits for a job that runs `has_valid_trailer FILE || exit 3`, and succeeds if it has.
+has_passed_trailer_check() {
+  local job="$1"
+  wait "${job}" && return 0
+  has_status 3 || abort
+  return 1
+}
+
 # Prints the manifest fields that describe a snapshot, or nothing if etcdutl finds its pages inconsistent.
 get_snapshot_facts() {
   local file="$1" size token report
@@ -2843,8 +2851,8 @@ open_snapshot() {
     reject_backup "${file}" 'is truncated, or is not a backup'
   fi
   facts=$(get_snapshot_facts "${file}")
-  if [[ -n "${trailer_check}" ]]; then
-    wait "${trailer_check}" || { has_status 3 || abort && reject_backup "${file}" 'is damaged: its checksum does not match'; }
+  if [[ -n "${trailer_check}" ]] && ! has_passed_trailer_check "${trailer_check}"; then
+    reject_backup "${file}" 'is damaged: its checksum does not match'
   fi
   if [[ -z "${facts}" ]]; then reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'; fi
   voters=$(get_snapshot_voters "${file}")
@@ -2852,11 +2860,17 @@ open_snapshot() {
     <<<"${facts}" >"${directory}/manifest.json"
 }
 
+# Reads the output of sha256sum, and checks the files of a directory against it.
+check_files() (
+  local directory="$1"
+  cd -- "${directory}" && sha256sum --check --strict --quiet
+)
+
 # Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
 unpack_manifest() {
   local file="$1" archive_head="$2" directory="$3" format cluster
-  if ! tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" 2>/dev/null \
-    || ! (cd -- "${directory}" && sha256sum --check --strict --status manifest.sha256 2>/dev/null); then
+  if ! is_successful tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" \
+    || ! is_successful check_files "${directory}" <"${directory}/manifest.sha256"; then
     reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
   fi
   format=$(jq -r .format "${directory}/manifest.json")
@@ -2872,7 +2886,7 @@ unpack_manifest() {
 
 # Verifies the files in an archive against the manifest, and extracts all of them except the snapshot.
 open_archive() {
-  local file="$1" directory="$2" checksums size
+  local file="$1" directory="$2" checksums names size
   local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
   require_gnu_tar
   read_archive_head "${file}" "${directory}"
@@ -2883,9 +2897,9 @@ open_archive() {
   unpack_manifest "${file}" "${archive_head}" "${directory}"
 
   checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
-  if ! cut -c 67- <<<"${checksums}" \
-    | tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion --verbatim-files-from -T - 2>/dev/null \
-    || ! (cd -- "${directory}" && sha256sum --check --strict --status <<<"${checksums}" 2>/dev/null); then
+  names=$(cut -c 67- <<<"${checksums}")
+  if ! is_successful tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion --verbatim-files-from -T - \
+    <<<"${names}" || ! is_successful check_files "${directory}" <<<"${checksums}"; then
     reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
   fi
   rm -- "${archive_head}"
@@ -2906,9 +2920,21 @@ verify_archived_snapshot() {
   local file="$1" directory="$2"
   local checksum
   checksum=$(stream_snapshot "${file}" "${directory}" 2>/dev/null | hash_stream) \
-    || reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
+    || reject_if_truncated "${file}" "${directory}" || abort
   require_snapshot_checksum "${file}" "${directory}" "${checksum}"
 }
+
+# Follows a read that has failed, and keeps its status. The fault may have been that of whatever took the snapshot,
+# such as a full disk, so the archive is blamed only if it cannot be read by itself either.
+reject_if_truncated() {
+  local status="$?" file="$1" directory="$2"
+  if ! is_successful discard_snapshot "${file}" "${directory}"; then
+    reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
+  fi
+  return "${status}"
+}
+
+discard_snapshot() { stream_snapshot "$@" >/dev/null; }
 
 require_snapshot_checksum() {
   local file="$1" directory="$2" actual="$3"
@@ -2955,8 +2981,7 @@ extract_snapshot() {
     verify_archived_snapshot "${file}" "${directory}" || return
     wait "${extraction}"
   else
-    stream_snapshot "${file}" "${directory}" >"${target}" \
-      || reject_backup "${file}" "is truncated or damaged, or cannot be extracted: $(<"${SCRATCH}/output")"
+    stream_snapshot "${file}" "${directory}" >"${target}" || reject_if_truncated "${file}" "${directory}" || return
     checksum=$(hash_stream <"${target}") || return
     require_snapshot_checksum "${file}" "${directory}" "${checksum}"
   fi
@@ -3033,18 +3058,22 @@ decode_backup() {
 # directory, and the decoders that it took to "decoders".
 read_archive_head() {
   local file="$1" directory="$2"
-  local format error
+  local format error status
   local -a decoders=()
   head -c 16M -- "${file}" >"${directory}/head.tar"
-  while format=$(get_backup_format "${directory}/head.tar") && [[ "${format}" != 'archive' ]]; do
+  while true; do
+    format=$(get_backup_format "${directory}/head.tar")
+    if [[ "${format}" == 'archive' ]]; then break; fi
     if [[ "${format}" == 'snapshot' ]] || ((${#decoders[@]} > 3)); then
       die 78 "${file} is not a backup archive, even after ${decoders[*]}" \
         "if it is a bare etcd snapshot, unpack it with ${decoders[0]} -d and use the resulting file"
     fi
     require_decoder "${file}" "${format}"
     decoders+=("${format}")
-    # A decoder also fails when head stops reading, so its exit status means nothing here.
-    error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || true
+    status=0
+    error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || status=$?
+    # A decoder also fails when head stops reading: with a complaint, or of SIGPIPE.
+    ((status == 141)) || has_answered "${status}" "${error}" || fail_with "${status}" || abort
     if [[ -s "${directory}/head.tar" ]]; then continue; fi
     if [[ "${format}" != 'age' ]]; then reject_backup "${file}" "is truncated or damaged: ${error//$'\n'/ }"; fi
     die 78 "cannot decrypt ${file} with ${OPTIONS[--identity]} (${error%%$'\n'*})" \
@@ -4478,6 +4507,8 @@ announce_source() {
     RESTORED_FILE='etcd/member/snap/db'
     if [[ -n "${own_revision}" ]]; then
       announce_consequence 'etcd' "is restored from this host's own data, at revision ${own_revision}"
+    elif [[ -f "${RESTORED_FILE}" ]] && is_in_use "${RESTORED_FILE}"; then
+      announce_consequence 'etcd' "is restored from this host's own data, whose revision could not be read from the running member"
     else
       announce_consequence 'etcd' 'has data here that may be DAMAGED. It is used only if a copy passes the checks'
     fi
@@ -4576,7 +4607,9 @@ install_credentials() {
   if [[ ! -e generated.config.json && ! -d etcd/member ]]; then set_marker new-machine; fi
   for name in certificates generated.config.json; do
     archived=$(cd -- "${CREDENTIALS_DIR}" && get_checksums "${name}")
-    if installed=$(get_checksums "${name}") && [[ "${installed}" == "${archived}" ]]; then continue; fi
+    installed=''
+    if [[ -e "${name}" ]]; then installed=$(get_checksums "${name}"); fi
+    if [[ "${installed}" == "${archived}" ]]; then continue; fi
     set_aside "${name}"
     # Change: write ${name} (from the backup)
     copy_atomically "${CREDENTIALS_DIR}/${name}" "${name}"
@@ -4586,7 +4619,7 @@ install_credentials() {
 
 get_checksums() {
   local path="$1"
-  find "${path}" -type f -exec sha256sum -- '{}' + 2>/dev/null | sort
+  find "${path}" -type f -exec sha256sum -- '{}' + | sort
 }
 
 # ==== 10. Databases ===================================================================================================

@@ -4174,10 +4174,14 @@ jq_assess_database() {
     | [select($is_verdict) | ([.instances[] | select(.state) | readiness_rules($db)] | unique[]),
       ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | takeover_rules($db; $primary)),
       (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
-    # A fault that lasts is noted once. Each note of another host is a new event.
-    | ([$basics[], $readiness[] | .note | values] - [.notes[]? | sub(" \\(noted [^)]*\\)$"; "")] + [.remote_notes[]?]
-      | unique) as $new_notes
-    | ([.notes[]?] + $new_notes | unique) as $notes
+    # A fault that lasts is noted once. Rows are not compared while a basic one lasts, so one that follows a
+    # comparison is a new event, as is each note of another host.
+    | [.notes[]?] as $listed
+    | ($listed - (.verdict.notes // "" | split("\n"))) as $uncompared
+    | def unless_in($earlier): .note | values | select(IN($earlier[] | sub(" \\(noted [^)]*\\)$"; "")) | not);
+      ([($basics[] | unless_in(if is_fault then $uncompared else $listed end)), ($readiness[] | unless_in($listed)),
+        .remote_notes[]?] | unique) as $new_notes
+    | ($listed + $new_notes | unique) as $notes
 
     # Only nodes that replicate can be compared.
     | ($has_all_nodes and (any($basics[]; is_fault) | not)) as $is_comparable

@@ -61,3 +61,25 @@ test('a snapshot whose check is killed is not called damaged', async () => {
   for (const fault of [kill('timeout'), `${status}; ${kill('hash_stream')}`])
     expectExit(await open(fault), 1, 'ERROR: could not read');
 });
+
+test.for(['cat', 'gzip'])(
+  'an archive from %s whose reader fails is not called damaged',
+  async (encoder) => {
+    const { call } = await startHost();
+    const open = (fault: string) =>
+      call(
+        'prepare',
+        `cd "$SCRATCH"; mkdir opened; seq 100000 >snapshot.db; echo key >ca.key
+      jq -Rn --arg cluster "$CLUSTER" '{format: "backup/1", $cluster, files: [inputs / "  " | {(last): first}] | add}' \\
+        < <(sha256sum snapshot.db ca.key) >manifest.json
+      sha256sum manifest.json >manifest.sha256
+      tar -c manifest.json manifest.sha256 ca.key snapshot.db | ${encoder} >backup
+      ${fault}; open_archive backup opened; echo intact`,
+      );
+    expectExit(await open(':'), 0, 'intact');
+    expectExit(await open('truncate -s 102400 backup'), 78, 'is truncated');
+    const readers = ['sha256sum', 'hash_stream', 'stream_snapshot', 'get_backup_format'];
+    for (const reader of encoder === 'gzip' ? [...readers, 'decode_backup'] : readers)
+      expectExit(await open(kill(reader)), 1, 'ERROR: could not read');
+  },
+);

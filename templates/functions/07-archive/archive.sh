@@ -71,6 +71,14 @@ has_valid_trailer() {
   [[ "${actual}" == "${expected}" ]]
 }
 
+# Waits for a job that runs `has_valid_trailer FILE || exit 3`, and succeeds if it has.
+has_passed_trailer_check() {
+  local job="$1"
+  wait "${job}" && return 0
+  has_status 3 || abort
+  return 1
+}
+
 # Prints the manifest fields that describe a snapshot, or nothing if etcdutl finds its pages inconsistent.
 get_snapshot_facts() {
   local file="$1" size token report
@@ -105,8 +113,8 @@ open_snapshot() {
     reject_backup "${file}" 'is truncated, or is not a backup'
   fi
   facts=$(get_snapshot_facts "${file}")
-  if [[ -n "${trailer_check}" ]]; then
-    wait "${trailer_check}" || { has_status 3 || abort && reject_backup "${file}" 'is damaged: its checksum does not match'; }
+  if [[ -n "${trailer_check}" ]] && ! has_passed_trailer_check "${trailer_check}"; then
+    reject_backup "${file}" 'is damaged: its checksum does not match'
   fi
   if [[ -z "${facts}" ]]; then reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'; fi
   voters=$(get_snapshot_voters "${file}")
@@ -114,11 +122,17 @@ open_snapshot() {
     <<<"${facts}" >"${directory}/manifest.json"
 }
 
+# Reads the output of sha256sum, and checks the files of a directory against it.
+check_files() (
+  local directory="$1"
+  cd -- "${directory}" && sha256sum --check --strict --quiet
+)
+
 # Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
 unpack_manifest() {
   local file="$1" archive_head="$2" directory="$3" format cluster
-  if ! tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" 2>/dev/null \
-    || ! (cd -- "${directory}" && sha256sum --check --strict --status manifest.sha256 2>/dev/null); then
+  if ! is_successful tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" \
+    || ! is_successful check_files "${directory}" <"${directory}/manifest.sha256"; then
     reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
   fi
   format=$(jq -r .format "${directory}/manifest.json")
@@ -134,7 +148,7 @@ unpack_manifest() {
 
 # Verifies the files in an archive against the manifest, and extracts all of them except the snapshot.
 open_archive() {
-  local file="$1" directory="$2" checksums size
+  local file="$1" directory="$2" checksums names size
   local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
   require_gnu_tar
   read_archive_head "${file}" "${directory}"
@@ -145,9 +159,9 @@ open_archive() {
   unpack_manifest "${file}" "${archive_head}" "${directory}"
 
   checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
-  if ! cut -c 67- <<<"${checksums}" \
-    | tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion --verbatim-files-from -T - 2>/dev/null \
-    || ! (cd -- "${directory}" && sha256sum --check --strict --status <<<"${checksums}" 2>/dev/null); then
+  names=$(cut -c 67- <<<"${checksums}")
+  if ! is_successful tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion --verbatim-files-from -T - \
+    <<<"${names}" || ! is_successful check_files "${directory}" <<<"${checksums}"; then
     reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
   fi
   rm -- "${archive_head}"
@@ -168,9 +182,21 @@ verify_archived_snapshot() {
   local file="$1" directory="$2"
   local checksum
   checksum=$(stream_snapshot "${file}" "${directory}" 2>/dev/null | hash_stream) \
-    || reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
+    || reject_if_truncated "${file}" "${directory}" || abort
   require_snapshot_checksum "${file}" "${directory}" "${checksum}"
 }
+
+# Follows a read that has failed, and keeps its status. The fault may have been that of whatever took the snapshot,
+# such as a full disk, so the archive is blamed only if it cannot be read by itself either.
+reject_if_truncated() {
+  local status="$?" file="$1" directory="$2"
+  if ! is_successful discard_snapshot "${file}" "${directory}"; then
+    reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
+  fi
+  return "${status}"
+}
+
+discard_snapshot() { stream_snapshot "$@" >/dev/null; }
 
 require_snapshot_checksum() {
   local file="$1" directory="$2" actual="$3"
@@ -217,8 +243,7 @@ extract_snapshot() {
     verify_archived_snapshot "${file}" "${directory}" || return
     wait "${extraction}"
   else
-    stream_snapshot "${file}" "${directory}" >"${target}" \
-      || reject_backup "${file}" "is truncated or damaged, or cannot be extracted: $(<"${SCRATCH}/output")"
+    stream_snapshot "${file}" "${directory}" >"${target}" || reject_if_truncated "${file}" "${directory}" || return
     checksum=$(hash_stream <"${target}") || return
     require_snapshot_checksum "${file}" "${directory}" "${checksum}"
   fi

@@ -68,18 +68,22 @@ decode_backup() {
 # directory, and the decoders that it took to "decoders".
 read_archive_head() {
   local file="$1" directory="$2"
-  local format error
+  local format error status
   local -a decoders=()
   head -c 16M -- "${file}" >"${directory}/head.tar"
-  while format=$(get_backup_format "${directory}/head.tar") && [[ "${format}" != 'archive' ]]; do
+  while true; do
+    format=$(get_backup_format "${directory}/head.tar")
+    if [[ "${format}" == 'archive' ]]; then break; fi
     if [[ "${format}" == 'snapshot' ]] || ((${#decoders[@]} > 3)); then
       die 78 "${file} is not a backup archive, even after ${decoders[*]}" \
         "if it is a bare etcd snapshot, unpack it with ${decoders[0]} -d and use the resulting file"
     fi
     require_decoder "${file}" "${format}"
     decoders+=("${format}")
-    # A decoder also fails when head stops reading, so its exit status means nothing here.
-    error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || true
+    status=0
+    error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || status=$?
+    # A decoder also fails when head stops reading: with a complaint, or of SIGPIPE.
+    ((status == 141)) || has_answered "${status}" "${error}" || fail_with "${status}" || abort
     if [[ -s "${directory}/head.tar" ]]; then continue; fi
     if [[ "${format}" != 'age' ]]; then reject_backup "${file}" "is truncated or damaged: ${error//$'\n'/ }"; fi
     die 78 "cannot decrypt ${file} with ${OPTIONS[--identity]} (${error%%$'\n'*})" \

@@ -224,6 +224,8 @@ announce_source() {
     RESTORED_FILE='etcd/member/snap/db'
     if [[ -n "${own_revision}" ]]; then
       announce_consequence 'etcd' "is restored from this host's own data, at revision ${own_revision}"
+    elif [[ -f "${RESTORED_FILE}" ]] && is_in_use "${RESTORED_FILE}"; then
+      announce_consequence 'etcd' "is restored from this host's own data, whose revision could not be read from the running member"
     else
       announce_consequence 'etcd' 'has data here that may be DAMAGED. It is used only if a copy passes the checks'
     fi
@@ -322,7 +324,9 @@ install_credentials() {
   if [[ ! -e generated.config.json && ! -d etcd/member ]]; then set_marker new-machine; fi
   for name in certificates generated.config.json; do
     archived=$(cd -- "${CREDENTIALS_DIR}" && get_checksums "${name}")
-    if installed=$(get_checksums "${name}") && [[ "${installed}" == "${archived}" ]]; then continue; fi
+    installed=''
+    if [[ -e "${name}" ]]; then installed=$(get_checksums "${name}"); fi
+    if [[ "${installed}" == "${archived}" ]]; then continue; fi
     set_aside "${name}"
     # Change: write ${name} (from the backup)
     copy_atomically "${CREDENTIALS_DIR}/${name}" "${name}"
@@ -332,5 +336,5 @@ install_credentials() {
 
 get_checksums() {
   local path="$1"
-  find "${path}" -type f -exec sha256sum -- '{}' + 2>/dev/null | sort
+  find "${path}" -type f -exec sha256sum -- '{}' + | sort
 }

@@ -79,10 +79,10 @@ create_backup() {
   # Change: etcdctl snapshot save <file> (for a new archive in plan-recovery/snapshots)
   run with_timeout "${DEADLINE_TRANSFER}" 'etcdctl' --dial-timeout "${DEADLINE_ETCD}s" \
     --command-timeout "${DEADLINE_TRANSFER}s" snapshot save "${STAGING_DIR}/snapshot.db"
-  has_valid_trailer "${STAGING_DIR}/snapshot.db" || exit 1 &
+  has_valid_trailer "${STAGING_DIR}/snapshot.db" || exit 3 &
   trailer_check="$!"
   write_manifest "${SCRATCH}/contents" "${STAGING_DIR}/snapshot.db"
-  wait "${trailer_check}" || reject_new_backup 'the snapshot checksum does not match'
+  has_passed_trailer_check "${trailer_check}" || reject_new_backup 'the snapshot checksum does not match'
   pack_archive "${SCRATCH}/contents"
   run rm -f -- "${STAGING_DIR}/snapshot.db"
   run sync -- "${STAGING_DIR}/archive.tar" || reject_new_backup 'it could not be flushed to disk'

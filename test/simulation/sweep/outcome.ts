@@ -98,7 +98,7 @@ export function checkAdmission(usual: Outcome, struck: Outcome): void {
   const errors = statements.filter((line) => line.startsWith('ERROR'));
   const blame = errors.find((line) => !admission.test(line) && !leftUndone.test(line));
   const advice = statements
-    .map((line) => line.replace(/what is left: .*/u, '')) // the title of a step
+    .map((line) => line.replace(/(what is left|this script again): .*/u, '')) // a step's title, or the same command
     .find((line) => line.startsWith('Fix') && drasticAdvice.test(line));
   if (blame !== undefined) throw new Finding(`it blames something else: ${blame}`);
   if (advice !== undefined) throw new Finding(`its advice is drastic: ${advice}`);

@@ -39,6 +39,8 @@ sweep_print_half() {
 # Begins every subshell. One that is killed halfway has printed half of its output.
 sweep_subshell() {
   local site="$1" has_output="${2:-}"
+  # What a missing answer does depends on the question.
+  if [[ "${FUNCNAME[1]}" == 'ask_each' ]]; then site+=" ${ask[0]}"; fi
   if ! sweep_reach "${site}"; then return 0; fi
   if [[ "${SWEEP_MODE}" == 'silent' ]]; then exit 1; fi
   if [[ -z "${has_output}" ]]; then kill -KILL "${BASHPID}"; fi
