@@ -16,7 +16,9 @@ step() {
     for line in "${plan[@]}"; do print_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
-    print_line "${title}"
+    # Under recover.sh, what a step does only if needed is reported when it happens.
+    if is_guided; then line="${title%%If *}"; else line="${title}"; fi
+    if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
     CURRENT_STEP="${title}"
     "$@"

@@ -28,13 +28,13 @@ export function judgeDrill(incident: Incident): Verdict {
     unfinished: [
       ...(hasQuorum ? listUnfinishedWork(incident, firstHost) : ['etcd has no quorum']),
       ...(hasDatabase ? [] : ['database app no longer exists']),
-      ...(rows === null ? ['app/n1 has no primary'] : []),
+      ...(rows === null ? ['app:n1 has no primary'] : []),
     ],
     lost: [
       ...(writes.length > 0
         ? [`${pluralize(writes.length, 'change')} that the Control Plane had acknowledged`]
         : []),
-      ...(rows?.length ? [`${pluralize(rows.length, 'committed row')} of app/n1`] : []),
+      ...(rows?.length ? [`${pluralize(rows.length, 'committed row')} of app:n1`] : []),
       ...dropped.map(
         ({ id }) => `the old database instance on ${id}, with any rows that it had not replicated`,
       ),

@@ -243,8 +243,17 @@ announce_other_servers() {
 
 stop_old_member() {
   begin_own_run
+  record_decisions
   stop_service
   if [[ "${SOURCE}" == 'local' ]]; then refresh_stale_snapshot; fi
+}
+
+# They end with this recovery's directory. Fencing is not among them, because a fenced host may have come back.
+record_decisions() {
+  local fates
+  fates=$(get_fates)
+  if is_guided; then run write_file "${RUN_DIR}/fates" <<<"${fates}"; fi
+  if [[ -n "${OPTIONS['--hold-promotions']:-}" ]]; then set_marker hold-promotions; fi
 }
 
 finish_preparation() {
@@ -269,7 +278,7 @@ finish_preparation() {
 # On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
 # script observes and announces them again, and stops at the first one that the operator has not confirmed.
 
-# The subject is a host, a database or DATABASE/NODE. Subjects with the same outcome share a line on the screen.
+# The subject is a host, a database or DATABASE:NODE. Subjects with the same outcome share a line on the screen.
 announce_consequence() {
   local subject="$1" outcome="$2"
   if is_dry_run; then
@@ -737,15 +746,20 @@ debug() {
   log "${text}"
 }
 
-# Under recover.sh, a warning is shown once, however many dry runs and scripts come across it.
+# Under recover.sh, this is shown once, however many dry runs and scripts come across it.
+inform_once() {
+  local text="$1"
+  if is_guided && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+    debug "${text}"
+  else
+    info "${text}"
+    add_to_summary "Said: ${text}"
+  fi
+}
+
 warn() {
   local text="$1"
-  if is_guided && grep -qsxF -- "WARNING: ${text}" /dev/fd/8; then
-    debug "WARNING: ${text}"
-  else
-    info "WARNING: ${text}"
-    add_to_summary "WARNING: ${text}"
-  fi
+  inform_once "WARNING: ${text}"
 }
 
 # Succeeds under recover.sh, which ends the whole run with one summary. It collects that on descriptor 8.
@@ -2175,6 +2189,15 @@ jq_readdress_environment() {
 # State in $RUN_DIR: attempt, before, copying, id
 # State in plan-recovery/, on disk or in etcd: joined, seal
 
+# == incident.sh
+# The key plan-recovery/incident tells every host what it cannot observe. It authorizes nothing.
+#   open HOST=FATE...   the recovery is unfinished, and the operator has confirmed `replace` or `retire` for these hosts
+#   verified HOST...    the cluster has passed verification with these hosts
+# Until phase 4, the fates are in RUN_DIR/fates.
+
+# Prints the fates with which recover.sh has started this script.
+get_fates() { if is_guided; then sed -n 's/^Fates: //p' /dev/fd/8 | tail -n 1; fi; }
+
 # == preflight-record.sh
 
 # Records what phase 1 has verified, for phases 2 to 4. The file keeps the name that released bundles look for.
@@ -2535,7 +2558,11 @@ require_quorum_lost() {
 
   fix=$(get_majority_advice)
   require_no_majority "${fix}"
-  info "Quorum lost: ${TALLY}"
+  if has_marker id && [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then
+    inform_once "Quorum lost: no other server has a leader, and this recovery has stopped ${HOST}"
+  else
+    inform_once "Quorum lost: ${TALLY}"
+  fi
 }
 
 # Prints what to do if enough voters can run after all.
@@ -2898,8 +2925,8 @@ open_archive() {
 
   checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
   names=$(cut -c 67- <<<"${checksums}")
-  if ! is_successful tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion --verbatim-files-from -T - \
-    <<<"${names}" || ! is_successful check_files "${directory}" <<<"${checksums}"; then
+  if ! is_successful tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion \
+    --verbatim-files-from -T - <<<"${names}" || ! is_successful check_files "${directory}" <<<"${checksums}"; then
     reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
   fi
   rm -- "${archive_head}"
@@ -3351,6 +3378,7 @@ assess_swarm() {
   if [[ "${SWARM_ACTION}" == 'revive' ]]; then
     require_safe_revival
     if is_interviewing; then return; fi # the operator's screen says so
+    if is_guided; then inform_once "Reviving the Swarm restarts this host's containers" && return; fi
     warn "reviving the Swarm restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
   else
     require_no_foreign_mark
@@ -4100,7 +4128,8 @@ jq_swarm_settings() {
 #
 # Sets: BACKUP_FILE, BACKUP_REVISION, BACKUP_VOTERS, COPIED_DIGEST, CREDENTIALS_DIR, ETCD_PID, EXIT_HOOKS,
 #   IS_DATA_CURRENT, IS_SNAPSHOT_VERIFIED, RESTORED_FILE, SOURCE
-# State in $RUN_DIR: copy, current, etcd.log, half, id, new, new-machine, revision, saving.db, snapshot.db, source
+# State in $RUN_DIR: copy, current, etcd.log, half, hold-promotions, id, new, new-machine, revision, saving.db,
+#   snapshot.db, source
 # State in plan-recovery/, on disk or in etcd: seal
 
 # == currency.sh
@@ -4112,7 +4141,7 @@ assess_data_currency() {
   local source="$1"
   local has_leader
   IS_DATA_CURRENT='no'
-  if [[ "${source}" == 'backup' || -n "${OPTIONS['--hold-promotions']:-}" ]]; then return 0; fi
+  if [[ "${source}" == 'backup' || -n "${OPTIONS['--hold-promotions']:-}" ]] || has_marker hold-promotions; then return 0; fi
   has_leader=$(probe_leader "${CLIENT_URL}")
   if [[ "${source}:${has_leader}" == 'local:no' ]] || was_data_current; then IS_DATA_CURRENT='yes'; fi
 }
@@ -4625,6 +4654,8 @@ get_checksums() {
 # ==== 10. Databases ===================================================================================================
 # Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
 # may be out of date, so evidence about the data itself comes from Postgres.
+#
+# State in plan-recovery/, on disk or in etcd: incident
 
 # == records.sh
 # Reads what etcd stores about databases. Each node of a database is one Patroni cluster, or scope.
@@ -4648,7 +4679,7 @@ read_records_below() {
   local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
-  response=$(printf '\n%s\n\n' "${requests}" | etcdctl_timed txn -w json) || return
+  response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
   values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
   for value in ${values//\"/}; do
     echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
@@ -4665,7 +4696,8 @@ jq_decode_records() {
     | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
     | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
       select(below("\($root)/hosts/") != {})
-    | {patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
+      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
       instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
         scope: "\(.database_id):\(.node_name)", created_at}]}
       + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]
@@ -4678,7 +4710,7 @@ jq_decode_records() {
 # A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
 # itself has shown which one has the most commits.
 #
-# State in $RUN_DIR: new-machine
+# State in $RUN_DIR: id, new-machine
 
 # == forecast.sh
 # Tells the operator, before phase 1, what phases 3 and 4 will do with each database node.
@@ -4686,7 +4718,7 @@ jq_decode_records() {
 # Takes the host whose instances restart, if any.
 forecast_nodes() {
   local restarted="$1"
-  local state silent off forecast lines
+  local state silent off forecast lines confirmed=''
   state=$(read_state_to_restore 2>/dev/null 3>&2) || state='{}'
   announce_age "${state}"
   silent=$(list_hosts_without_instances)
@@ -4699,7 +4731,8 @@ forecast_nodes() {
   if is_true .promotes <<<"${forecast}"; then add_irreversible 'promoting a replica'; fi
   # One server of two cannot have gone on alone.
   if ((${#SERVERS[@]} > 2)) && is_true .trusts_leaders <<<"${forecast}"; then
-    request_option --hold-promotions ''
+    if has_marker id && was_data_current; then confirmed='no'; fi
+    request_option --hold-promotions "${confirmed}"
   fi
 }
 
@@ -4795,7 +4828,7 @@ jq_forecast_nodes() {
       | [$nodes[] | .[0].scope as $scope | forecast($keys["\($scope)/leader"]; $keys["\($scope)/config"].pause)
         + {$scope}]
       | {promotes: any(.promotes), trusts_leaders: ($current == "yes" and any($nodes[]; length > 1)),
-        lines: map("\(.scope | sub(":"; "/")) \(.text)")}
+        lines: map("\(.scope) \(.text)")}
     end' "$@"
 }
 
@@ -4817,7 +4850,9 @@ step() {
     for line in "${plan[@]}"; do print_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
-    print_line "${title}"
+    # Under recover.sh, what a step does only if needed is reported when it happens.
+    if is_guided; then line="${title%%If *}"; else line="${title}"; fi
+    if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
     CURRENT_STEP="${title}"
     "$@"

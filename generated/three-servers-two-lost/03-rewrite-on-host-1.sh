@@ -642,15 +642,20 @@ debug() {
   log "${text}"
 }
 
-# Under recover.sh, a warning is shown once, however many dry runs and scripts come across it.
+# Under recover.sh, this is shown once, however many dry runs and scripts come across it.
+inform_once() {
+  local text="$1"
+  if is_guided && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+    debug "${text}"
+  else
+    info "${text}"
+    add_to_summary "Said: ${text}"
+  fi
+}
+
 warn() {
   local text="$1"
-  if is_guided && grep -qsxF -- "WARNING: ${text}" /dev/fd/8; then
-    debug "WARNING: ${text}"
-  else
-    info "WARNING: ${text}"
-    add_to_summary "WARNING: ${text}"
-  fi
+  inform_once "WARNING: ${text}"
 }
 
 # Succeeds under recover.sh, which ends the whole run with one summary. It collects that on descriptor 8.
@@ -2099,7 +2104,7 @@ jq_assess_survey() {
 # Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
 # may be out of date, so evidence about the data itself comes from Postgres.
 #
-# State in plan-recovery/, on disk or in etcd: repointing
+# State in plan-recovery/, on disk or in etcd: incident, repointing
 
 # == records.sh
 # Reads what etcd stores about databases. Each node of a database is one Patroni cluster, or scope.
@@ -2126,7 +2131,7 @@ read_records_below() {
   local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
-  response=$(printf '\n%s\n\n' "${requests}" | etcdctl_timed txn -w json) || return
+  response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
   values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
   for value in ${values//\"/}; do
     echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
@@ -2186,7 +2191,8 @@ jq_decode_records() {
     | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
     | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
       select(below("\($root)/hosts/") != {})
-    | {patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
+      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
       instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
         scope: "\(.database_id):\(.node_name)", created_at}]}
       + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]
@@ -2372,7 +2378,9 @@ step() {
     for line in "${plan[@]}"; do print_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
-    print_line "${title}"
+    # Under recover.sh, what a step does only if needed is reported when it happens.
+    if is_guided; then line="${title%%If *}"; else line="${title}"; fi
+    if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
     CURRENT_STEP="${title}"
     "$@"

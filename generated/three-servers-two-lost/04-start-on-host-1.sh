@@ -28,7 +28,8 @@
 #   gate_returning_servers:
 #       docker service update --replicas 1 ... --mount-add <gate> {control-plane_host-2,control-plane_host-3}  (it cannot start until its own script has run)  @gate_returning_servers:7
 #   publish_recovery:
-#       etcdctl put plan-recovery $RECOVERY_ID  (our own key, in the Control Plane's etcd)  @publish_recovery:8
+#       etcdctl put plan-recovery/incident ...  @record_incident:3
+#       etcdctl put plan-recovery $RECOVERY_ID  (our own key, in the Control Plane's etcd)  @publish_recovery:9
 #   ONLY ON RARER PATHS
 #   revive_again:  [rarely, if the Swarm has lost its leader again]
 #       ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker's outgoing gossip during the revival)  [if the Swarm has other nodes that may have survived]  @mute_gossip:6
@@ -230,6 +231,7 @@ publish_recovery() {
   # Rarely: a backup is restored
   # Change: etcdctl put plan-recovery/from-backup ${RECOVERY_ID}
   if is_from_backup; then run etcdctl_timed put plan-recovery/from-backup "${RECOVERY_ID}"; fi
+  open_incident
   open_gate
   # Change: etcdctl put plan-recovery ${RECOVERY_ID} (our own key, in the Control Plane's etcd)
   run etcdctl_timed put plan-recovery "${RECOVERY_ID}"
@@ -273,7 +275,7 @@ stop_child_scripts() {
 # On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
 # script observes and announces them again, and stops at the first one that the operator has not confirmed.
 
-# The subject is a host, a database or DATABASE/NODE. Subjects with the same outcome share a line on the screen.
+# The subject is a host, a database or DATABASE:NODE. Subjects with the same outcome share a line on the screen.
 announce_consequence() {
   local subject="$1" outcome="$2"
   if is_dry_run; then
@@ -720,15 +722,20 @@ debug() {
   log "${text}"
 }
 
-# Under recover.sh, a warning is shown once, however many dry runs and scripts come across it.
+# Under recover.sh, this is shown once, however many dry runs and scripts come across it.
+inform_once() {
+  local text="$1"
+  if is_guided && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+    debug "${text}"
+  else
+    info "${text}"
+    add_to_summary "Said: ${text}"
+  fi
+}
+
 warn() {
   local text="$1"
-  if is_guided && grep -qsxF -- "WARNING: ${text}" /dev/fd/8; then
-    debug "WARNING: ${text}"
-  else
-    info "WARNING: ${text}"
-    add_to_summary "WARNING: ${text}"
-  fi
+  inform_once "WARNING: ${text}"
 }
 
 # Succeeds under recover.sh, which ends the whole run with one summary. It collects that on descriptor 8.
@@ -1869,7 +1876,28 @@ jq_settings_before_gate() {
 #
 # Sets: PREFLIGHT, RECOVERY_ID, RUN_DIR
 # State in $RUN_DIR: before, id, source
-# State in plan-recovery/, on disk or in etcd: joined, seal
+# State in plan-recovery/, on disk or in etcd: incident, joined, seal
+
+# == incident.sh
+# The key plan-recovery/incident tells every host what it cannot observe. It authorizes nothing.
+#   open HOST=FATE...   the recovery is unfinished, and the operator has confirmed `replace` or `retire` for these hosts
+#   verified HOST...    the cluster has passed verification with these hosts
+# Until phase 4, the fates are in RUN_DIR/fates.
+
+# Prints the fates with which recover.sh has started this script.
+get_fates() { if is_guided; then sed -n 's/^Fates: //p' /dev/fd/8 | tail -n 1; fi; }
+
+record_incident() {
+  local record="$1"
+  # Change: etcdctl put plan-recovery/incident ...
+  run etcdctl_timed put plan-recovery/incident "${record}"
+}
+
+open_incident() {
+  local fates
+  fates=$(get_fates)
+  record_incident "open${fates:+ ${fates}}"
+}
 
 # == preflight-record.sh
 
@@ -2673,7 +2701,7 @@ jq_swarm_settings() {
 # may be out of date, so evidence about the data itself comes from Postgres.
 #
 # State in $RUN_DIR: failed-before, from-backup
-# State in plan-recovery/, on disk or in etcd: repairs
+# State in plan-recovery/, on disk or in etcd: incident, repairs
 
 # == api.sh
 # Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
@@ -2827,7 +2855,7 @@ read_records_below() {
   local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
-  response=$(printf '\n%s\n\n' "${requests}" | etcdctl_timed txn -w json) || return
+  response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
   values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
   for value in ${values//\"/}; do
     echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
@@ -2939,7 +2967,8 @@ jq_decode_records() {
     | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
     | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
       select(below("\($root)/hosts/") != {})
-    | {patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
+      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
       instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
         scope: "\(.database_id):\(.node_name)", created_at}]}
       + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]
@@ -3000,7 +3029,7 @@ announce_held_nodes() {
   local holds="$1"
   local scope
   for scope in ${holds}; do
-    announce_consequence "${scope/://}" 'has no primary. Its most advanced instance is promoted, unless it has to wait for one'
+    announce_consequence "${scope}" 'has no primary. Its most advanced instance is promoted, unless it has to wait for one'
   done
   if [[ -n "${holds}" ]]; then add_irreversible 'promoting a replica'; fi
 }
@@ -3064,7 +3093,9 @@ step() {
     for line in "${plan[@]}"; do print_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
-    print_line "${title}"
+    # Under recover.sh, what a step does only if needed is reported when it happens.
+    if is_guided; then line="${title%%If *}"; else line="${title}"; fi
+    if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
     CURRENT_STEP="${title}"
     "$@"

@@ -37,6 +37,7 @@
 #     ! docker node demote <old node>  @pin_service:17
 #     ! docker node rm --force <old node>  @pin_service:19
 #   leave_old_cluster:
+#       etcdctl put plan-recovery/incident ...  [rarely, if the host had been given up]  @record_incident:3
 #       etcdctl member remove <learner>  [rarely, if a failed join has left a learner]  @remove_stale_learner:7
 #   apply_new_address:  [rarely, if this host has moved]
 #       docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-2  @set_service_address:10
@@ -243,6 +244,7 @@ adopt_service() {
 
 leave_old_cluster() {
   begin_run
+  forget_fate "${HOST}"
   close_gate
   stop_returning_service
   if is_data_set_aside; then
@@ -319,7 +321,7 @@ stop_child_scripts() {
 # On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
 # script observes and announces them again, and stops at the first one that the operator has not confirmed.
 
-# The subject is a host, a database or DATABASE/NODE. Subjects with the same outcome share a line on the screen.
+# The subject is a host, a database or DATABASE:NODE. Subjects with the same outcome share a line on the screen.
 announce_consequence() {
   local subject="$1" outcome="$2"
   if is_dry_run; then
@@ -787,15 +789,20 @@ debug() {
   log "${text}"
 }
 
-# Under recover.sh, a warning is shown once, however many dry runs and scripts come across it.
+# Under recover.sh, this is shown once, however many dry runs and scripts come across it.
+inform_once() {
+  local text="$1"
+  if is_guided && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+    debug "${text}"
+  else
+    info "${text}"
+    add_to_summary "Said: ${text}"
+  fi
+}
+
 warn() {
   local text="$1"
-  if is_guided && grep -qsxF -- "WARNING: ${text}" /dev/fd/8; then
-    debug "WARNING: ${text}"
-  else
-    info "WARNING: ${text}"
-    add_to_summary "WARNING: ${text}"
-  fi
+  inform_once "WARNING: ${text}"
 }
 
 # Succeeds under recover.sh, which ends the whole run with one summary. It collects that on descriptor 8.
@@ -1496,7 +1503,8 @@ report_fault_tolerance() {
   state+="; the cluster tolerates the loss of $(((count - 1) / 2))"
   advise "${state}"
   add_to_summary "Cluster: ${state}"
-  if ((count == 2)); then
+  # recover.sh asks for the servers that are still to come, and then verifies.
+  if ((count == 2)) && { ! is_guided || [[ "${SELF##*/}" == *-verify-on-* ]]; }; then
     warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
   fi
 }
@@ -2113,7 +2121,30 @@ jq_settings_before_gate() {
 #
 # Sets: ETCDCTL_ENDPOINTS, RECOVERY_ID, RUN_DIR
 # State in $RUN_DIR: attempt, before, copying, id
-# State in plan-recovery/, on disk or in etcd: joined
+# State in plan-recovery/, on disk or in etcd: incident, joined
+
+# == incident.sh
+# The key plan-recovery/incident tells every host what it cannot observe. It authorizes nothing.
+#   open HOST=FATE...   the recovery is unfinished, and the operator has confirmed `replace` or `retire` for these hosts
+#   verified HOST...    the cluster has passed verification with these hosts
+# Until phase 4, the fates are in RUN_DIR/fates.
+
+get_incident() { etcdctl_timed get --print-value-only plan-recovery/incident; }
+
+record_incident() {
+  local record="$1"
+  # Change: etcdctl put plan-recovery/incident ...
+  run etcdctl_timed put plan-recovery/incident "${record}"
+}
+
+# A fate must not outlive the machine that it was about, or apply to one that has come back after all.
+forget_fate() {
+  local host="$1"
+  local record
+  record=$(get_incident)
+  # Rarely: the host had been given up
+  if [[ "${record}" =~ ^(.*)\ "${host}"=[a-z]+(.*)$ ]]; then record_incident "${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
+}
 
 # == progress.sh
 # Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
@@ -2662,7 +2693,7 @@ jq_swarm_settings() {
 # may be out of date, so evidence about the data itself comes from Postgres.
 #
 # State in $RUN_DIR: from-backup
-# State in plan-recovery/, on disk or in etcd: repairs, repointing
+# State in plan-recovery/, on disk or in etcd: incident, repairs, repointing
 
 # == api.sh
 # Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
@@ -2807,7 +2838,7 @@ read_records_below() {
   local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
-  response=$(printf '\n%s\n\n' "${requests}" | etcdctl_timed txn -w json) || return
+  response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
   values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
   for value in ${values//\"/}; do
     echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
@@ -2963,7 +2994,8 @@ jq_decode_records() {
     | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
     | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
       select(below("\($root)/hosts/") != {})
-    | {patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
+      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
       instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
         scope: "\(.database_id):\(.node_name)", created_at}]}
       + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]
@@ -3024,7 +3056,7 @@ announce_held_nodes() {
   local holds="$1"
   local scope
   for scope in ${holds}; do
-    announce_consequence "${scope/://}" 'has no primary. Its most advanced instance is promoted, unless it has to wait for one'
+    announce_consequence "${scope}" 'has no primary. Its most advanced instance is promoted, unless it has to wait for one'
   done
   if [[ -n "${holds}" ]]; then add_irreversible 'promoting a replica'; fi
 }
@@ -3034,9 +3066,9 @@ announce_unfinished_promotions() {
   keys=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
   for key in ${keys}; do
     scope="${key##*/}"
-    announce_consequence "${scope/://}" 'has a new primary. Any other node that is back starts to replicate from it'
+    announce_consequence "${scope}" 'resumes replication with any other node that is back'
   done
-  if [[ -n "${keys}" ]]; then add_irreversible 'making the other nodes follow the new primary'; fi
+  if [[ -n "${keys}" ]]; then add_irreversible 'moving the subscriptions to where they resume'; fi
 }
 
 announce_promotion_work() {
@@ -3046,7 +3078,7 @@ announce_promotion_work() {
   announce_held_nodes "${holds}"
   announce_unfinished_promotions
   rejoining=$(jq -r --arg host "${HOST}" '.quarantine[] | select(.host == $host) | .scope
-    | "\(sub(":"; "/")) gets its replica on \($host) back. If that has commits of its own, its data is set aside"' <<<"${records}")
+    | "\(.) gets its replica on \($host) back. If that has commits of its own, its data is set aside"' <<<"${records}")
   announce_consequences "${rejoining}"
 }
 
@@ -3240,7 +3272,7 @@ announce_returning_instances() {
   local records consequences
   records=$(read_records)
   consequences=$(jq -r --arg host "${HOST}" \
-    '.instances[] | select(.host == $host).scope | "\(sub(":"; "/")) keeps its instance on \($host)"' <<<"${records}")
+    '.instances[] | select(.host == $host).scope | "\(.) keeps its instance on \($host)"' <<<"${records}")
   announce_consequences "${consequences}"
   announce_repointing
   announce_dropped_instances "${records}"
@@ -3319,7 +3351,9 @@ step() {
     for line in "${plan[@]}"; do print_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
-    print_line "${title}"
+    # Under recover.sh, what a step does only if needed is reported when it happens.
+    if is_guided; then line="${title%%If *}"; else line="${title}"; fi
+    if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
     CURRENT_STEP="${title}"
     "$@"

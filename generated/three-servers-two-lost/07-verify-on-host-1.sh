@@ -50,6 +50,8 @@
 #       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @disconnect_database:6
 #       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_client_service:16
 #       docker exec --interactive <container> sh -c ...  (puts the superuser's certificates into that service's memory)  [if the database has no instance on this host]  @install_certificates:6
+#   close_incident:
+#       etcdctl put plan-recovery/incident ...  @record_incident:3
 #   ONLY ON RARER PATHS
 #   preflight:
 #       docker service rm plan-recovery-query-<database>  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:13
@@ -187,6 +189,7 @@ apply() {
   if [[ -e plan-recovery/new-swarm ]]; then
     step '8.3 Mark the new Swarm as complete' run rm -- plan-recovery/new-swarm
   fi
+  step '8.4 Tell the other hosts that the cluster is verified' close_incident
 }
 
 describe_consequences() {
@@ -199,8 +202,11 @@ describe_consequences() {
 }
 
 has_finished_cluster_steps() {
+  local incident
   if ((${#RESTARTS[@]} > 0)) || is_corrected_stack_pending; then return 1; fi
-  has_marker "${SELF##*/}.done" && ! is_corrected_inventory_pending
+  if ! has_marker "${SELF##*/}.done" || is_corrected_inventory_pending; then return 1; fi
+  incident=$(get_incident) || abort
+  [[ -z "${incident}" ]] || is_verified "${incident}" # earlier releases kept no record
 }
 
 # Requires that verifying again finds something to record, to restart or to compare.
@@ -244,7 +250,7 @@ require_hosts_back() {
     fi
   done
   if [[ -n "${removed}" ]]; then
-    info "A removed host must never start with its old data: ${removed}"
+    inform_once "A removed host must never start with its old data: ${removed}"
     advise 'To add such a host again, run bash recover.sh there'
   fi
 }
@@ -317,7 +323,7 @@ add_exit_hook() {
 # On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
 # script observes and announces them again, and stops at the first one that the operator has not confirmed.
 
-# The subject is a host, a database or DATABASE/NODE. Subjects with the same outcome share a line on the screen.
+# The subject is a host, a database or DATABASE:NODE. Subjects with the same outcome share a line on the screen.
 announce_consequence() {
   local subject="$1" outcome="$2"
   if is_dry_run; then
@@ -746,15 +752,20 @@ debug() {
   log "${text}"
 }
 
-# Under recover.sh, a warning is shown once, however many dry runs and scripts come across it.
+# Under recover.sh, this is shown once, however many dry runs and scripts come across it.
+inform_once() {
+  local text="$1"
+  if is_guided && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+    debug "${text}"
+  else
+    info "${text}"
+    add_to_summary "Said: ${text}"
+  fi
+}
+
 warn() {
   local text="$1"
-  if is_guided && grep -qsxF -- "WARNING: ${text}" /dev/fd/8; then
-    debug "WARNING: ${text}"
-  else
-    info "WARNING: ${text}"
-    add_to_summary "WARNING: ${text}"
-  fi
+  inform_once "WARNING: ${text}"
 }
 
 # A warning about work for later, which recover.sh keeps for the end.
@@ -1480,7 +1491,8 @@ report_fault_tolerance() {
   state+="; the cluster tolerates the loss of $(((count - 1) / 2))"
   advise "${state}"
   add_to_summary "Cluster: ${state}"
-  if ((count == 2)); then
+  # recover.sh asks for the servers that are still to come, and then verifies.
+  if ((count == 2)) && { ! is_guided || [[ "${SELF##*/}" == *-verify-on-* ]]; }; then
     warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
   fi
 }
@@ -1976,6 +1988,29 @@ wait_for_service() {
 # own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
 # Sets: ETCDCTL_ENDPOINTS, RECOVERY_ID, RUN_DIR
+# State in plan-recovery/, on disk or in etcd: incident
+
+# == incident.sh
+# The key plan-recovery/incident tells every host what it cannot observe. It authorizes nothing.
+#   open HOST=FATE...   the recovery is unfinished, and the operator has confirmed `replace` or `retire` for these hosts
+#   verified HOST...    the cluster has passed verification with these hosts
+# Until phase 4, the fates are in RUN_DIR/fates.
+
+get_incident() { etcdctl_timed get --print-value-only plan-recovery/incident; }
+
+record_incident() {
+  local record="$1"
+  # Change: etcdctl put plan-recovery/incident ...
+  run etcdctl_timed put plan-recovery/incident "${record}"
+}
+
+close_incident() { record_incident "verified ${REGISTERED_HOSTS//$'\n'/ }"; }
+
+# Succeeds if nothing has been restored, removed or added since the last verification.
+is_verified() {
+  local record="$1"
+  has_same_items "${record}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
+}
 
 # == progress.sh
 # Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
@@ -2314,7 +2349,7 @@ report_stack_file() {
 # Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
 # may be out of date, so evidence about the data itself comes from Postgres.
 #
-# State in plan-recovery/, on disk or in etcd: inventory.json, restore
+# State in plan-recovery/, on disk or in etcd: incident, inventory.json, restore
 
 # == api.sh
 # Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
@@ -2493,7 +2528,7 @@ read_records_below() {
   local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
-  response=$(printf '\n%s\n\n' "${requests}" | etcdctl_timed txn -w json) || return
+  response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
   values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
   for value in ${values//\"/}; do
     echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
@@ -2843,7 +2878,8 @@ jq_decode_records() {
     | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
     | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
       select(below("\($root)/hosts/") != {})
-    | {patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
+      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
       instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
         scope: "\(.database_id):\(.node_name)", created_at}]}
       + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]
@@ -3553,9 +3589,9 @@ announce_unfinished_promotions() {
   keys=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
   for key in ${keys}; do
     scope="${key##*/}"
-    announce_consequence "${scope/://}" 'has a new primary. Any other node that is back starts to replicate from it'
+    announce_consequence "${scope}" 'resumes replication with any other node that is back'
   done
-  if [[ -n "${keys}" ]]; then add_irreversible 'making the other nodes follow the new primary'; fi
+  if [[ -n "${keys}" ]]; then add_irreversible 'moving the subscriptions to where they resume'; fi
 }
 
 # == promote-script.sh
@@ -4427,7 +4463,9 @@ step() {
     for line in "${plan[@]}"; do print_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
-    print_line "${title}"
+    # Under recover.sh, what a step does only if needed is reported when it happens.
+    if is_guided; then line="${title%%If *}"; else line="${title}"; fi
+    if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
     CURRENT_STEP="${title}"
     "$@"

@@ -18,7 +18,7 @@
 #
 # Options for every run:
 #   --yes   apply without asking
-#   --status   say how far the recovery has come, and check the next step and the databases
+#   --status   say what is done, what is left and what is next; check the databases once every host is back
 #   --json   like --status, and print the result as JSON
 #   --verbose   also print every command
 #   --incident N   act only on recovery number N
@@ -150,7 +150,7 @@ readonly -A OPTION_SYNTAX=(
   ['--compare']='DB,DB'
   ['--promote']='NAME,NAME'
 )
-readonly JOIN_COMMAND='bash recover.sh'
+readonly JOIN_OPTIONS=''
 readonly -a SCRIPTS=( # SCRIPT ROLE HOST SUBJECT WHEN FLAG...
   '01-prepare-on-host-1.sh prepare host-1 host-1 always --fenced --from --identity --hold-promotions --also'
   '02-restore-on-host-1.sh restore host-1 host-1 always'
@@ -175,18 +175,21 @@ main() {
   trap 'finish_interrupted 130' INT
   trap 'finish_interrupted 143' TERM
   log_in
+  REQUESTS=$(list_given_options --replace --retire --reattach --join --database --compare --approve --promote --rebuild)
+  observe_cluster
+  recall_fates
   if is_status_only; then PLAN_GUIDED='status'; elif is_attended; then interview; fi
   keep_piped_identity
   require_valid_host_options
   OPTIONS[--all]='yes' OPTIONS['--no-verification']='yes'
   if is_status_only; then OPTIONS['--skip-rows']='yes'; elif [[ -z "${OPTIONS[--yes]:-}" ]]; then OPTIONS[--ask]='yes'; fi
   observe_this_host
-  observe_cluster
   if is_status_only; then report_progress; fi
   warn_of_late_hold
   if [[ "${NEEDS_REVIVAL}" == 'no' ]]; then run_pending_promotions; fi # otherwise phase 4 does, once it can
   while true; do
     decide
+    record_new_fates
     act
   done
 }
@@ -254,65 +257,79 @@ keep_piped_identity() {
 # ---- ask: these functions get from the operator what cannot be observed.
 
 # An option that names other hosts takes the place of the questions about their fate.
-has_host_options() {
+will_ask_about_hosts() {
   local given
-  given=$(list_given_options --fenced --replace --retire --reattach --join) || abort
-  [[ -n "${given}" ]]
+  given=$(list_given_options --fenced --replace --retire --reattach --join --status) || abort
+  is_attended && [[ -z "${given}" ]]
+}
+
+# Sets FATES, and the options that they stand for. On a terminal, they are the defaults of the questions instead.
+recall_fates() {
+  local recorded='' entry host
+  if [[ -n "${OPTIONS[--replace]:-}${OPTIONS[--retire]:-}${OPTIONS[--reattach]:-}${OPTIONS[--also]:-}" ]]; then return; fi
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then RUN_DIR=$(locate_run select_current_run); fi
+  if [[ -e "${RUN_DIR}/fates" ]] && is_restoring; then
+    recorded=$(<"${RUN_DIR}/fates")
+  elif [[ "${INCIDENT}" == open* ]]; then
+    recorded="${INCIDENT#open}"
+  fi
+  FATES=$(select_pending_fates "${recorded}")
+  for entry in ${FATES}; do
+    host="${entry%=*}"
+    if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then
+      if [[ "${host}" != "${HOST}" ]]; then set_option --also "${host}"; fi
+    elif ! will_ask_about_hosts || is_listed "${host}" "${DESTROYED_HOSTS}"; then
+      set_option "--${entry#*=}" "${host}"
+    fi
+  done
+}
+
+select_pending_fates() {
+  local fates="$1"
+  local entry
+  for entry in ${fates}; do
+    if ! is_removed "${entry%=*}" && ! is_up "${entry%=*}"; then echo "${entry}"; fi
+  done
 }
 
 # Sets the options that the operator's answers stand for. Phase 1 has more questions.
 interview() {
   local host lost reattachable=''
   PLAN_GUIDED='interview'
-  if has_host_options; then return; fi
-  if is_api_serving && read_host_entries; then
+  if ! will_ask_about_hosts; then return; fi
+  if is_cluster_up; then
     lost=$(list_lost_hosts | omit_stopped_hosts)
     ABSENT_VOTERS=$(list_absent_voters "${lost}")
     if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return; fi
     if [[ -n "${ABSENT_VOTERS}" ]]; then info "Quorum is intact without ${ABSENT_VOTERS}, and the API is up."; fi
     for host in ${lost}; do
-      if can_reattach "${host}"; then reattachable+=" ${host}"; fi
+      if can_reattach "${host}" && is_listed "${host}" "${JOINED_HOSTS}"; then reattachable+=" ${host}"; fi
     done
     ask_about_hosts "${lost}" "${reattachable}" "${ABSENT_VOTERS}"
   elif [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
     lost=$(list_silent_hosts | omit_stopped_hosts)
     ask_about_hosts "${lost}" ''
   fi
+  if [[ -n "${lost:-}" ]]; then observe_cluster; fi # the answers may have taken minutes
 }
 
 # Reads hosts, and leaves out those that are up, and silent only because this recovery has stopped their Control Plane.
 omit_stopped_hosts() {
-  local directory recovery host service=''
-  directory=$(locate_run select_current_run)
-  recovery=$(get_recovery_state "${directory}")
+  local host service=''
+  RUN_DIR=$(locate_run select_current_run)
   while read -r host; do
-    if is_one_of "${recovery}" begun restored started; then service=$(probe_remote_service "${host}" </dev/null); fi
+    if is_in_state begun restored started; then service=$(probe_remote_service "${host}" </dev/null); fi
     if [[ "${service}" != 'stopped' ]]; then echo "${host}"; fi
   done
 }
 
-# Prints those of the lost hosts that are servers, provided that every server is still a voting member.
-list_absent_voters() {
-  local lost="$1"
-  local voters host absent=''
-  if [[ -z "${lost}" ]]; then return 0; fi
-  voters=$(get_known_voters "${PEER_URL_OF["${RECOVERY_HOST}"]}") || return 0
-  for host in "${SERVERS[@]}"; do
-    if ! is_registered "${host}"; then continue; fi
-    if ! is_listed "${host}" "${voters}"; then return 0; fi
-    if is_listed "${host}" "${lost}"; then absent+="${absent:+, }${host}"; fi
-  done
-  echo "${absent}"
-}
-
 # Prints the cluster's other hosts that are down. The API takes 30 s to notice, but a server's ports tell at once.
 list_lost_hosts() {
-  local host down silent
-  down=$(list_down_hosts)
+  local host silent
   silent=$(list_silent_hosts)
   for host in "${HOSTS[@]}"; do
     if [[ "${host}" == "${HOST}" ]] || ! is_registered "${host}"; then continue; fi
-    if is_listed "${host}" "${down}" || { is_one_of "${host}" "${SERVERS[@]}" && is_listed "${host}" "${silent}"; }; then
+    if is_listed "${host}" "${DOWN_HOSTS}" || { is_server "${host}" && is_listed "${host}" "${silent}"; }; then
       echo "${host}"
     fi
   done
@@ -342,13 +359,14 @@ ask_for_backup() {
 
 # Asks what phase 1 cannot know about the servers that do not answer.
 ask_about_silence() {
-  local servers
+  local servers confirmed
   servers=$(read_summary Request | sed -n 's/^--fenced //p')
   if [[ -n "${servers}" ]]; then
     confirm_fencing "${servers}" 'run bash recover.sh again'
     record_answer --fenced "${servers// /,}"
   fi
-  if has_request --hold-promotions; then ask_about_partition; fi
+  confirmed=$(read_summary Request | sed -n 's/^--hold-promotions //p')
+  if has_request --hold-promotions; then ask_about_partition "${confirmed}"; fi
 }
 
 # ---- observe: these functions read this host and the cluster, and change nothing.
@@ -360,12 +378,12 @@ observe_this_host() {
   FINISHED_PHASES='' NEEDS_REVIVAL='no'
   if [[ "${HOST}" != "${RECOVERY_HOST}" || ! -d "${DATA_DIR_OF["${HOST}"]}" ]]; then return; fi
   RUN_DIR=$(locate_run select_latest_run)
-  if may_have_kept_quorum && is_api_serving; then
+  if may_have_kept_quorum && is_cluster_up; then
     OPTIONS['--quorum-intact']='yes'
     return
   fi
   RUN_DIR=$(locate_run select_current_run)
-  if is_in_state started finished && is_api_serving; then
+  if is_in_state started finished && is_cluster_up; then
     FINISHED_PHASES='prepare restore rewrite'
     if needs_revival; then NEEDS_REVIVAL='yes'; fi
     if [[ "${NEEDS_REVIVAL}" == 'no' ]] && has_finished_start; then FINISHED_PHASES+=' start'; fi
@@ -382,18 +400,13 @@ locate_run() (
   echo "${PWD}/${RUN_DIR}"
 )
 
+# Succeeds if the recovery in RUN_DIR is between its first change and the end of phase 4.
+is_restoring() { is_in_state begun restored started && ! has_finished_start; }
+
 may_have_kept_quorum() {
   if [[ -n "${OPTIONS[--fenced]:-}${OPTIONS[--from]:-}" ]]; then return 1; fi
   if is_in_state quorum-intact; then return 0; fi
   [[ -n "${OPTIONS[--replace]:-}${OPTIONS[--reattach]:-}" ]] && { is_in_state none || is_abandoned; }
-}
-
-# Without quorum the API does not fail but hangs, while the databases are read-only. etcd answers at once.
-is_api_serving() {
-  local state
-  state=$(probe_leader "${RECOVERY_ETCD}") || abort
-  if [[ "${state}" != 'no' ]]; then state=$(probe_api "${RECOVERY_API}" 2) || abort; fi
-  [[ "${state}" == 'serving' ]]
 }
 
 # A script may give this machine its credentials, or take them away.
@@ -405,52 +418,76 @@ log_in() {
 # Sets all that `decide` knows about the cluster:
 #   REGISTERED_HOSTS   the hosts that have an entry; empty if the cluster does not answer
 #   DOWN_HOSTS         those of them that the cluster does not hear from
-#   JOINED_HOSTS       the other servers that were to join or reattach, and have
+#   JOINED_HOSTS       the servers that are voting members
+#   ABSENT_VOTERS      those of them that only need to be started, if a person is asking
+#   CLEARED_CLIENTS    the removed client hosts whose new machines are waiting to be joined
 #   WAITING_CLIENTS    the client hosts with a quarantined instance
 #   RETIRED_HOSTS      the hosts that no machine will replace
 #   UNRESTORED         the databases that are waiting for a restore; `?` if that could not be read
 #   HAS_CREDENTIALS    yes or no, for this machine
 #   LACKS_INSTANCES    yes, maybe or no: whether the re-add script has work
 #   HELD_SCOPES        the nodes that are held
+#   IS_API_DOWN        yes if it is known to be, and not only unreadable
+#   IS_ANNOUNCED       yes or no: whether this plan has announced a recovery to the cluster
+#   INCIDENT           that recovery's record: see get_incident
 #   RECORDS            see read_records; empty on a host that cannot log in
 observe_cluster() {
   local summary
   REGISTERED_HOSTS='' DOWN_HOSTS='' JOINED_HOSTS='' RETIRED_HOSTS='' WAITING_CLIENTS='' HELD_SCOPES='' RECORDS=''
-  HAS_CREDENTIALS='no' LACKS_INSTANCES='no' UNRESTORED='?'
+  HAS_CREDENTIALS='no' LACKS_INSTANCES='no' UNRESTORED='?' IS_API_DOWN='yes' IS_ANNOUNCED='no' INCIDENT='' CLEARED_CLIENTS=''
   if [[ -e "${DATA_DIR_OF["${HOST}"]}/generated.config.json" ]]; then HAS_CREDENTIALS='yes'; fi
   if is_api_down; then return 0; fi
+  IS_API_DOWN='no'
   read_host_entries || { is_peer_failure || abort && return 0; }
-  DOWN_HOSTS=$(list_down_hosts)
+  DOWN_HOSTS=$(awk '$2 == "unreachable" || $2 == "unknown" { print $1 }' <<<"${HOST_STATES}")
   JOINED_HOSTS=$(list_joined_hosts)
+  CLEARED_CLIENTS=$(ask_each "${HOSTS[*]}" name_if_cleared)
+  if is_status_only && [[ -z "${OPTIONS[--json]:-}" ]]; then ABSENT_VOTERS=$(list_absent_voters "${DOWN_HOSTS}"); fi
   if [[ -n "${ETCDCTL_USER}" ]] && is_registered "${HOST}"; then
     RECORDS=$(read_records 2>/dev/null 3>&2) || has_status 75 || abort # etcd may not let this host in yet
   fi
   if [[ -n "${RECORDS}" ]]; then
     summary=$(jq_summarize_records -r --arg registered "${REGISTERED_HOSTS}" --arg servers "${SERVERS[*]}" \
-      --arg host "${HOST}" --arg recovery_host "${RECOVERY_HOST}" <<<"${RECORDS}")
-    IFS=';' read -r WAITING_CLIENTS RETIRED_HOSTS UNRESTORED HELD_SCOPES LACKS_INSTANCES <<<"${summary}"
+      --arg plan "${PLAN}" <<<"${RECORDS}")
+    IFS=';' read -r WAITING_CLIENTS RETIRED_HOSTS UNRESTORED HELD_SCOPES LACKS_INSTANCES IS_ANNOUNCED INCIDENT <<<"${summary}"
   fi
   if [[ "${LACKS_INSTANCES}" == 'no' ]] && may_have_unrecorded_work; then LACKS_INSTANCES='maybe'; fi
 }
 
-list_down_hosts() { awk '$2 == "unreachable" || $2 == "unknown" { print $1 }' <<<"${HOST_STATES}"; }
-
-# Succeeds if asking the API would only cost time. It gets longer than is_api_serving allows, as long as etcd has a leader.
+# Without quorum the API does not fail but hangs, while the databases are read-only. etcd answers at once.
 is_api_down() {
-  local has_leader
-  has_leader=$(probe_leader "${RECOVERY_ETCD}") || abort
-  [[ "${has_leader}" == 'no' ]] || { [[ "${has_leader}:${HOST}" == "silent:${RECOVERY_HOST}" ]] && ! is_api_serving; }
+  local state
+  if ! is_listening "${RECOVERY_API}" 1.3; then return 0; fi
+  state=$(probe_leader "${RECOVERY_ETCD}") || abort
+  if [[ "${state}:${HOST}" == "silent:${RECOVERY_HOST}" ]]; then state=$(probe_api "${RECOVERY_API}" 2) || abort; fi
+  is_one_of "${state}" no uninitialized || [[ "${state}:${HOST}" == "silent:${RECOVERY_HOST}" ]]
 }
 
+# A machine that etcd does not answer, such as a new one, goes by the servers that the API hears from.
 list_joined_hosts() {
-  local row role subject when
-  for row in "${SCRIPTS[@]:POSITION}"; do
-    read -r _ role _ subject when _ <<<"${row}"
-    if [[ "${role}" == 'reattach' && "${HOST}" != "${RECOVERY_HOST}" ]]; then role='join'; fi
-    if [[ "${role}" != 'join' || "${subject}" == "${HOST}" ]]; then continue; fi
-    if [[ "${when}" != 'always' ]] && ! is_listed "${subject}" "${OPTIONS[--join]:-}"; then continue; fi
-    if has_joined "${subject}" "${API_URL_OF["${subject}"]}"; then echo "${subject}"; fi
+  local host
+  if retry_once get_known_voters "${PEER_URL_OF["${RECOVERY_HOST}"]}" 2>/dev/null; then return; fi
+  for host in "${SERVERS[@]}"; do
+    if has_joined "${host}" "${API_URL_OF["${host}"]}"; then echo "${host}"; fi
   done
+}
+
+name_if_cleared() {
+  local host="$1"
+  if is_server "${host}" || is_registered "${host}" || ! is_listening "${API_URL_OF["${host}"]}" 1.3; then return 0; fi
+  probe_api "${API_URL_OF["${host}"]}" 2 | sed -n "s/^uninitialized\$/${host}/p"
+}
+
+# Prints those of the lost hosts that are servers, provided that every server is still a voting member.
+list_absent_voters() {
+  local lost="$1"
+  local host absent=''
+  for host in "${SERVERS[@]}"; do
+    if ! is_registered "${host}"; then continue; fi
+    if ! is_listed "${host}" "${JOINED_HOSTS}"; then return 0; fi
+    if is_listed "${host}" "${lost}"; then absent+="${absent:+, }${host}"; fi
+  done
+  echo "${absent}"
 }
 
 # The records do not show the instances that a recovery host has lost itself, nor what an option asks for.
@@ -477,18 +514,17 @@ is_rolled_back() {
 
 # ---- decide: these functions read only variables, so the same observations always lead to the same action.
 
-# The first row whose observation holds is the next step. The stages are in the order of SCRIPTS, and a run never goes
-# back. Every replacement joins before the operator returns to the recovery host, so that each database is updated once.
+# The first row whose observation holds is the next step, for a run and for --status. The stages are in the order of
+# SCRIPTS. Every replacement joins before the operator returns to the recovery host, so that each database is updated once.
 #   run ROLE...   this host's next script with one of these roles, if the observation holds for the host that it is about
 #   hand-over     another host has to continue, with the row of SCRIPTS that the observation leaves in ROW
 #   any other     the run ends: see `act`
 readonly TRANSITIONS='
   STAGE      OBSERVATION                NEXT STEP
   outage     is_waiting_for_voters      wait
-  removal    find_reattachment          hand-over
+  outage     has_nothing_to_report      idle
   quorum     needs_quorum               run prepare restore rewrite start
   return     is_returning               run reattach client-restart
-  return     find_earlier_server        hand-over
   removal    is_given_up                run remove
   join       is_joining                 run join
   clients    is_client_pending          run client-swarm client-clear client-join clients
@@ -498,6 +534,7 @@ readonly TRANSITIONS='
   verify     true                       run verify
   end        is_cluster_unreadable      inconclusive
   end        find_other_host            hand-over
+  end        find_first_verification    hand-over
   end        is_addition_postponed      postponed
   end        find_replacement           hand-over
   end        find_recovery_host         hand-over
@@ -521,46 +558,94 @@ decide() {
   if [[ "${stage} ${ACTION}" == 'clients hand-over' ]]; then note_awaited_hosts; fi
 }
 
-# Sets ACTION to run this host's next script, or to skip one that is known to be done. Otherwise it notes the first
-# script of another host in ELSEWHERE. That host may have done its part already, unless this run has changed something.
+# Sets ACTION to run this host's next script, or to skip one that is known to be done. Otherwise it notes in ELSEWHERE the
+# first script that is due on another host.
 select_script() {
   local observation="$1" roles="$2"
   local index row role host subject when
-  for ((index = POSITION; index < ${#SCRIPTS[@]}; index++)); do
+  for index in "${!SCRIPTS[@]}"; do
     if [[ "${MUST_HAND_OVER}" == 'yes' ]]; then return; fi
     row="${SCRIPTS[index]}"
     read -r _ role host subject when _ <<<"${row}"
-    if [[ -n "${OPTIONS['--quorum-intact']:-}" ]]; then when='if-needed'; fi
+    if [[ -n "${OPTIONS['--quorum-intact']:-}" && "${role}" != 'reattach' ]]; then when='if-needed'; fi
+    if ((index < POSITION)) && ! may_go_back "${role}" "${host}"; then continue; fi
     if ! is_listed "${role}" "${roles}" || ! "${observation}" "${subject}" "${when}" "${role}"; then continue; fi
-    if [[ "${host}" == "${HOST}" ]]; then
+    if [[ "${host}" == "${HOST}" ]] && ! is_only_on_record "${role}"; then
       if is_listed "${role}" "${FINISHED_PHASES}"; then ACTION='skip'; else ACTION='run'; fi
       ROW="${row}" POSITION=$((index + 1))
       return
-    elif is_left_out "${row}" || { [[ "${role}" == 'remove' ]] && is_replaced_here "${subject}"; }; then
+    elif ! is_due "${role}" "${subject}"; then
+      continue
+    elif is_left_out "${row}" || [[ "${role} ${subject}" == "remove ${HOST}" ]]; then
       ELSEWHERE="${row}" MUST_HAND_OVER='yes'
     else
       ELSEWHERE="${ELSEWHERE:-${row}}"
-      if [[ -n "${LAST_APPLIED}" ]]; then MUST_HAND_OVER='yes'; fi
+      if must_wait_for "${role}" "${host}"; then MUST_HAND_OVER='yes'; fi
     fi
   done
 }
 
-# Succeeds if the cluster has quorum, and the servers that are down will return. These options ask for
-# something that may not have to wait for them.
-is_waiting_for_voters() {
-  local requested
-  requested=$(list_given_options --replace --reattach --also --database --compare --approve --promote --rebuild) \
-    || abort
-  [[ -n "${ABSENT_VOTERS}" && -z "${requested}" && "${NEEDS_REVIVAL}:${HAS_CREDENTIALS}" == 'no:yes' ]]
+# Succeeds if what every host can observe shows that a script still has work. This host's own get a dry run instead.
+is_due() {
+  local role="$1" host="${2:-}"
+  case "${role}" in
+    prepare | restore | rewrite | start) true ;; # see needs_quorum
+    remove) ! is_removed "${host}" && { is_destroyed "${host}" || is_replaced_here "${host}" || ! is_back "${host}"; } ;;
+    client-swarm) [[ -n "${LAST_APPLIED}" ]] && ! is_back "${host}" ;; # it is down until it is started, in any case
+    client-clear) ! is_back "${host}" && ! is_listed "${host}" "${CLEARED_CLIENTS}" ;;
+    re-add) [[ "${LACKS_INSTANCES}" == 'yes' ]] ;;
+    clients | verify) ! is_verified "${INCIDENT}" || [[ -n "${UNRESTORED}" ]] ;;
+    *) ! is_back "${host}" ;;
+  esac
 }
 
-# The last script may have dropped the membership of a server that --reattach names.
-find_reattachment() {
-  local role subject
-  if ((POSITION == 0)); then return 1; fi
-  read -r _ role _ subject _ <<<"${SCRIPTS[POSITION - 1]}"
-  [[ "${role}" == 'remove' ]] && is_listed "${subject}" "${OPTIONS[--reattach]:-}" || return
-  ROW=$(find_row "${subject}" reattach) || abort
+# Hosts return in any order, so one whose script comes earlier may still be missing.
+may_go_back() {
+  local role="$1" host="$2"
+  is_cluster_up && [[ "${host}" != "${HOST}" ]] && ! is_restore_phase "${role}" && [[ "${role}" != 'client-swarm' ]]
+}
+
+# Any other host may do its own part as soon as quorum is back. The recovery host goes ahead only if an option asks for
+# that, or if --yes finds that a replacement has still not joined.
+must_wait_for() {
+  local role="$1" host="$2"
+  if [[ -n "${LAST_APPLIED}" || "${host}" == "${HOST}" || "${IS_API_DOWN}" == 'yes' ]]; then return 0; fi
+  if is_restore_phase "${role}"; then
+    lacks_voter
+  else
+    [[ "${HOST}" == "${RECOVERY_HOST}" && -z "${REQUESTS}" ]] \
+      && { is_one_of "${role}" reattach client-restart || ! is_unattended; }
+  fi
+}
+
+# Without a terminal, only an option confirms a removal.
+is_only_on_record() {
+  local role="$1"
+  [[ "${role}" == 'remove' && -n "${FATES}" ]] && is_unattended
+}
+
+is_unattended() { [[ -n "${OPTIONS[--yes]:-}" ]] && ! is_status_only; }
+
+# Succeeds if the cluster has quorum, and the servers that are down will return. An option may ask for something that
+# does not have to wait for them.
+is_waiting_for_voters() {
+  [[ -z "${REQUESTS}${OPTIONS[--also]:-}${OPTIONS[--reattach]:-}" ]] \
+    && [[ -n "${ABSENT_VOTERS}" && "${NEEDS_REVIVAL}:${HAS_CREDENTIALS}" == 'no:yes' ]]
+}
+
+# Succeeds if the cluster has all of its servers, and this plan has not touched it.
+is_idle() { is_unannounced && ! lacks_voter; }
+
+is_unannounced() { [[ -n "${RECORDS}" && "${IS_ANNOUNCED}" == 'no' ]]; }
+
+has_nothing_to_report() { is_status_only && is_idle && [[ -z "${REQUESTS}${OPTIONS[--from]:-}" ]]; }
+
+lacks_voter() {
+  local host
+  for host in "${SERVERS[@]}"; do
+    if is_registered "${host}" && ! is_back "${host}"; then return 0; fi
+  done
+  return 1
 }
 
 # Succeeds if a row reattaches a server that --promote has not waited for.
@@ -571,32 +656,17 @@ is_left_out() {
   [[ -n "${OPTIONS[--promote]:-}" && "${role}" == 'reattach' ]] && is_listed "${host}" "${DOWN_HOSTS}"
 }
 
-# Other hosts can tell from the API that phases 1 to 4 are done.
+# Other hosts can tell from the announcement, or else from the API, that phases 1 to 4 are done.
 needs_quorum() {
   if [[ -n "${OPTIONS['--quorum-intact']:-}" ]]; then return 1; fi
-  [[ "${HOST}" == "${RECOVERY_HOST}" ]] || ! is_cluster_up
+  [[ "${HOST}" == "${RECOVERY_HOST}" ]] || ! is_cluster_up || is_unannounced
 }
 
 # The plan says `always` if it expects a script. What the operator and the restored cluster say takes precedence.
 is_returning() {
   local host="$1" when="$2"
   if is_destroyed "${host}" || is_removed "${host}" || is_replaced_here "${host}"; then return 1; fi
-  if is_listed "${host}" "${JOINED_HOSTS}"; then return 1; fi
-  [[ "${host}" == "${HOST}" || "${when}" == 'always' ]]
-}
-
-# Servers may return in any order.
-find_earlier_server() {
-  local row role host when
-  if [[ "${LAST_APPLIED}" != *reattach-on-* || -n "${ELSEWHERE}" ]]; then return 1; fi
-  for row in "${SCRIPTS[@]:0:POSITION-1}"; do
-    read -r _ role host _ when _ <<<"${row}"
-    if [[ "${role}" == 'reattach' ]] && is_listed "${host}" "${DOWN_HOSTS}" && is_returning "${host}" "${when}"; then
-      ROW="${row}"
-      return 0
-    fi
-  done
-  return 1
+  [[ "${host}" == "${HOST}" || "${when}" == 'always' ]] || is_listed "${host}" "${OPTIONS[--reattach]:-}"
 }
 
 is_given_up() {
@@ -607,7 +677,7 @@ is_given_up() {
 
 is_joining() {
   local host="$1" when="$2"
-  if is_destroyed "${host}" || is_listed "${host}" "${JOINED_HOSTS}"; then return 1; fi
+  if is_destroyed "${host}"; then return 1; fi
   if [[ "${when}" == 'always' && "${host}" != "${HOST}" ]] && is_retired "${host}"; then return 1; fi
   if [[ "${when}" == 'always' ]] || is_listed "${host}" "${OPTIONS[--join]:-}"; then return 0; fi
   [[ "${host}" == "${HOST}" ]] && is_removed "${HOST}"
@@ -627,7 +697,7 @@ find_next_client() {
   local role
   [[ -n "${OPTIONS[--join]:-}" && -n "${LAST_APPLIED}" && -z "${ELSEWHERE}" ]] && find_replacement || return
   read -r _ role _ <<<"${ROW}"
-  [[ "${role}" == 'client-clear' ]]
+  is_one_of "${role}" client-clear client-join
 }
 
 # Only its own host can check the WAL of a quarantined instance. One that has to stay out must not hold up verification,
@@ -635,9 +705,9 @@ find_next_client() {
 find_waiting_client() {
   local host
   if is_listed "${HOST}" "${WAITING_CLIENTS}" || find_other_host; then return 1; fi
-  if [[ -z "${LAST_APPLIED}" ]] && is_one_of "${HOST}" "${SERVERS[@]}"; then return 1; fi
+  if [[ -z "${LAST_APPLIED}" ]] && is_server "${HOST}"; then return 1; fi
   for host in ${WAITING_CLIENTS}; do
-    if is_one_of "${host}" "${HOSTS[@]}" && is_registered "${host}" && ! is_listed "${host}" "${DOWN_HOSTS}"; then
+    if is_one_of "${host}" "${HOSTS[@]}" && is_back "${host}"; then
       ROW="if-needed/promote-on-${host}.sh promote ${host} ${host}"
       return 0
     fi
@@ -655,13 +725,18 @@ find_other_host() {
   ! is_one_of "${role}" '' re-add verify clients && ROW="${ELSEWHERE}"
 }
 
+# After a removal, the recovery host verifies what is left before any replacement is asked for.
+find_first_verification() { [[ "${INCIDENT}" == open* ]] && find_recovery_host; }
+
 is_addition_postponed() { [[ -n "${POSTPONED}" ]]; }
 
 find_replacement() {
-  local hosts
+  local hosts host role='client-clear'
   hosts=$(list_awaited_hosts) || abort
-  [[ -n "${hosts}" ]] || return
-  ROW=$(find_row "${hosts%%$'\n'*}" join client-clear) || abort
+  host="${hosts%%$'\n'*}"
+  if [[ -z "${host}" ]]; then return 1; fi
+  if is_listed "${host}" "${CLEARED_CLIENTS}"; then role='client-join'; fi
+  ROW=$(find_row "${host}" join "${role}") || abort
 }
 
 find_recovery_host() { [[ -n "${ELSEWHERE}" ]] && ROW="${ELSEWHERE}"; }
@@ -711,13 +786,24 @@ is_restore_phase() {
 
 is_cluster_up() { [[ -n "${REGISTERED_HOSTS}" ]]; }
 
-# Only the recovery host takes --replace. The others learn of it through --also, which does not apply to a replacement.
+is_server() { is_one_of "$1" "${SERVERS[@]}"; }
+
+# A server is back once it votes, and a client host once it reports.
+is_back() {
+  local host="$1"
+  is_registered "${host}" || return
+  if is_server "${host}"; then is_listed "${host}" "${JOINED_HOSTS}"; else ! is_listed "${host}" "${DOWN_HOSTS}"; fi
+}
+
+is_up() { is_back "$1" && ! is_listed "$1" "${DOWN_HOSTS}"; }
+
+# Only the recovery host takes --replace. The others have --also instead, which does not apply to a replacement.
 is_destroyed() {
   local host="$1"
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
     is_listed "${host}" "${OPTIONS[--replace]:-}"
   else
-    [[ "${host}" != "${HOST}" ]] && is_listed "${host}" "${OPTIONS[--also]:-}" && is_listed "${host}" "${DOWN_HOSTS}"
+    [[ "${host}" != "${HOST}" ]] && is_listed "${host}" "${OPTIONS[--also]:-}" && ! is_removed "${host}" && ! is_up "${host}"
   fi
 }
 
@@ -745,10 +831,12 @@ act() {
     skip) FINISHED+=("${ROW%% *}") ;;
     hand-over) hand_over "${ROW}" ;;
     wait) finish_outage ;;
+    idle) finish 78 stopped 'Quorum is intact, and no recovery is in progress.' ;;
     inconclusive)
       finish 75 stopped 'Could not tell what is left, because the cluster does not answer. Run recover.sh again.'
       ;;
     postponed)
+      if [[ -n "${REMEDY}" ]]; then finish 3 here "Next: ${REMEDY}" "${POSTPONED}"; fi
       finish 3 here "The databases lack instances: ${POSTPONED} stopped. Follow its advice above." "${POSTPONED}"
       ;;
     other-databases)
@@ -784,7 +872,7 @@ run_row() {
 run_pending_promotions() {
   local work
   # No other script may need it on a client host, so none would report that.
-  if ! is_one_of "${HOST}" "${SERVERS[@]}" && ! type -P 'etcdctl' >/dev/null; then
+  if ! is_server "${HOST}" && ! type -P 'etcdctl' >/dev/null; then
     warn 'could not tell whether a database instance here is waiting to rejoin. Install etcdctl 3.6, and run recover.sh again'
   fi
   if [[ -z "${RECORDS}" ]] || ! has_joined "${HOST}" "${API_URL_OF["${HOST}"]}"; then return 0; fi
@@ -809,7 +897,12 @@ run_script() {
   if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
 
   if ! is_confirmed "${role}"; then
-    start_script "${script}" "${flags}" </dev/null || status=$?
+    mark_summary
+    if is_status_only && [[ -z "${OPTIONS[--verbose]:-}" ]]; then
+      check_quietly "${script}" "${role}" "${flags}" || status=$?
+    else
+      start_script "${script}" "${flags}" </dev/null || status=$?
+    fi
     if ((status == 0)) || is_tolerated "${role}" "${status}"; then return; fi
     if ((status != 3)); then
       handle_failure "${status}" "${script}" "${role}" "${flags}"
@@ -826,6 +919,7 @@ run_script() {
 
   # A script that finds nothing to do writes no log.
   log_before=$(get_log_size)
+  mark_summary
   start_script "${script}" "${flags}" --apply || status=$?
   if ! is_one_of "${role}" prepare restore rewrite; then
     log_in
@@ -843,14 +937,17 @@ run_script() {
 # Starts a script with those of the operator's options that it takes.
 start_script() {
   local script="$1" flags="$2" arguments=("${@:3}")
-  local given
-  local -a accepted options=()
+  local given fates
+  local -a accepted passed=()
   read -ra accepted <<<"--address --moved --incident --verbose ${flags}"
   given=$(list_given_options "${accepted[@]}") || abort
-  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
-  SUMMARY_START=$(wc -l </dev/fd/8) || abort
-  bash "${script}" "${arguments[@]}" "${options[@]}" >&2 9<<<"${IDENTITY}"
+  if [[ -n "${given}" ]]; then mapfile -t passed <<<"${given}"; fi
+  fates=$(list_fates) || abort
+  add_to_summary "Fates: ${fates}"
+  bash "${script}" "${arguments[@]}" "${passed[@]}" >&2 9<<<"${IDENTITY}"
 }
+
+mark_summary() { SUMMARY_START=$(wc -l </dev/fd/8); }
 
 # Prints the lines of one kind that the latest script has added to the summary.
 read_summary() {
@@ -886,6 +983,7 @@ handle_failure() {
     LEFT+=('the databases lack instances')
     return
   fi
+  if [[ -n "${REMEDY}" ]]; then finish "${status}" stopped "Next: ${REMEDY}" "${script}"; fi
   if [[ "${role}" == 'promote' ]] && ((status == 75)) && ! is_status_only; then hand_over_held_nodes; fi
   if [[ -n "${POSTPONED}" ]]; then info "First follow the advice of ${POSTPONED}, further up."; fi
   unread=$(read_summary Unread)
@@ -912,7 +1010,7 @@ is_confirmed() {
 # Returns once the operator has confirmed the consequences that the dry run has announced.
 confirm_script() {
   local script="$1" role="$2"
-  if is_status_only; then finish 3 here "Next: ${script}, here on ${HOST}" "${script}" "${HOST}"; fi
+  if is_status_only; then finish_here "${script}"; fi
   if [[ ! -t 0 ]]; then die 64 "cannot ask whether to apply ${script}" 'run recover.sh in a terminal, or add --yes'; fi
   if [[ "${role}" == 'prepare' ]]; then list_restore_phases; fi
   # Each host has a removal script of its own, but the first one has named them all.
@@ -923,6 +1021,29 @@ confirm_script() {
   fi
   read_summary Consequence | sed 's/^/Confirmed: /' >&8
   add_to_summary "Confirmed script: ${script##*/}"
+}
+
+# Phases 1 to 4 and a removal record the fates that are confirmed with them. This records any other change of mind.
+record_new_fates() {
+  local role fates recorded host
+  read -r _ role _ <<<"${ROW}"
+  if [[ "${HOST}" != "${RECOVERY_HOST}" || "${INCIDENT}" != open* ]] || is_status_only; then return; fi
+  if is_restore_phase "${role}" || [[ "${ACTION} ${role}" == 'run remove' ]]; then return; fi
+  fates=$(list_fates)
+  fates=$(select_pending_fates "${fates}" | paste -sd ' ')
+  recorded=$(select_pending_fates "${INCIDENT#open}")
+  if has_same_items "${fates}" "${recorded//$'\n'/ }"; then return; fi
+  mark_summary
+  for host in "${HOSTS[@]}"; do
+    if is_listed "${host}" "${fates//=/ }"; then
+      add_to_summary "Consequence: ${host} is no longer waited for. Removing it is a later decision"
+    elif is_listed "${host}" "${recorded//=/ }"; then
+      add_to_summary "Consequence: ${host} is expected to return after all"
+    fi
+  done
+  if ! is_confirmed fates; then confirm_script 'The change' fates; fi
+  INCIDENT="open${fates:+ ${fates}}"
+  etcdctl_timed put plan-recovery/incident "${INCIDENT}" >/dev/null
 }
 
 # Succeeds if the script interrupts nobody and loses nothing. A question about it would only train a reflex.
@@ -984,6 +1105,7 @@ get_question() {
     promote) echo 'Bring these database instances back' ;;
     re-add) echo 'Update the databases' ;;
     verify) echo 'Verify the cluster' ;;
+    fates) echo 'Tell the other hosts' ;;
     clients | client-join) echo 'Bring the client hosts into the cluster' ;;
     *) echo "Bring ${HOST} into the cluster" ;;
   esac
@@ -1011,53 +1133,71 @@ list_restore_phases() {
 # An operator at a terminal is asked on the next host, and needs no options for that.
 hand_over() {
   local row="$1" status="${2:-0}"
-  local script role host subject machine destroyed offer due='' command='bash recover.sh'
+  local script role host subject machine due='' options=''
   read -r script role host subject _ <<<"${row}"
-  destroyed=$(list_pending_removals)
   machine="${ADDRESSES_OF["${host}"]%% *}"
-  if is_one_of "${role}" join client-clear && ! is_attended; then command="${JOIN_COMMAND}"; fi
-  if [[ "${role}" == 'remove' ]] && is_replaced_here "${subject}"; then
+  if [[ "${role}" == 'client-join' ]]; then options=" --join ${subject}"; fi
+  if [[ "${host}" == "${HOST}" ]]; then finish_here "${script}" "${options}"; fi
+  if is_restore_phase "${role}"; then
+    status=75
+    info "The recovery is led by ${host}, which has not brought the cluster back yet, or cannot be reached from here"
+  elif [[ "${role}" == 'remove' ]] && is_replaced_here "${subject}"; then
     info "${DATA_DIR_OF["${HOST}"]} holds no credentials. If its disk is only unmounted, mount it and run recover.sh again."
     info "If this is a new machine, remove the old ${HOST} as follows. That prints the command to run here."
-    destroyed+="${destroyed:+,}${HOST}"
+    options=" --replace ${HOST}"
   elif [[ "${role}" == 'promote' ]]; then
     info "A database instance on ${host} stays stopped until its data has been checked there"
-  elif [[ "${role}" == 'client-join' ]]; then
-    command+=" --join ${subject}"
   elif is_one_of "${role}" join client-clear && is_removed "${host}"; then
     machine='its new machine'
+    if ! is_attended; then options="${JOIN_OPTIONS}"; fi
     info "Only if no machine will replace ${host}, run on ${RECOVERY_HOST}: bash recover.sh --retire ${host}"
-    if [[ "${role}" == 'join' ]]; then
-      info "To join the Swarm, ${host} needs a token, and will ask for it. To print it, run here: docker swarm join-token manager"
-    else
-      info "To join the Swarm, ${host} needs a token, and will ask for it. To print it, run on ${RECOVERY_HOST}: docker swarm join-token worker"
-    fi
-  elif [[ "${host}" == "${RECOVERY_HOST}" ]]; then
-    if is_attended; then destroyed=''; fi
-  elif is_attended; then
-    if ! is_machine_answering "${API_URL_OF["${host}"]}"; then
-      info "Power ${host} on now, if it is off. If ${host} will not return after all, run bash recover.sh on ${RECOVERY_HOST}, and answer replace or retire"
-    fi
-  else
-    offer=$(offer_removal "${host}" \
-      "Only if the disk of ${host} is lost for good, run on ${RECOVERY_HOST}: bash recover.sh --replace ${destroyed}${destroyed:+,}${host}")
-    if [[ -n "${offer}" ]]; then info "${offer}"; fi
+    if [[ "${role}" == 'join' ]]; then role='manager'; else role='worker'; fi
+    info "To join the Swarm, ${host} will ask for a token. To print it, run on ${RECOVERY_HOST}: docker swarm join-token ${role}"
+  elif [[ "${host}" != "${RECOVERY_HOST}" ]] && ! is_status_only; then
+    advise_on_absent_host "${host}"
   fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then
-    command+="${destroyed:+ --replace ${destroyed}}"
-  elif [[ -n "${destroyed}" ]]; then
-    info "--also tells ${host} not to wait for ${destroyed//,/, }. It removes nothing"
-    command+=" --also ${destroyed}"
-  fi
-  report_absent_clients
-  if [[ "${role}" == 're-add' ]]; then info 'The next script gives all replaced hosts their database instances back'; fi
-  command+=$(get_moved_option "${host}")
-  if [[ "${host}" != "${RECOVERY_HOST}" ]] && is_ip_address "${ADDRESSES_OF["${host}"]%% *}"; then
-    info "If ${host} has a new address, add: --host ${host} --address ADDRESS"
-  fi
+  if ((status == 0)) && is_turned_away; then status=78; fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]] && ! is_attended; then options+=$(get_removal_options); fi
+  if ! is_status_only; then report_absent_clients; fi
+  options+=$(get_moved_option "${host}")
   # A program may want the script. A person needs only the host and the command.
   if ! is_attended; then due="${script}. "; fi
-  finish "${status}" elsewhere "Next: ${due}Log in to ${host} (${machine}) and run: ${command}" "${script}" "${host}"
+  finish "${status}" elsewhere "Next: ${due}Log in to ${host} (${machine}) and run: bash recover.sh${options}" "${script}" "${host}"
+}
+
+# Succeeds if a program has run this too early. It may repeat its run until that succeeds.
+is_turned_away() {
+  is_unattended && [[ "${MUST_HAND_OVER}" == 'yes' && -z "${LAST_APPLIED}${REQUESTS}" ]] && ! is_replaced_here "${HOST}"
+}
+
+finish_here() {
+  local script="$1" options="${2:-}"
+  local word due='' words=()
+  if [[ -n "${OPTIONS[--json]:-}" ]]; then finish 3 here "Next: ${script}, here on ${HOST}${options:+, with${options}}" "${script}"; fi
+  for word in "${TYPED_OPTIONS[@]}"; do
+    if [[ "${word}" != '--status' ]]; then words+=("${word}"); fi
+  done
+  if ((${#words[@]} > 0)); then options+=" $(quote_words "${words[@]}")"; fi
+  if ! is_attended; then due="${script}, "; fi
+  if ! is_attended && [[ -n "${FATES}" && "${script}" == *-remove-* ]]; then options+=$(get_removal_options); fi
+  finish 3 here "Next: ${due}here on ${HOST}, run: bash recover.sh${options}" "${script}"
+}
+
+advise_on_absent_host() {
+  local host="$1"
+  local given
+  if ! is_machine_answering "${API_URL_OF["${host}"]}"; then
+    info "Power ${host} on now. If it has a new address, add: --host ${host} --address ADDRESS"
+  elif is_attended || is_old_machine_up "${host}"; then
+    return
+  fi
+  if is_attended; then
+    info "If ${host} will not return after all, run bash recover.sh on ${RECOVERY_HOST}, and answer replace or retire"
+  else
+    given=$(get_removal_options)
+    if [[ "${given}" == *--replace* ]]; then given+=",${host}"; else given+=" --replace ${host}"; fi
+    info "Only if the disk of ${host} is lost for good, run on ${RECOVERY_HOST}: bash recover.sh${given}"
+  fi
 }
 
 # A client host that returns has no script of its own, so no step would ask for it, while its databases are down.
@@ -1071,14 +1211,26 @@ report_absent_clients() {
   if [[ -n "${absent}" ]]; then info "Power these client hosts on now, unless they are lost for good: ${absent//$'\n'/, }"; fi
 }
 
-# Prints the hosts that are destroyed, but still have an entry: those that return come first. The cluster does not record them,
-# so each command names them for the next.
-list_pending_removals() {
-  local host hosts=''
+# Prints HOST=FATE for the hosts that are destroyed, but still have an entry.
+list_fates() {
+  local host fate fates=''
   for host in "${HOSTS[@]}"; do
-    if is_destroyed "${host}" && ! is_removed "${host}"; then hosts+="${hosts:+,}${host}"; fi
+    if ! is_destroyed "${host}" || is_removed "${host}"; then continue; fi
+    fate='replace'
+    if is_listed "${host}" "${OPTIONS[--retire]:-}"; then fate='retire'; fi
+    if [[ "${HOST}" != "${RECOVERY_HOST}" ]] && is_listed "${host}=retire" "${FATES}"; then fate='retire'; fi
+    fates+="${fates:+ }${host}=${fate}"
   done
-  echo "${hosts}"
+  echo "${fates}"
+}
+
+get_removal_options() {
+  local fates fate hosts
+  fates=$(list_fates)
+  for fate in retire replace; do
+    hosts=$(sed -n "s/=${fate}\$//p" <<<"${fates// /$'\n'}" | paste -sd ,)
+    if [[ -n "${hosts}" ]]; then printf ' --%s %s' "${fate}" "${hosts}"; fi
+  done
 }
 
 # Prints the moves that the next host cannot learn from the cluster: that of the recovery host, and those of client
@@ -1089,7 +1241,7 @@ get_moved_option() {
   for host in "${HOSTS[@]}"; do
     if [[ "${host}" == "${next_host}" ]] || ! has_moved "${host}"; then continue; fi
     if [[ "${host}" == "${RECOVERY_HOST}" ]] \
-      || { [[ "${HOST}" != "${RECOVERY_HOST}" ]] && ! is_one_of "${host}" "${SERVERS[@]}"; }; then
+      || { [[ "${HOST}" != "${RECOVERY_HOST}" ]] && ! is_server "${host}"; }; then
       moves+="${moves:+,}${host}=${ADDRESSES_OF["${host}"]%% *}"
     fi
   done
@@ -1135,9 +1287,11 @@ print_summary() {
   if [[ -z "${REGISTERED_HOSTS:-}" ]]; then return; fi
   cluster=$(sed -n 's/^Cluster: //p' /dev/fd/8 | tail -n 1)
   databases=$(sed -n 's/^Databases: //p' /dev/fd/8 | tail -n 1)
-  if [[ -z "${databases}" ]]; then databases="not verified by this run${HELD_SCOPES:+. Without a primary: ${HELD_SCOPES}}"; fi
+  if [[ -z "${databases}" ]] && { ! is_status_only || [[ -n "${HELD_SCOPES}" ]]; }; then
+    databases="not verified by this run${HELD_SCOPES:+. Without a primary: ${HELD_SCOPES}}"
+  fi
   info "Cluster: the API is up${cluster:+; ${cluster}}"
-  info "Databases: ${databases}"
+  if [[ -n "${databases}" ]]; then info "Databases: ${databases}"; fi
   report_closed_nodes
   sed -n '/^Reminder: /p' /dev/fd/8 | sort -u | while IFS= read -r reminder; do info "${reminder}"; done
 }
@@ -1162,7 +1316,7 @@ report_closed_nodes() {
   for file in "${DATA_DIR_OF["${HOST}"]}"/plan-recovery/closed/*; do
     if [[ ! -f "${file}" ]]; then continue; fi
     nodes=$(paste -sd , -- "${file}")
-    info "Closed to clients: node ${nodes//,/, } of database ${file##*/}"
+    info "Closed to clients: ${file##*/}:${nodes//,/, ${file##*/}:}"
   done
 }
 
@@ -1204,7 +1358,7 @@ finish_outage() {
 finish_with_verdict() {
   local undecided
   undecided=$(sed -n 's/^Decision: //p' /dev/fd/8 | tail -n 1)
-  if is_attended; then forget_answers; fi
+  if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then info "For the state of the databases, run bash recover.sh --status on ${RECOVERY_HOST}"; fi
   finish 0 finished "The recovery is finished.${undecided:+ But ${undecided} still needs your decision: see the table above.}"
 }
 
@@ -1225,7 +1379,7 @@ finish() {
     info "On any other host, add:${moved}"
   fi
   print_summary
-  if [[ -n "${left}" ]]; then info "Left to do: ${left//$'\n'/; }"; fi
+  if [[ -n "${left}" ]] && ! is_status_only; then info "Left to do: ${left//$'\n'/; }"; fi
   info "${text}"
   if [[ -n "${OPTIONS[--json]:-}" ]]; then
     if [[ -n "${REGISTERED_HOSTS:-}" ]]; then repairs=$(get_repair_plans) || repairs='null'; fi
@@ -1238,70 +1392,91 @@ finish() {
   exit "${status}"
 }
 
-# ---- status: what --status says at once, before any dry run.
+# ---- status: these functions say what is done and what is left. The next step is that of `decide`, as in any run.
 
 report_progress() {
-  local milestones finished unfinished next
-  milestones=$(list_milestones)
-  finished=$(sed -n 's/^done [^ ]* //p' <<<"${milestones}")
-  unfinished=$(sed -n 's/^open [^ ]* //p' <<<"${milestones}")
-  next=$(awk '$1 == "open" { print "on " $2 ", bash recover.sh"; exit }' <<<"${milestones}")
-  finished="${finished//$'\n'/; }" unfinished="${unfinished//$'\n'/; }"
-  if is_cluster_up; then info "The API on ${RECOVERY_HOST} is up"; else info "The API on ${RECOVERY_HOST} is down"; fi
-  info "Done so far: ${finished:-nothing}"
-  info "Unfinished: ${unfinished:-nothing, unless the checks below find something}"
-  info "Next command: ${next:-none}"
+  local finished left
+  if ! is_cluster_up && [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return; fi
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]] && needs_quorum && ! is_listed start "${FINISHED_PHASES}" && ! is_idle; then
+    finished=$(list_finished_phases | tail -n 1)
+    left='restoring quorum, and all that follows'
+  elif [[ "${IS_ANNOUNCED}" == 'yes' ]]; then
+    finished=$(list_finished_tasks | join_lines)
+    left=$(list_open_tasks | join_lines)
+  else
+    return 0
+  fi
+  info "Done so far: ${finished:-nothing on ${HOST}}"
+  info "Unfinished: ${left:-nothing}"
 }
 
-# Prints `done` or `open`, a host and a task for each, in the order of a recovery.
-list_milestones() {
-  local directory='' state='elsewhere' awaited host scope
-  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
-    directory=$(locate_run select_current_run)
-    state=$(get_recovery_state "${directory}")
-  fi
-  if ! is_cluster_up || { [[ "${state}" == 'started' ]] && ! is_listed start "${FINISHED_PHASES}"; }; then
-    list_phase_milestones "${directory}" "${state}"
-    return
-  fi
-  if is_one_of "${state}" started finished; then echo "done ${HOST} restoring quorum"; fi
-  if [[ "${NEEDS_REVIVAL}" == 'yes' ]]; then echo "open ${HOST} reviving the Swarm"; fi
+join_lines() { paste -sd ';' | sed 's/;/; /g'; }
+
+# A cluster that is down again after phase 4 needs all of them anew.
+list_finished_phases() {
+  local role phase=0
+  if ! is_restoring; then return 0; fi
+  for role in prepare restore rewrite; do
+    if has_any_file "${RUN_DIR}"/*-"${role}"-on-*.done; then echo "$((++phase)) of the 4 phases that restore quorum"; fi
+  done
+}
+
+list_finished_tasks() {
+  local host
+  echo "etcd has quorum with ${JOINED_HOSTS//[,$'\n']/, }"
   for host in "${HOSTS[@]}"; do
-    if is_removed "${host}"; then
-      echo "done ${host} removing ${host}"
-    elif is_destroyed "${host}"; then
-      echo "open ${RECOVERY_HOST} removing ${host}"
-    elif is_listed "${host}" "${DOWN_HOSTS}"; then
-      echo "open ${host} bringing ${host} back"
-    elif [[ "${state}" == 'started' && "${host}" != "${HOST}" ]] && is_one_of "${host}" "${SERVERS[@]}"; then
-      echo "done ${host} bringing ${host} back"
+    if is_removed "${host}"; then echo "${host} is removed"; fi
+  done
+  if is_verified "${INCIDENT}"; then echo 'the cluster is verified'; fi
+}
+
+list_open_tasks() {
+  local host row when awaited scope
+  if [[ "${NEEDS_REVIVAL}" == 'yes' ]]; then echo 'reviving the Swarm'; fi
+  for host in ${REGISTERED_HOSTS}; do
+    row=$(find_row "${host}" remove)
+    read -r _ _ _ _ when _ <<<"${row}"
+    if is_listed "${host}" "${FATES//=/ }" || { is_given_up "${host}" "${when}" && is_due remove "${host}"; }; then
+      echo "removing ${host}"
+    elif ! is_up "${host}"; then
+      echo "bringing ${host} back"
     fi
   done
   awaited=$(list_awaited_hosts)
-  for host in ${awaited}; do echo "open ${host} replacing ${host}"; done
-  for host in ${WAITING_CLIENTS}; do echo "open ${host} checking the instances on ${host}"; done
-  for scope in ${HELD_SCOPES}; do echo "open ${RECOVERY_HOST} giving ${scope} a primary"; done
-  if [[ "${LACKS_INSTANCES}" == 'yes' ]]; then echo "open ${RECOVERY_HOST} updating the databases"; fi
-  if [[ "${state}" == 'elsewhere' ]]; then
-    echo "open ${RECOVERY_HOST} verification, unless ${RECOVERY_HOST} has done that"
-  elif is_one_of "${state}" started finished quorum-intact; then
-    state=$(get_recovery_stage "${directory}")
-    if [[ "${state}" == 'finished' ]]; then echo "done ${HOST} verification"; else echo "open ${HOST} verification"; fi
-  fi
+  for host in ${awaited}; do echo "replacing ${host}"; done
+  for host in ${WAITING_CLIENTS}; do echo "checking the instances on ${host}"; done
+  for scope in ${HELD_SCOPES}; do echo "giving ${scope} a primary"; done
+  if is_due re-add; then echo 'updating the databases'; fi
+  if is_due verify; then echo 'verification'; fi
 }
 
-# Only the recovery host knows its phases. A cluster that is down again after phase 4 needs all of them anew.
-list_phase_milestones() {
-  local directory="$1" state="$2"
-  local role phase=1
-  if [[ "${state}" == 'rolling-back' ]]; then echo "open ${HOST} a rollback"; fi
-  if is_one_of "${state}" begun restored started && ! has_any_file "${directory}"/*-start-on-*.done; then
-    for role in prepare restore rewrite; do
-      has_any_file "${directory}"/*-"${role}"-on-*.done || break
-      echo "done ${HOST} phase $((phase++))"
-    done
-  fi
-  echo "open ${RECOVERY_HOST} restoring quorum${directory:+, from phase ${phase} of 4}, and all that follows"
+# Returns the status of a dry run, of which it shows only the databases' table and what stands in the way.
+check_quietly() {
+  local script="$1" role="$2" flags="$3"
+  local output verdict label='ERROR' status=0
+  if can_skip_dry_run "${role}"; then return 3; fi
+  output=$(start_script "${script}" "${flags}" </dev/null 2>&1) || status=$?
+  verdict=$(read_summary Databases) || abort
+  if ((status == 78)) || [[ "${status}:${verdict}" == 75:?* ]]; then label='Found'; fi # those are answers
+  if [[ "${output}" =~ \ \ Fix:\ ([^$'\n']*)$ ]]; then REMEDY="${BASH_REMATCH[1]//this script/recover.sh}"; fi
+  if [[ "${role}" != 'verify' ]]; then output=$(sed -n '/  ERROR: /p' <<<"${output}") || abort; fi
+  sed -E "s/  ERROR: /  ${label}: /; /^\$|  (Part: |Fix: |Already done\$)|: dry run\$/d" <<<"${output}" >&3 || abort
+  return "${status}"
+}
+
+# Programs get every preflight check from --json. A person need not wait for those of a step that is known to be due.
+can_skip_dry_run() {
+  local role="$1"
+  local subject
+  read -r _ _ _ subject _ <<<"${ROW:-}"
+  if [[ -n "${OPTIONS[--json]:-}${REQUESTS}" ]]; then return 1; fi
+  case "${role}" in
+    prepare) is_in_state begun restored ;;
+    start) is_restoring ;;
+    reattach | remove | client-restart) [[ "${IS_ANNOUNCED}" == 'yes' ]] && is_due "${role}" "${subject}" ;;
+    join | client-clear) is_removed "${HOST}" && is_due "${role}" "${HOST}" ;;
+    *) false ;;
+  esac
 }
 
 # ---- functions
@@ -1661,15 +1836,20 @@ debug() {
   log "${text}"
 }
 
-# Under recover.sh, a warning is shown once, however many dry runs and scripts come across it.
+# Under recover.sh, this is shown once, however many dry runs and scripts come across it.
+inform_once() {
+  local text="$1"
+  if is_guided && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+    debug "${text}"
+  else
+    info "${text}"
+    add_to_summary "Said: ${text}"
+  fi
+}
+
 warn() {
   local text="$1"
-  if is_guided && grep -qsxF -- "WARNING: ${text}" /dev/fd/8; then
-    debug "WARNING: ${text}"
-  else
-    info "WARNING: ${text}"
-    add_to_summary "WARNING: ${text}"
-  fi
+  inform_once "WARNING: ${text}"
 }
 
 # Succeeds under recover.sh, which ends the whole run with one summary. It collects that on descriptor 8.
@@ -2349,12 +2529,6 @@ name_if_at() {
   if has_match -xF "${addresses}" <<<"${ip_addresses}"; then echo "${host}"; fi
 }
 
-# Prints advice on removing a host, unless its old machine is known to be up.
-offer_removal() {
-  local host="$1" advice="$2"
-  if ! is_old_machine_up "${host}"; then printf '%s\n' "${advice}"; fi
-}
-
 # A new machine may answer at the same address, but it has no etcd or credentials yet, and is another node to the orchestrator.
 is_old_machine_up() {
   local host="$1"
@@ -2451,6 +2625,18 @@ probe_remote_service() {
 # own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
 # Sets: RUN_DIR
+
+# == incident.sh
+# The key plan-recovery/incident tells every host what it cannot observe. It authorizes nothing.
+#   open HOST=FATE...   the recovery is unfinished, and the operator has confirmed `replace` or `retire` for these hosts
+#   verified HOST...    the cluster has passed verification with these hosts
+# Until phase 4, the fates are in RUN_DIR/fates.
+
+# Succeeds if nothing has been restored, removed or added since the last verification.
+is_verified() {
+  local record="$1"
+  has_same_items "${record}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
+}
 
 # == progress.sh
 # Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
@@ -2649,6 +2835,8 @@ is_manager_majority() {
 # ==== 10. Databases ===================================================================================================
 # Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
 # may be out of date, so evidence about the data itself comes from Postgres.
+#
+# State in plan-recovery/, on disk or in etcd: incident
 
 # == api.sh
 # Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
@@ -2680,7 +2868,7 @@ read_records_below() {
   local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
-  response=$(printf '\n%s\n\n' "${requests}" | etcdctl_timed txn -w json) || return
+  response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
   values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
   for value in ${values//\"/}; do
     echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
@@ -2697,7 +2885,8 @@ jq_decode_records() {
     | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
     | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
       select(below("\($root)/hosts/") != {})
-    | {patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
+      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
       instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
         scope: "\(.database_id):\(.node_name)", created_at}]}
       + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]
@@ -2823,7 +3012,7 @@ jq_list_waiting_databases() {
 
 # ==== 20. Interview ===================================================================================================
 # On a terminal, recover.sh asks what it cannot observe. Each answer stands for an option, so the scripts behave exactly
-# as if it had been typed. Each run asks again. An earlier answer, kept in `/run/PLAN.answers`, is only its default.
+# as if it had been typed. Each run asks again.
 #
 # Sets: ANSWERS, OPTIONS
 
@@ -2835,22 +3024,6 @@ record_answer() {
   set_option "${flag}" "${value}"
   ANSWERS["${flag}"]+="${ANSWERS["${flag}"]:+,}${value}"
 }
-
-# An answer is the default of its question for six hours, or until the recovery has finished or the machine restarts.
-remember_answer() {
-  local question="$1" answer="$2"
-  printf '%(%s)T\t%s\t%s\n' -1 "${question}" "${answer}" >>"/run/${PLAN}.answers" || true
-} 2>/dev/null
-
-recall_answer() {
-  local question="$1"
-  local now
-  printf -v now '%(%s)T' -1
-  awk -F '\t' -v question="${question}" -v since="$((now - 21600))" \
-    '$1 > since && $2 == question { answer = $3 } END { print answer }' "/run/${PLAN}.answers" 2>/dev/null || true
-}
-
-forget_answers() { : >"/run/${PLAN}.answers" || true; } 2>/dev/null
 
 # Says how to give the same answers as options, after those that were typed.
 show_equivalent_command() {
@@ -2888,19 +3061,16 @@ ask() {
   printf '%s\n' "${typed:-${default}}"
 }
 
-# Asks until the answer is one of the choices. The answer of an earlier run takes the place of the default.
+# Asks until the answer is one of the choices.
 ask_to_choose() {
   local question="$1" default="$2" choices=("${@:3}")
   local typed listed
-  typed=$(recall_answer "${question}")
-  if is_one_of "${typed}" "${choices[@]}"; then default="${typed}"; fi
   printf -v listed ', %s' "${choices[@]}"
   while true; do
     typed=$(ask "${question}" "${default}") || return
     if is_one_of "${typed}" "${choices[@]}"; then break; fi
     info "Type one of: ${listed#, }"
   done
-  remember_answer "${question}" "${typed}"
   printf '%s\n' "${typed}"
 }
 
@@ -2938,7 +3108,7 @@ list_silent_hosts() {
 # says nothing about a server that still votes.
 ask_about_hosts() {
   local silent="$1" reattachable="$2" voters="${3:-}"
-  local host fate
+  local host fate default
   local -a open=() fates
   for host in ${silent}; do
     if is_listed "${host}" "${voters}" || ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
@@ -2952,20 +3122,21 @@ ask_about_hosts() {
   for host in "${open[@]}"; do
     fates=(return replace retire)
     if is_listed "${host}" "${reattachable}"; then fates+=(reattach); fi
-    fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" return "${fates[@]}")
+    default='return'
+    if [[ " ${FATES:-}" =~ [[:space:]]"${host}"=([a-z]+) ]]; then default="${BASH_REMATCH[1]}"; fi
+    fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" "${default}" "${fates[@]}")
     if [[ "${fate}" != 'return' ]]; then record_answer "--${fate}" "${host}"; fi
   done
 }
 
 ask_about_partition() {
+  local confirmed="${1:-}"
   local typed
   info "Could the other servers have kept running after ${HOST} lost contact with them?"
   info '  no         they went down at that moment, as in a power cut, and have been off since. Surviving primaries go on'
   info '  yes        a replica may have taken over there. Nodes with replicas stay read-only until all instances are compared'
   info '  not sure   the same as yes. It can prolong the outage, but loses no commit'
-  typed=$(ask_to_choose 'Could they have kept running?' 'not sure' no yes 'not sure')
-  # A `no` is about one loss. As the default of a later one, it would let an outdated primary go on.
-  if [[ "${typed}" == 'no' ]]; then remember_answer 'Could they have kept running?' 'not sure'; fi
+  typed=$(ask_to_choose 'Could they have kept running?' "${confirmed:-not sure}" no yes 'not sure')
   if [[ "${typed}" != 'no' ]]; then OPTIONS['--hold-promotions']='yes' ANSWERS['--hold-promotions']=''; fi
 }
 
@@ -2988,18 +3159,18 @@ jq_format_consequences() {
 
 # == summarize-records.jq
 
-# Reads the result of read_records, and prints five fields for recover.sh: the waiting clients, the retired hosts, the
-# databases to restore, the held nodes, and whether the records of removals leave work for the re-add script. To any other
-# than the recovery host, only whole nodes matter.
+# Reads the result of read_records, and prints seven fields for recover.sh: the waiting clients, the retired hosts, the
+# databases to restore, the held nodes, whether the records of removals leave work for the re-add script, whether this plan
+# has announced a recovery, and its record.
 jq_summarize_records() {
   jq '
     def has_registered: any(.[]; IN($registered / "\n" | .[]));
     def has_work: .deleted or .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | has_registered)
       or (.voters and ($servers / " " - .voters | has_registered));
-    def lacks_node: .hosts | keys as $removed | any(.[].nodes[]?.host_ids; . - $removed == [] and has_registered);
 
     [([.quarantine[].host] - $servers / " " | unique), (.retired, .restore, .holds | keys),
-      [if any(.removed[]; if $host == $recovery_host then has_work else lacks_node end) then "yes" else "no" end]]
+      [if any(.removed[]; has_work) then "yes" else "no" end],
+      if .recovery | startswith("\($plan)-") then ["yes"], [.incident] else ["no"] end]
     | map(join(" ")) | join(";")' "$@"
 }
 
@@ -3017,7 +3188,10 @@ LEFT=() # what keeps the cluster from being as redundant as before
 POSTPONED=''
 LAST_APPLIED=''
 SUMMARY_START=0 # how many lines the summary had when the latest script started
-ABSENT_VOTERS='' # the servers that only need to be started
+ABSENT_VOTERS=''
+FATES='' # HOST=FATE for each lost host whose fate is on record, unless an option overrides that
+RUN_DIR='/nonexistent' # on the recovery host, the directory of the recovery
+REMEDY='' # for what a dry run has found under --status
 declare -A OPTIONS=() ANSWERS=()
 trap_failed_reads
 main "$@"

@@ -235,10 +235,14 @@ function readRanges(cluster: Cluster, requests: string): string | undefined {
       'base64',
     ),
   });
-  const responses = [...requests.matchAll(/^get --prefix (.*)$/gmu)].map(([, prefix = '']) => {
-    const kvs = [...implied, ...etcd].filter(([key]) => key.startsWith(prefix)).map(encode);
-    return { Response: { response_range: { kvs } } };
-  });
+  const responses = [...requests.matchAll(/^get (--prefix )?(.*)$/gmu)].map(
+    ([, isPrefix, wanted = '']) => {
+      const kvs = [...implied, ...etcd]
+        .filter(([key]) => (isPrefix ? key.startsWith(wanted) : key === wanted))
+        .map(encode);
+      return { Response: { response_range: { kvs } } };
+    },
+  );
   return JSON.stringify({ responses });
 }
 

@@ -80,7 +80,7 @@ test('a new node stays closed until it is verified, and its services wait for th
     await reAdd(),
     75,
     /WARNING: database db1: replication from n2 to n1 is down/u,
-    'node n2 of database db1 stays closed',
+    'db1:n2 stays closed',
     '--skip-verification db1',
   );
   expect(cluster.bodies[0]?.spec).toMatchObject({
@@ -653,7 +653,7 @@ test('a closed node that has to keep its port is named, with the clients that st
   expect(alone.output).not.toContain('keeps its port');
 
   cluster.database.spec.nodes[0]?.host_ids.push('host-2');
-  expectExit(await run('re-add-host-2'), 3, /node n2 of database db1 keeps its port.*own host/u);
+  expectExit(await run('re-add-host-2'), 3, /db1:n2 keeps its port.*own host/u);
 });
 
 test('a spec that somebody changes while a node is verified is not overwritten by the opening', async () => {

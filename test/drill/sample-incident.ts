@@ -3,7 +3,7 @@
 /** The commands, the questions, the consequences and the results. */
 const shown = [
   /^(?:host-\d\b|\(The operator|What happens|Cannot be undone|Done:|Next:|DATABASE|app {2}|The recovery is)/u,
-  /^Could they|To confirm, type|Type yes|^ {2}(?:host-\d|app\/n\d|Swarm|databases) {2}|is now the primary/u,
+  /^Could they|To confirm, type|Type yes|^ {2}(?:host-\d|app:n\d|Swarm|databases) {2}|is now the primary/u,
 ];
 
 export function renderSampleIncident(transcript: string): string {
@@ -14,7 +14,7 @@ export function renderSampleIncident(transcript: string): string {
   const text = lines.join('\n').replace(/^Next: .*$/gmu, '$&\n');
   return `# A sample incident
 
-host-2 and host-3 have lost power. Node n1 of database app had its primary on host-2, and has a replica on host-1.
+host-2 and host-3 have lost power. Node n1 of database app, or app:n1, had its primary on host-2, and has a replica on host-1.
 This is the transcript of \`plan drill --play\` for three servers, without its progress lines, explanations and etcd's figures.
 
 \`\`\`console

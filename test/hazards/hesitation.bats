@@ -32,8 +32,8 @@ world_with_replica() {
   assert_ended 3
   assert_line --regexp "etcd +is restored from this host's own data, at revision 43"
   assert_line --regexp 'etcd +age of that data: 0 h 2 min'
-  assert_line --regexp 'app/n1 +gets a primary on host-1 if .* only host-2 has'
-  assert_line --regexp 'app/n[23] +is down with host-3. It is not dropped yet'
+  assert_line --regexp 'app:n1 +gets a primary on host-1 if .* only host-2 has'
+  assert_line --regexp 'app:n[23] +is down with host-3. It is not dropped yet'
   assert_line --regexp 'Swarm +also restarts the containers of any worker'
   assert_line --regexp 'Cannot be undone: every container on host-1 restarts; .*promoting a replica'
   refute_output --partial 'docker swarm init'
@@ -43,7 +43,7 @@ world_with_replica() {
   answer host-1 return return host-2 host-3 'not sure' no
   assert_output --partial 'kept running? [not sure]' # an earlier no may have been about another incident
   assert_line --partial 'bash recover.sh --fenced host-2,host-3 --hold-promotions'
-  assert_line --regexp 'app/n1 +is read-only until it can be compared with host-2'
+  assert_line --regexp 'app:n1 +is read-only until it can be compared with host-2'
   refute_output --partial 'promoting a replica'
 
   fault 'etcdutl snapshot restore *' fail '1 no space left on device'
@@ -56,16 +56,16 @@ world_with_replica() {
   world_after "${start}"
   answer host-1 replace retire yes host-2
   assert_ended 3
-  assert_line --regexp 'app/n1 +keeps running on host-1'
-  assert_line --regexp 'app/n3 +is DROPPED'
-  assert_line --partial 'Cannot be undone: giving up host-2, host-3; dropping app/n2 on host-2, app/n3 on host-3.'
+  assert_line --regexp 'app:n1 +keeps running on host-1'
+  assert_line --regexp 'app:n3 +is DROPPED'
+  assert_line --partial 'Cannot be undone: giving up host-2, host-3; dropping app:n2 on host-2, app:n3 on host-3.'
   refute_output --partial 'NOT OFF'
   assert_equal "$(list_placed_hosts)" 'host-1 host-2 host-3'
 
   answer host-1 replace retire 'host-3, host-2' no
   assert_equal "$(grep -c 'Remove host.*? Type' <<<"${output}")" 1
   assert_line --partial 'Done: removed host-2, removed host-3'
-  assert_line --partial 'Dropped: app/n2 on host-2, app/n3 on host-3'
+  assert_line --partial 'Dropped: app:n2 on host-2, app:n3 on host-3'
 }
 
 @test "a machine that boots after the confirmation is not removed without another" {
@@ -147,7 +147,7 @@ world_with_replica() {
   type_on host-1 "${bundle}/recover.sh --from /root/backup.tar ${fenced[*]}" no
   assert_line --regexp 'etcd +is restored from /root/backup.tar, at revision 4321'
   assert_line --regexp 'host-1 +has NEWER data of its own, at revision 9000'
-  assert_line --regexp 'app/n1 +keeps its primary on host-1'
+  assert_line --regexp 'app:n1 +keeps its primary on host-1'
   allowed "${prepare}" --from /root/backup.tar
   assert_line --regexp 'WARNING: .* newer data .revision 9000'
 }
@@ -226,8 +226,8 @@ world_with_replica() {
 
 @test "many databases share the rows of a screen" {
   run jq -Rnr --argjson all false -f "${TEST_HOME}/../templates/functions/20-interview/format-consequences.jq" \
-    < <(for n in {1..50}; do printf '%s\n' "db${n}/n1 keeps running" "db${n}/n2 is DROPPED"; done)
-  assert_output $'  each of db1/n1, db2/n1 and 48 more  keeps running\n  each of db1/n2, db2/n2 and 48 more  is DROPPED'
+    < <(for n in {1..50}; do printf '%s\n' "db${n}:n1 keeps running" "db${n}:n2 is DROPPED"; done)
+  assert_output $'  each of db1:n1, db2:n1 and 48 more  keeps running\n  each of db1:n2, db2:n2 and 48 more  is DROPPED'
 }
 
 @test "the operator is told to power on a client host that is off, once quorum is back" {

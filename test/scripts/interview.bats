@@ -12,7 +12,7 @@ answer() {
   type_on host-1 "${bundle}/recover.sh" "$@"
 }
 
-@test "the answers are printed as a command, and the next run offers them as defaults" {
+@test "the answers are printed as a command, and none that was declined is remembered" {
   open_bundle
   fingerprint >"${WORLD}/tmp/before"
   answer destroyed replace retire host-2 host-3 no
@@ -24,7 +24,7 @@ answer() {
   assert_unchanged "${WORLD}/tmp/before"
 
   answer return return host-2 host-3 no
-  assert_output --regexp 'host-2 .*\[replace\].*host-3 .*\[retire\]'
+  assert_output --regexp 'host-2 .*\[return\].*host-3 .*\[return\]'
   assert_line --regexp 'bash recover.sh --fenced host-2,host-3[[:space:]]*$'
 }
 
@@ -43,18 +43,6 @@ answer() {
   assert_ended 3
   assert_output --regexp 'That is neither host-2 nor no.*Type yes in full.*Type yes in full'
   assert_equal "$(changes)" ''
-}
-
-@test "--status asks nothing, says how far the recovery has come, and lists no commands" {
-  open_bundle
-  type_on host-1 "${bundle}/recover.sh --status"
-  assert_ended 3
-  refute_output --regexp 'Not answering|To confirm, type|docker swarm init'
-  assert_output --regexp 'API on host-1 is down.*Done so far: nothing.*from phase 1 of 4.*Next command: on host-1'
-
-  recovered host-1 'Log in to host-2' "${fenced[@]}"
-  type_on host-1 "${bundle}/recover.sh --status"
-  assert_output --regexp 'is up.*Done so far: restoring quorum.*Unfinished: bringing host-2 back.*Next command: on host-2'
 }
 
 # bats test_tags=exhaustive

@@ -5,7 +5,7 @@ bats_load_library bats-support
 bats_load_library bats-assert
 
 # assert_decisions BUNDLE reads rows of HOST | LAST SCRIPT DEALT WITH | OBSERVATIONS | ACTION SCRIPT LEFT.
-# Unless a row says otherwise, the cluster answers and has every host, and this machine has its credentials.
+# Unless a row says otherwise, the cluster answers and has every host, all servers vote, and this machine has its credentials.
 assert_decisions() {
   local program
   program=$(sed '1,/^fi$/d; $d' "${GENERATED}/$1/recover.sh") # without the preamble and the call of main
@@ -27,8 +27,9 @@ check_rows() {
 # shellcheck disable=SC2034,SC2123  # the variables are those of recover.sh
 print_decision() {
   local last="$2" observations="$3" script
-  PATH='/nonexistent' HOST="$1" REGISTERED_HOSTS="${HOSTS[*]}" JOINED_HOSTS='' RETIRED_HOSTS='' UNRESTORED=''
+  PATH='/nonexistent' HOST="$1" REGISTERED_HOSTS="${HOSTS[*]}" JOINED_HOSTS="${SERVERS[*]}" RETIRED_HOSTS='' UNRESTORED=''
   HAS_CREDENTIALS='yes' LACKS_INSTANCES='no' FINISHED_PHASES='' DOWN_HOSTS='' NEEDS_REVIVAL='no' WAITING_CLIENTS=''
+  CLEARED_CLIENTS='' RECORDS='{}' IS_ANNOUNCED='yes' IS_API_DOWN='no' INCIDENT='open' REQUESTS=''
   if [[ -n "${last}" ]]; then
     until [[ "${SCRIPTS[POSITION]%% *}" == *"${last}"* ]]; do POSITION=$((POSITION + 1)); done
     POSITION=$((POSITION + 1))
@@ -47,11 +48,17 @@ host-1 |          | REGISTERED_HOSTS=                       | run 01-prepare-on-
 host-1 | prepare  | REGISTERED_HOSTS= LAST_APPLIED=x        | run 02-restore-on-host-1
 host-1 |          | FINISHED_PHASES=prepare,restore,rewrite | skip 01-prepare-on-host-1
 host-1 | rewrite  | FINISHED_PHASES=prepare,restore,rewrite | run 04-start-on-host-1
-host-1 | start    | LAST_APPLIED=x                          | hand-over 05-reattach-on-host-2
+host-1 | start    | JOINED_HOSTS=host-1 LAST_APPLIED=x      | hand-over 05-reattach-on-host-2
+host-1 | start    | JOINED_HOSTS=host-1                     | hand-over 05-reattach-on-host-2
+host-1 | start    | JOINED_HOSTS=host-1,host-2              | hand-over 06-reattach-on-host-3
+host-2 |          | REGISTERED_HOSTS= IS_API_DOWN=yes       | hand-over 01-prepare-on-host-1
 host-2 |          | REGISTERED_HOSTS=                       | run 05-reattach-on-host-2
-host-2 | reattach | LAST_APPLIED=x                          | hand-over 06-reattach-on-host-3
-host-3 |          |                                         | run 06-reattach-on-host-3
+host-2 |          | JOINED_HOSTS=host-1 IS_ANNOUNCED=no     | hand-over 01-prepare-on-host-1
+host-2 | reattach | JOINED_HOSTS=host-1,host-2              | hand-over 06-reattach-on-host-3
+host-3 |          | JOINED_HOSTS=host-1                     | run 06-reattach-on-host-3
 host-3 | 06       | LAST_APPLIED=x                          | hand-over 07-verify-on-host-1
+host-3 | 06       | INCIDENT="verified ${HOSTS[*]}"         | finished
+host-3 | 06       | INCIDENT='verified host-1'              | hand-over 07-verify-on-host-1
 host-1 | start    |                                         | run 07-verify-on-host-1
 host-1 | verify   |                                         | finished
 host-1 | verify   | REGISTERED_HOSTS=                       | inconclusive
@@ -65,12 +72,15 @@ ROWS
 host-1 |         | ABSENT_VOTERS=host-3                                   | wait
 host-3 |         | HAS_CREDENTIALS=no                                     | hand-over 02-remove-host-3-on-host-1
 host-1 | start   | OPTIONS[--replace]=host-3                                 | run 02-remove-host-3-on-host-1
-host-1 | start   | OPTIONS[--replace]=host-3 LAST_APPLIED=x                  | hand-over 05-reattach-on-host-2
+host-1 | start   | OPTIONS[--replace]=host-3 JOINED_HOSTS=host-1             | hand-over 05-reattach-on-host-2
+host-1 | start   | OPTIONS[--replace]=host-3 JOINED_HOSTS=host-1 REQUESTS=x  | run 02-remove-host-3-on-host-1
+host-1 | start   | OPTIONS=([--replace]=host-3 [--yes]=yes) FATES=x          | hand-over 02-remove-host-3-on-host-1
 host-1 |         | OPTIONS[--replace]=host-3 OPTIONS[--quorum-intact]=yes    | run 02-remove-host-3-on-host-1
-host-1 | 02-remo | OPTIONS[--reattach]=host-3                             | hand-over 06-reattach-on-host-3
+host-1 | 02-remo | OPTIONS[--reattach]=host-3 JOINED_HOSTS=host-1,host-2  | hand-over 06-reattach-on-host-3
 host-3 |         | REGISTERED_HOSTS=host-1,host-2 HAS_CREDENTIALS=no      | run 04-join-on-host-3
-host-3 | 04-join | REGISTERED_HOSTS=host-1,host-3 LACKS_INSTANCES=maybe   | hand-over 03-join-on-host-2: host-2 has not been replaced
-host-3 | 04-join | LACKS_INSTANCES=maybe                                  | hand-over re-add-host-1-on-host-1
+host-3 | 04-join | REGISTERED_HOSTS=host-1,host-3 LACKS_INSTANCES=yes INCIDENT=verified,host-1 | hand-over 03-join-on-host-2: host-2 has not been replaced
+host-3 | 04-join | REGISTERED_HOSTS=host-1,host-3                         | hand-over 07-verify-on-host-1: host-2 has not been replaced
+host-3 | 04-join | LACKS_INSTANCES=yes                                    | hand-over re-add-host-1-on-host-1
 host-1 | verify  | REGISTERED_HOSTS=host-1,host-2                         | hand-over 04-join-on-host-3: host-3 has not been replaced
 host-1 | verify  | REGISTERED_HOSTS=host-1,host-2 RETIRED_HOSTS=host-3    | finished
 ROWS
@@ -79,10 +89,10 @@ ROWS
 # bats test_tags=quick
 @test "decisions after a promotion" {
   assert_decisions three-servers-two-lost <<'ROWS'
-host-1 | start | OPTIONS[--promote]=app DOWN_HOSTS=host-2,host-3 | hand-over 05-reattach-on-host-2
-host-1 | start | OPTIONS[--promote]=app DOWN_HOSTS=host-3        | hand-over 06-reattach-on-host-3
-host-1 | start | OPTIONS[--promote]=app                          | run 07-verify-on-host-1
-host-1 | start | DOWN_HOSTS=host-3                               | run 07-verify-on-host-1
+host-1 | start | OPTIONS[--promote]=app REQUESTS=x JOINED_HOSTS=host-1 DOWN_HOSTS=host-2,host-3 | hand-over 05-reattach-on-host-2
+host-1 | start | OPTIONS[--promote]=app REQUESTS=x JOINED_HOSTS=host-1 DOWN_HOSTS=host-3        | hand-over 06-reattach-on-host-3
+host-1 | start | OPTIONS[--promote]=app REQUESTS=x                                              | run 07-verify-on-host-1
+host-1 | start | DOWN_HOSTS=host-3                                                              | run 07-verify-on-host-1
 ROWS
 }
 
@@ -101,9 +111,9 @@ ROWS
 @test "decisions about planned joins and client hosts" {
   assert_decisions guide-rejoin <<'ROWS'
 host-1 | 04-start | LAST_APPLIED=x                                                     | run 05-remove-host-2-on-host-1
-host-1 | 06-remov | LAST_APPLIED=x JOINED_HOSTS=host-2                                 | hand-over 08-join-on-host-3
-host-1 | 06-remov | LAST_APPLIED=x JOINED_HOSTS=host-2,host-3                          | run 09-start-clients-on-host-1
-host-1 | 06-remov | LAST_APPLIED=x REGISTERED_HOSTS=host-1,host-3,host-4 RETIRED_HOSTS=host-2 | hand-over 08-join-on-host-3
+host-1 | 06-remov | LAST_APPLIED=x JOINED_HOSTS=host-1,host-2                          | hand-over 08-join-on-host-3
+host-1 | 06-remov | LAST_APPLIED=x JOINED_HOSTS=host-1,host-2,host-3                   | run 09-start-clients-on-host-1
+host-1 | 06-remov | JOINED_HOSTS=host-1 REGISTERED_HOSTS=host-1,host-4 RETIRED_HOSTS=host-2 | hand-over 08-join-on-host-3: host-3 has not been replaced
 host-4 |          |                                                                    | run enter-swarm-on-host-4
 host-4 |          | HAS_CREDENTIALS=no                                                 | hand-over 01-remove-host-4-on-host-1
 host-4 |          | HAS_CREDENTIALS=no REGISTERED_HOSTS=host-1,host-2,host-3           | run 02-clear-on-host-4
@@ -116,6 +126,7 @@ ROWS
   local joined='OPTIONS[--join]=eu-worker-1 LACKS_INSTANCES=maybe REGISTERED_HOSTS=eu-1,eu-2,eu-3,eu-4,eu-worker-1'
   assert_decisions five-servers-and-clients <<ROWS
 eu-1 | start-clients | ${joined} LAST_APPLIED=x                           | hand-over 09-clear-on-eu-worker-2: eu-worker-2 has not been replaced
+eu-1 | start-clients | ${joined} LAST_APPLIED=x CLEARED_CLIENTS=eu-worker-2 | hand-over 10-join-client-eu-worker-2-on-eu-1: eu-worker-2 has not been replaced
 eu-1 | start-clients | ${joined} LAST_APPLIED=x RETIRED_HOSTS=eu-worker-2 | run re-add-eu-1-on-eu-1
 eu-1 | start-clients | ${joined},eu-worker-2 LAST_APPLIED=x               | run re-add-eu-1-on-eu-1
 eu-1 | start-clients | ${joined}                                          | run re-add-eu-1-on-eu-1
@@ -125,9 +136,9 @@ ROWS
 # bats test_tags=quick
 @test "servers return in any order" {
   assert_decisions three-servers-two-lost <<'ROWS'
-host-3 | 06 | LAST_APPLIED=06-reattach-on-host-3.sh DOWN_HOSTS=host-2                        | hand-over 05-reattach-on-host-2
-host-3 | 06 | LAST_APPLIED=06-reattach-on-host-3.sh DOWN_HOSTS=host-2 OPTIONS[--also]=host-2 | hand-over 01-remove-host-2-on-host-1
-host-2 | 05 | LAST_APPLIED=05-reattach-on-host-2.sh JOINED_HOSTS=host-3                      | hand-over 07-verify-on-host-1
+host-3 | 06 | JOINED_HOSTS=host-1,host-3                        | hand-over 05-reattach-on-host-2
+host-3 | 06 | JOINED_HOSTS=host-1,host-3 OPTIONS[--also]=host-2 | hand-over 01-remove-host-2-on-host-1
+host-2 | 05 |                                                   | hand-over 07-verify-on-host-1
 ROWS
 }
 

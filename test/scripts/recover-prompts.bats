@@ -8,8 +8,12 @@ setup() {
 
 # Builds the bundle's world, and a copy of the bundle in which every script has changes pending.
 stub_bundle() {
-  local script
   build_world "$1"
+  stub_scripts "$1"
+}
+
+stub_scripts() {
+  local script
   copy="${WORLD}/tmp/a bundle"
   mkdir -p "${copy}/if-needed"
   cp -- "${GENERATED}/$1/recover.sh" "${copy}/"
@@ -59,10 +63,14 @@ type_in_terminal() {
 }
 
 @test "recover.sh does not wait for an earlier host, and stops when a script refuses" {
+  world_after "${start}"
+  stub_scripts "${three}"
+  switch_on host-2
+  switch_on host-3
   run_recover host-3 --yes
   assert_ended 0
-  refute_line --partial 'host-2'
-  assert_line --partial 'Next: 07-verify-on-host-1.sh.'
+  assert_equal "$(<"${copy}/calls")" '06-reattach-on-host-3.sh --apply'
+  assert_line --partial 'Next: 05-reattach-on-host-2.sh.'
   touch "${copy}/refuse.05-reattach-on-host-2.sh"
   run_recover host-2 --yes
   assert_refuses 78 'ERROR: run another script first'
@@ -110,16 +118,16 @@ type_in_terminal() {
 @test "recover.sh finds its host by machine ID, by any address, or by --host" {
   stub_bundle "${five}"
   set_state host/eu-2/addresses 192.168.104.13
-  run_recover eu-2 --status
-  assert_line --partial 'here on eu-2'
+  run_recover eu-2 --json
+  assert_line --partial '"host": "eu-2"'
   set_state host/eu-3/addresses 2001:db8:104::3
-  run_recover eu-3 --status
-  assert_line --partial 'here on eu-3'
+  run_recover eu-3 --json
+  assert_line --partial '"host": "eu-3"'
   set_state host/eu-3/addresses $'192.168.104.13\n192.168.104.14'
   run_recover eu-3 --status
   assert_refuses 64 'several hosts run on this machine: eu-3 eu-4'
-  run_recover eu-3 --status --host eu-4
-  assert_line --partial 'Next: 09-join-on-eu-4.sh, here on eu-4'
+  run_recover eu-3 --json --host eu-4
+  assert_line --partial '"host": "eu-4"'
   run_recover eu-3 --status --host eu-1
   assert_refuses 78 'this machine is eu-3 eu-4, not eu-1'
   set_state host/eu-3/addresses 192.168.104.130

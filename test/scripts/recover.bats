@@ -68,7 +68,7 @@ load case
   world_after "${start}"
   recover host-1 --status --replace host-2,host-3
   assert_ended 3
-  assert_output --partial 'Cannot be undone: '
+  assert_line --index -1 --partial 'here on host-1, run: bash recover.sh --replace host-2,host-3'
   recovered host-1 'Log in to host-2' --replace host-2,host-3
   assert_output --partial '1 of 3 servers is a voting member; the cluster tolerates the loss of 0'
   assert_equal "$(ls "${WORLD}/state/record")" host-1
@@ -82,7 +82,8 @@ load case
 # bats test_tags=exhaustive
 @test "a host that returns does not send the operator to one that is gone" {
   build_world "${three}"
-  recovered host-1 'Log in to host-2 (192.168.104.2) and run: bash recover.sh --also host-3' "${fenced[@]}" --replace host-3
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --replace host-3
+  refute_output --partial '--also'
   recovered host-2 'Log in to host-1 (192.168.104.1) and run: bash recover.sh --replace host-3' --also host-3
   recovered host-1 'Log in to host-3 (its new machine)' --replace host-3
   refute_output --partial '--also'
@@ -107,7 +108,7 @@ load case
   assert_output --partial '3 of 3 servers are voting members'
   recovered host-1 'The recovery is finished'
   assert_output --partial 'Add host-2, host-3 to database app'
-  assert_output --partial 'Opening node n2, n3 of database app'
+  assert_output --partial 'Opening app:n2, app:n3'
   assert_equal "$(jq '.instances | length' "${WORLD}/state/database/app.json")" 3
 }
 
@@ -134,7 +135,7 @@ load case
   WORLD_INTACT=yes build_world before-the-incident/host-1
   bundle='before-the-incident'
   stop_container host-3
-  recover host-1 --status --reattach host-3
+  type_on host-1 "${bundle}/recover.sh --reattach host-3" no
   assert_line --regexp 'Cannot be undone: .* Its database nodes are kept'
   recovered host-1 'Log in to host-3' --reattach host-3
   assert_output --partial 'Done: removed host-3 from etcd'
@@ -238,8 +239,8 @@ load case
   bundle='before-the-incident'
   set_state host/host-1/mute yes
   recover host-2 --yes
-  assert_refuses 78 'belongs to an unfinished recovery'
-  assert_fix 'bash recover.sh --recovery-host host-1'
+  assert_refuses 75 'Using the scripts in host-1/'
+  assert_fix 'on host-1, run bash recover.sh'
   set_state host/host-1/mute no
   recovered host-2 'Log in to host-3' --recovery-host host-1
 }

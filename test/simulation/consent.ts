@@ -45,7 +45,7 @@ export function watchConsent(host: string) {
 
   function checkDrop(placement: string): void {
     const [node, lostHost] = placement.split(' ');
-    const named = `(app/${node}\\b.*(DROPPED|loses its instance)|app +loses what).* ${lostHost}(,|$)`;
+    const named = `(app:${node}\\b.*(DROPPED|loses its instance)|app +loses what).* ${lostHost}(,|$)`;
     insist(
       new RegExp(`${named}|app .*DELETED`, 'mu').test(confirmed.screen),
       `${placement} was dropped`,

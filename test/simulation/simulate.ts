@@ -36,6 +36,7 @@ import { checkFacts } from './facts.ts';
 import { createHesitantOperator } from './hesitation.ts';
 import { bundlesDirectory, locateScript, offsiteBackup, stageIncident } from './incident.ts';
 import type { Scenario } from './scenario.ts';
+import { watchStatus } from './status.ts';
 
 /** Without a fault in between, the same command with the same outcome this often is a circle. */
 const repeatLimit = 4;
@@ -51,6 +52,13 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
   let faults: readonly string[] = [];
   const person = scenario.isHesitant ? createHesitantOperator(notes, scenario.seed) : undefined;
   let last = recoverOn(firstHost, person === undefined ? getFirstOptions(scenario) : '');
+  const watcher =
+    person === undefined
+      ? undefined
+      : watchStatus(
+          scenario.hosts.map(({ id }) => id),
+          (host) => formatCommand(scenario, notes, recoverOn(host, '--status')),
+        );
 
   async function type(step: Step, isAstray = false): Promise<Result> {
     const commandLine = formatCommand(scenario, notes, step);
@@ -79,11 +87,14 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
     const commandLine = formatCommand(scenario, notes, step);
     changeWorld(`visit ${step.host}; tick 15; write_to_clusters`);
     const wasStalled = listWorld('pending').some((event) => event.startsWith('resume@'));
+    await watcher?.askEveryHost(print);
     const result = await type(step, isAstray);
     faults = drainLines('injected');
     const disturbances = [...(person?.drainHesitations() ?? []), ...faults];
     for (const fault of disturbances) print(`FAULT ${fault}`);
 
+    const isPlain = step.script === 'recover.sh' && step.options.length === 0;
+    watcher?.checkRun(step.host, result, disturbances.length === 0, isPlain);
     checkViolations(faults.length > 0);
     checkSecrets(result);
     checkShellErrors(result.output);
@@ -114,6 +125,7 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
   const rules = [...(person === undefined ? [] : [person.resume]), takeDetour, ...listRules(notes)];
   const ending = await operate({ run, rules, maxCommands: Infinity }, last);
 
+  await watcher?.askEveryHost(print);
   changeWorld('settle_events');
   checkViolations(false);
   if (ending === 'finished') checkFinished(scenario, notes.recoveryHost);

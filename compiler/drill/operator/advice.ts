@@ -91,14 +91,22 @@ function goTo(situation: Context, host: string, printed = recoverOn(host)): Step
   // On a terminal, the alternative is an answer.
   if (situation.output.includes(`If ${host} will not return after all`))
     return recoverOn(situation.notes.recoveryHost);
-  const [, flag, hosts] =
-    [...situation.output.matchAll(/(--replace|--retire) ([\w,-]+)/gu)].findLast(
-      ([, , named = '']) => named.split(',').includes(host),
-    ) ?? [];
-  if (hosts === undefined) {
+  const named = [...situation.output.matchAll(/recover\.sh((?: --(?:replace|retire) [\w,-]+)+)/gu)]
+    .map(([, options = '']) => options)
+    .findLast((options) => options.split(/[ ,]/u).includes(host));
+  if (named === undefined) {
     throw new Finding(`the only advice is to go to ${host}, which no longer exists`);
   }
-  return removeHosts(situation, hosts.split(','), flag);
+  return followRemoval(situation, recoverOn(situation.notes.recoveryHost, named));
+}
+
+/** Takes a printed command that gives up hosts, unless one of them is intact. */
+function followRemoval(situation: Context, step: Step): Step {
+  const hosts = step.options.filter((_, at) =>
+    /^--re(place|tire)$/u.test(step.options[at - 1] ?? ''),
+  );
+  removeHosts(situation, hosts.join().split(','));
+  return step;
 }
 
 /** Reactions to an error and its fix. The first match counts. */
@@ -279,22 +287,26 @@ export function listRules(notes: Notes): readonly Rule[] {
   };
   const handOver = logIn(({ step }, situation) => {
     const context = { ...situation, notes };
-    const gone = getOption(step, '--replace');
+    const gone = getOption(step, '--replace') ?? getOption(step, '--retire');
     if (gone === undefined) return [goTo(context, step.host, step)];
-    return [{ ...removeHosts(context, gone.split(',')), host: step.host }, situation.step];
+    return [followRemoval(context, step), situation.step];
   });
   return [
     noteMoves,
-    (situation) => (situation.status === 0 ? undefined : followFix({ ...situation, notes })),
+    (situation) => (isHandOver(situation) ? undefined : followFix({ ...situation, notes })),
     resumeAgenda,
     finish,
     handOver,
   ];
 }
 
+/** A run on a host whose turn has not come names the right one, and fails. */
+const isHandOver = ({ status, output }: Situation): boolean =>
+  status === 0 || (!output.includes('ERROR: ') && getClosingLine(output).startsWith('Next: '));
+
 /** Unfinished business comes before a hand-over to the next host. */
 const resumeAgenda: Rule = ({ later, output }) => {
-  const isUrgent = /run: bash recover\.sh --(replace|join) /u.test(getClosingLine(output));
+  const isUrgent = /run: bash recover\.sh --(replace|retire|join) /u.test(getClosingLine(output));
   return later.length > 0 && !isUrgent ? [] : undefined;
 };
 

@@ -1,8 +1,8 @@
 // The scripted operator of every lab and of the simulation: runs recover.sh, and does what it says.
 //
 // It reads what a person reads and pastes the printed command. `recover.sh --json` cannot steer it: that is a dry run,
-// which would prolong the outage that the labs time, and after phase 4 it names the verify script rather than the next
-// host. So the operator asks for it only at the end, in confirmFinished.
+// which would prolong the outage that the labs time.
+// So the operator asks for it only at the end, in confirmFinished.
 
 /** One command on one host. */
 export interface Step {

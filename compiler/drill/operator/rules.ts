@@ -32,7 +32,8 @@ export const finish: Rule = (situation) => (isFinished(situation) ? 'finished' :
 /** Pastes the command of the closing line on the host that it names. */
 export function logIn(travel: Travel): Rule {
   return (situation) => {
-    const handOver = /Next: (?:(\S+)\. )?Log in to (\S+) .* and run: bash recover\.sh(.*)$/u;
+    const handOver =
+      /Next: (?:(\S+)[.,] )?(?:Log in to|here on) ([^\s,]+).* run: bash recover\.sh(.*)$/u;
     const [, due, host, options] = handOver.exec(getClosingLine(situation.output)) ?? [];
     if (host === undefined) return undefined;
     return travel({ step: recoverOn(host, options), due }, situation);

@@ -1,7 +1,7 @@
 # On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
 # script observes and announces them again, and stops at the first one that the operator has not confirmed.
 
-# The subject is a host, a database or DATABASE/NODE. Subjects with the same outcome share a line on the screen.
+# The subject is a host, a database or DATABASE:NODE. Subjects with the same outcome share a line on the screen.
 announce_consequence() {
   local subject="$1" outcome="$2"
   if is_dry_run; then

@@ -24,15 +24,20 @@ debug() {
   log "${text}"
 }
 
-# Under recover.sh, a warning is shown once, however many dry runs and scripts come across it.
+# Under recover.sh, this is shown once, however many dry runs and scripts come across it.
+inform_once() {
+  local text="$1"
+  if is_guided && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+    debug "${text}"
+  else
+    info "${text}"
+    add_to_summary "Said: ${text}"
+  fi
+}
+
 warn() {
   local text="$1"
-  if is_guided && grep -qsxF -- "WARNING: ${text}" /dev/fd/8; then
-    debug "WARNING: ${text}"
-  else
-    info "WARNING: ${text}"
-    add_to_summary "WARNING: ${text}"
-  fi
+  inform_once "WARNING: ${text}"
 }
 
 # A warning about work for later, which recover.sh keeps for the end.

@@ -90,7 +90,8 @@ report_fault_tolerance() {
   state+="; the cluster tolerates the loss of $(((count - 1) / 2))"
   advise "${state}"
   add_to_summary "Cluster: ${state}"
-  if ((count == 2)); then
+  # recover.sh asks for the servers that are still to come, and then verifies.
+  if ((count == 2)) && { ! is_guided || [[ "${SELF##*/}" == *-verify-on-* ]]; }; then
     warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
   fi
 }

@@ -35,7 +35,11 @@ require_quorum_lost() {
 
   fix=$(get_majority_advice)
   require_no_majority "${fix}"
-  info "Quorum lost: ${TALLY}"
+  if has_marker id && [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then
+    inform_once "Quorum lost: no other server has a leader, and this recovery has stopped ${HOST}"
+  else
+    inform_once "Quorum lost: ${TALLY}"
+  fi
 }
 
 # Prints what to do if enough voters can run after all.

@@ -160,8 +160,8 @@ open_archive() {
 
   checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
   names=$(cut -c 67- <<<"${checksums}")
-  if ! is_successful tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion --verbatim-files-from -T - \
-    <<<"${names}" || ! is_successful check_files "${directory}" <<<"${checksums}"; then
+  if ! is_successful tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion \
+    --verbatim-files-from -T - <<<"${names}" || ! is_successful check_files "${directory}" <<<"${checksums}"; then
     reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
   fi
   rm -- "${archive_head}"

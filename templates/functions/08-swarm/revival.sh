@@ -25,6 +25,7 @@ assess_swarm() {
   if [[ "${SWARM_ACTION}" == 'revive' ]]; then
     require_safe_revival
     if is_interviewing; then return; fi # the operator's screen says so
+    if is_guided; then inform_once "Reviving the Swarm restarts this host's containers" && return; fi
     warn "reviving the Swarm restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
   else
     require_no_foreign_mark
@@ -177,6 +178,31 @@ require_no_foreign_mark() {
     die 78 "another host of this Swarm is being recovered: ${marks}" \
       'continue with its bundle; if that recovery is over: docker node update --label-rm plan.recovery NODE'
   fi
+}
+
+# Prints the one of these servers that a recovery has marked, or nothing. For a minute after a revival, the other managers
+# cannot read the mark: they are demoted, and only the host that has revived the Swarm listens as a manager.
+find_reviving_host() {
+  local servers="$1"
+  local state host address
+  state=$(with_timeout 2 'docker' info --format '{{json .}}' 2>/dev/null \
+    | jq -r '.Swarm | "\(.LocalNodeState) \(.ControlAvailable)"') || return 0 # phase 1 reports what is wrong with Docker
+  for host in ${servers}; do
+    address=$(get_url_at tcp://:2377 "${ADDRESSES_OF["${host}"]%% *}")
+    if ! is_listening "${address}" 0.3; then continue; fi
+    if is_one_of "${state}" 'pending false' 'active false' || has_recovery_mark "${host}"; then echo "${host}" && return; fi
+  done
+}
+
+has_recovery_mark() {
+  local host="$1"
+  local listing nodes
+  listing=$(with_timeout 2 'docker' node ls --quiet --filter node.label=plan.recovery 2>/dev/null) || return 1 # no leader
+  if [[ -z "${listing}" ]]; then return 1; fi
+  mapfile -t nodes <<<"${listing}"
+  listing=$(retry_once docker_once node inspect "${nodes[@]}") || abort
+  # shellcheck disable=SC2016  # a jq variable
+  is_true --arg name "${CLUSTER}-${host}" 'any(.[].Spec.Labels["plan.recovery"]; sub("-[^-]*-[^-]*$"; "") == $name)' <<<"${listing}"
 }
 
 require_own_service() {

@@ -6,7 +6,7 @@ assess_data_currency() {
   local source="$1"
   local has_leader
   IS_DATA_CURRENT='no'
-  if [[ "${source}" == 'backup' || -n "${OPTIONS['--hold-promotions']:-}" ]]; then return 0; fi
+  if [[ "${source}" == 'backup' || -n "${OPTIONS['--hold-promotions']:-}" ]] || has_marker hold-promotions; then return 0; fi
   has_leader=$(probe_leader "${CLIENT_URL}")
   if [[ "${source}:${has_leader}" == 'local:no' ]] || was_data_current; then IS_DATA_CURRENT='yes'; fi
 }

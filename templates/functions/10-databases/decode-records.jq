@@ -4,7 +4,8 @@
 | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
 | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
   select(below("\($root)/hosts/") != {})
-| {patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+| {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
+  patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
   instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
     scope: "\(.database_id):\(.node_name)", created_at}]}
   + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]

@@ -4,7 +4,7 @@ announce_held_nodes() {
   local holds="$1"
   local scope
   for scope in ${holds}; do
-    announce_consequence "${scope/://}" 'has no primary. Its most advanced instance is promoted, unless it has to wait for one'
+    announce_consequence "${scope}" 'has no primary. Its most advanced instance is promoted, unless it has to wait for one'
   done
   if [[ -n "${holds}" ]]; then add_irreversible 'promoting a replica'; fi
 }
@@ -14,7 +14,7 @@ announce_verdict() {
   local verdict="$1"
   local line
   line=$(jq -r 'select(.outcome == "promote") | (.left_out + .outdated | map(.host) | select(. != [])) as $hosts
-    | "\(.scope | sub(":"; "/")) gets a primary on \(.winner.host), without the commits that only "
+    | "\(.scope) gets a primary on \(.winner.host), without the commits that only "
       + "\($hosts | join(", ")) has"' <<<"${verdict}")
   announce_consequences "${line}"
 }
@@ -24,9 +24,9 @@ announce_unfinished_promotions() {
   keys=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
   for key in ${keys}; do
     scope="${key##*/}"
-    announce_consequence "${scope/://}" 'has a new primary. Any other node that is back starts to replicate from it'
+    announce_consequence "${scope}" 'resumes replication with any other node that is back'
   done
-  if [[ -n "${keys}" ]]; then add_irreversible 'making the other nodes follow the new primary'; fi
+  if [[ -n "${keys}" ]]; then add_irreversible 'moving the subscriptions to where they resume'; fi
 }
 
 announce_promotion_work() {
@@ -36,6 +36,6 @@ announce_promotion_work() {
   announce_held_nodes "${holds}"
   announce_unfinished_promotions
   rejoining=$(jq -r --arg host "${HOST}" '.quarantine[] | select(.host == $host) | .scope
-    | "\(sub(":"; "/")) gets its replica on \($host) back. If that has commits of its own, its data is set aside"' <<<"${records}")
+    | "\(.) gets its replica on \($host) back. If that has commits of its own, its data is set aside"' <<<"${records}")
   announce_consequences "${rejoining}"
 }

@@ -34,5 +34,5 @@ else
   | [$nodes[] | .[0].scope as $scope | forecast($keys["\($scope)/leader"]; $keys["\($scope)/config"].pause)
     + {$scope}]
   | {promotes: any(.promotes), trusts_leaders: ($current == "yes" and any($nodes[]; length > 1)),
-    lines: map("\(.scope | sub(":"; "/")) \(.text)")}
+    lines: map("\(.scope) \(.text)")}
 end

@@ -3,7 +3,7 @@
 # Takes the host whose instances restart, if any.
 forecast_nodes() {
   local restarted="$1"
-  local state silent off forecast lines
+  local state silent off forecast lines confirmed=''
   state=$(read_state_to_restore 2>/dev/null 3>&2) || state='{}'
   announce_age "${state}"
   silent=$(list_hosts_without_instances)
@@ -16,7 +16,8 @@ forecast_nodes() {
   if is_true .promotes <<<"${forecast}"; then add_irreversible 'promoting a replica'; fi
   # One server of two cannot have gone on alone.
   if ((${#SERVERS[@]} > 2)) && is_true .trusts_leaders <<<"${forecast}"; then
-    request_option --hold-promotions ''
+    if has_marker id && was_data_current; then confirmed='no'; fi
+    request_option --hold-promotions "${confirmed}"
   fi
 }
 

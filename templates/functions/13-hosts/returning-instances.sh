@@ -2,7 +2,7 @@ announce_returning_instances() {
   local records consequences
   records=$(read_records)
   consequences=$(jq -r --arg host "${HOST}" \
-    '.instances[] | select(.host == $host).scope | "\(sub(":"; "/")) keeps its instance on \($host)"' <<<"${records}")
+    '.instances[] | select(.host == $host).scope | "\(.) keeps its instance on \($host)"' <<<"${records}")
   announce_consequences "${consequences}"
   announce_repointing
   announce_dropped_instances "${records}"

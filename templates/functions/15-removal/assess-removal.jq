@@ -8,8 +8,8 @@ input as {$id, $spec, $instances} | input as $plan
   | [$plan.request.spec.nodes[] | select(.name == $name).host_ids[]] as $kept
   | {$name, $kept, lost: (map(.host) - $kept)})
 | {dropped: map(select(.lost != [])
-    | (if .kept == [] then "" else "the instance of " end) + "\($id)/\(.name) on \(.lost | unique | join(" and "))"),
-  consequences: [(.[] | "\($id)/\(.name) " +
+    | (if .kept == [] then "" else "the instance of " end) + "\($id):\(.name) on \(.lost | unique | join(" and "))"),
+  consequences: [(.[] | "\($id):\(.name) " +
       if .name == $plan.rebuilt then "is made read-only, dumped to a file, and DROPPED on \(.lost | names)"
       elif .kept == [] then "is DROPPED, with any rows that have not left \(.lost | names)"
       elif .lost != [] then "loses its instance on \(.lost | names), and goes on with \(.kept | names)"

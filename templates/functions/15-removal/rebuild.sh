@@ -15,7 +15,7 @@ warn_if_rebuilt() {
   local node
   node=$(get_named_node --rebuild "${database}")
   if [[ -z "${node}" ]]; then return 0; fi
-  warn "node ${node} of database ${database} has been rebuilt before, and stays. To rebuild it again, first run: \
+  warn "${database}:${node} has been rebuilt before, and stays. To rebuild it again, first run: \
 rm ${DATA_DIR}/${RUN_DIR}/dropped.${database}.${node}"
 }
 
@@ -44,7 +44,7 @@ require_rebuildable_node() {
       "run pg_dump on ${hosts%%,*}, and go on as A database on other hosts in systemd.md says"
   fi
   require_room_for_dump "${database}"
-  warn "node ${node} of database ${database} will refuse writes, and is then dropped. What only it has stays in \
+  warn "${database}:${node} will refuse writes, and is then dropped. What only it has stays in \
 ${DATA_DIR}/${RUN_DIR}/${database}.${node}.dump"
 }
 
@@ -74,19 +74,19 @@ set_node_aside() {
   others=$(jq -r 'input.spec.nodes as $nodes | .[] | select(IN(.node_name; $nodes[].name)).id' \
     - "${directory}/removal.json" <<<"${primaries}")
   if [[ -z "${instance}" ]] || ! set_read_only "${database}" "${instance}" on; then
-    die 75 "node ${node} of database ${database} has no primary that answers" 'start it, then run this script again'
+    die 75 "${database}:${node} has no primary that answers" 'start it, then run this script again'
   fi
   for other in ${others}; do
     if catch_up "${database}" "${name}" "${node}" "${instance}" "${other}"; then continue; fi
     add_repair_note "${database}" "${other} did not catch up with the old ${node}, whose rows are in ${DATA_DIR}/${dump_file}"
   done
   if [[ -e "${dump_file}" ]]; then run mv --backup=numbered -T -- "${dump_file}" "${dump_file}.old"; fi
-  info "Dumping node ${node} of database ${database} to ${DATA_DIR}/${dump_file}"
+  info "Dumping ${database}:${node} to ${DATA_DIR}/${dump_file}"
   if ! run dump_instance "${database}" "${instance}" "${name}" "${dump_file}"; then
     error=$(tail -n 3 -- "${SCRATCH}/output") || error=''
     info "${error}"
     set_read_only "${database}" "${instance}" off
-    die 75 "could not dump node ${node} of database ${database}, so it accepts writes again" \
+    die 75 "could not dump ${database}:${node}, so it accepts writes again" \
       'correct the error above, then run this script again'
   fi
   run sync -- "${dump_file}"

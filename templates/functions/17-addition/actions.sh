@@ -180,7 +180,7 @@ require_verified_nodes() {
   if [[ -z "${findings}" ]]; then return 0; fi
   nodes=$(read_action '.nodes | join(", ")')
   while read -r finding; do warn "database ${database}: ${finding}"; done <<<"${findings}"
-  die 75 "node ${nodes} of database ${database} stays closed to clients" \
+  die 75 "${database}:${nodes//, /, ${database}:} stays closed to clients" \
     "follow the warnings above (see Closed nodes in replacing-hosts.md), then run this script again. To open it \
 as it is, add --skip-verification ${database}"
 }
@@ -202,7 +202,7 @@ open_nodes() {
   hosts=$(read_action '.hosts[]')
   save_request "${database}" opening
   require_valid_update "${database}" "${SCRATCH}/opening.json" '' 'run recover.sh --replace'
-  if [[ -n "${nodes}" ]]; then info "Opening node ${nodes} of database ${database} to clients"; fi
+  if [[ -n "${nodes}" ]]; then info "Opening ${database}:${nodes//, /, ${database}:} to clients"; fi
   if [[ -n "${hosts}" ]]; then info "Adding the replicas and services of database ${database}"; fi
   save_record "${database}" record_before
   # Change: POST ${RECOVERY_API}/v1/databases/${database} (opens the new nodes, and adds their replicas and services)

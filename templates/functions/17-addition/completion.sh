@@ -95,7 +95,7 @@ warn_failed_statement() {
   local database="$1" node="$2"
   local error
   error=$(grep -m 1 ERROR "${SCRATCH}/output") || error='no answer in time'
-  warn "a statement on node ${node} of database ${database} failed: ${error}"
+  warn "a statement on ${database}:${node} failed: ${error}"
 }
 
 # Copies the tables that are only in sets of the user's own. Meanwhile the node's other subscriptions wait, and the source
@@ -180,7 +180,7 @@ wait_until_received() {
   to=$(read_profiles "${node}" ".profiles[\"${subscriber}\"].instance")
   if ! catch_up "${database}" "${name}" "${provider}" "${from}" "${to}"; then
     restart=$(describe_restarting_instance "${to}")
-    die 75 "node ${subscriber} of database ${database} does not catch up with ${provider}" \
+    die 75 "${database}:${subscriber} does not catch up with ${provider}" \
       "check the Postgres log of ${to}. If it shows no error, the connection may be dead: ${restart}. Then run this script again"
   fi
 }

@@ -10,7 +10,7 @@ take_first_backups() {
   nodes=$(jq -rn 'input.first_backups as $nodes | input.spec.nodes[].name | select(IN($nodes[]))' \
     "${directory}"/{record,status}.json)
   for node in ${nodes}; do
-    info "Taking the first backup of node ${node} of database ${database}"
+    info "Taking the first backup of ${database}:${node}"
     task_of["${node}"]=$(start_first_backup "${database}" "${node}" "${#task_of[@]}")
   done
   for node in ${nodes}; do

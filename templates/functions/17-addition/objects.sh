@@ -22,7 +22,7 @@ compare_objects() {
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
   read_profiles "${node}" .profiles | add_objects "${database}" "${name}" | add_baseline "${database}" "${node}" \
     | jq_compare_objects -c \
-    || die 75 "could not compare node ${node} of database ${database} with its source" 'run this script again'
+    || die 75 "could not compare ${database}:${node} with its source" 'run this script again'
 }
 
 is_copy() {

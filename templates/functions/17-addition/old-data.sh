@@ -45,7 +45,7 @@ cancel_copy_on_old_data() {
     if ((initialized > created - 60)); then continue; fi
     forget_cleared_hosts "${host}"
     cancel_task "${database}" "${path##*/}"
-    die 1 "node ${node} of database ${database} has started on its old data on ${host}, so its copy cannot finish" \
+    die 1 "${database}:${node} has started on its old data on ${host}, so its copy cannot finish" \
       'if you need rows that only the old node had, dump them now (see Closed nodes in replacing-hosts.md). Then run this script again, which deletes that data and copies the node'
   done <<<"${copies}"
 }

@@ -221,7 +221,7 @@ warn_of_kept_ports() {
   local nodes
   nodes=$(read_plan "${database}" '[.actions[].kept_ports[]?] | join(", ")')
   if [[ -z "${nodes}" ]]; then return 0; fi
-  warn "node ${nodes} of database ${database} keeps its port while it is closed. Stop any application or connection \
+  warn "${database}:${nodes//, /, ${database}:} keeps its port while it is closed. Stop any application or connection \
 pooler on its own host, and take it out of the host lists of libpq clients"
 }
 

@@ -6,22 +6,6 @@ record_answer() {
   ANSWERS["${flag}"]+="${ANSWERS["${flag}"]:+,}${value}"
 }
 
-# An answer is the default of its question for six hours, or until the recovery has finished or the machine restarts.
-remember_answer() {
-  local question="$1" answer="$2"
-  printf '%(%s)T\t%s\t%s\n' -1 "${question}" "${answer}" >>"/run/${PLAN}.answers" || true
-} 2>/dev/null
-
-recall_answer() {
-  local question="$1"
-  local now
-  printf -v now '%(%s)T' -1
-  awk -F '\t' -v question="${question}" -v since="$((now - 21600))" \
-    '$1 > since && $2 == question { answer = $3 } END { print answer }' "/run/${PLAN}.answers" 2>/dev/null || true
-}
-
-forget_answers() { : >"/run/${PLAN}.answers" || true; } 2>/dev/null
-
 # Says how to give the same answers as options, after those that were typed.
 show_equivalent_command() {
   local words=("$@")

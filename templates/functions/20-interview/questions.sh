@@ -12,19 +12,16 @@ ask() {
   printf '%s\n' "${typed:-${default}}"
 }
 
-# Asks until the answer is one of the choices. The answer of an earlier run takes the place of the default.
+# Asks until the answer is one of the choices.
 ask_to_choose() {
   local question="$1" default="$2" choices=("${@:3}")
   local typed listed
-  typed=$(recall_answer "${question}")
-  if is_one_of "${typed}" "${choices[@]}"; then default="${typed}"; fi
   printf -v listed ', %s' "${choices[@]}"
   while true; do
     typed=$(ask "${question}" "${default}") || return
     if is_one_of "${typed}" "${choices[@]}"; then break; fi
     info "Type one of: ${listed#, }"
   done
-  remember_answer "${question}" "${typed}"
   printf '%s\n' "${typed}"
 }
 
@@ -62,7 +59,7 @@ list_silent_hosts() {
 # says nothing about a server that still votes.
 ask_about_hosts() {
   local silent="$1" reattachable="$2" voters="${3:-}"
-  local host fate
+  local host fate default
   local -a open=() fates
   for host in ${silent}; do
     if is_listed "${host}" "${voters}" || ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
@@ -76,19 +73,20 @@ ask_about_hosts() {
   for host in "${open[@]}"; do
     fates=(return replace retire)
     if is_listed "${host}" "${reattachable}"; then fates+=(reattach); fi
-    fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" return "${fates[@]}")
+    default='return'
+    if [[ " ${FATES:-}" =~ [[:space:]]"${host}"=([a-z]+) ]]; then default="${BASH_REMATCH[1]}"; fi
+    fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" "${default}" "${fates[@]}")
     if [[ "${fate}" != 'return' ]]; then record_answer "--${fate}" "${host}"; fi
   done
 }
 
 ask_about_partition() {
+  local confirmed="${1:-}"
   local typed
   info "Could the other servers have kept running after ${HOST} lost contact with them?"
   info '  no         they went down at that moment, as in a power cut, and have been off since. Surviving primaries go on'
   info '  yes        a replica may have taken over there. Nodes with replicas stay read-only until all instances are compared'
   info '  not sure   the same as yes. It can prolong the outage, but loses no commit'
-  typed=$(ask_to_choose 'Could they have kept running?' 'not sure' no yes 'not sure')
-  # A `no` is about one loss. As the default of a later one, it would let an outdated primary go on.
-  if [[ "${typed}" == 'no' ]]; then remember_answer 'Could they have kept running?' 'not sure'; fi
+  typed=$(ask_to_choose 'Could they have kept running?' "${confirmed:-not sure}" no yes 'not sure')
   if [[ "${typed}" != 'no' ]]; then OPTIONS['--hold-promotions']='yes' ANSWERS['--hold-promotions']=''; fi
 }

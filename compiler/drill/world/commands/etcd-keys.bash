@@ -131,10 +131,10 @@ txn_key() {
 
 get_ranges() {
   local request separator=''
-  FLAG[prefix]=yes
   printf '{"succeeded":true,"responses":['
   while read -r request && [[ -n "${request}" ]]; do
-    [[ "${request}" == 'get --prefix '* ]] || unsupported "${request} in a transaction that reads"
+    [[ "${request}" == 'get '* ]] || unsupported "${request} in a transaction that reads"
+    if [[ "${request}" == 'get --prefix '* ]]; then FLAG[prefix]=yes; else FLAG[prefix]=''; fi
     printf '%s{"Response":{"response_range":' "${separator}"
     get_key "${request##* }"
     printf '}}'
