@@ -441,7 +441,7 @@ observe_cluster() {
   read_host_entries || { is_peer_failure || abort && return 0; }
   DOWN_HOSTS=$(awk '$2 == "unreachable" || $2 == "unknown" { print $1 }' <<<"${HOST_STATES}")
   JOINED_HOSTS=$(list_joined_hosts)
-  CLEARED_CLIENTS=$(ask_each "${HOSTS[*]}" name_if_cleared)
+  CLEARED_CLIENTS=$(list_cleared_clients)
   if is_status_only && [[ -z "${OPTIONS[--json]:-}" ]]; then ABSENT_VOTERS=$(list_absent_voters "${DOWN_HOSTS}"); fi
   if [[ -n "${ETCDCTL_USER}" ]] && is_registered "${HOST}"; then
     RECORDS=$(read_records 2>/dev/null 3>&2) || has_status 75 || abort # etcd may not let this host in yet
@@ -472,10 +472,12 @@ list_joined_hosts() {
   done
 }
 
-name_if_cleared() {
-  local host="$1"
-  if is_server "${host}" || is_registered "${host}" || ! is_listening "${API_URL_OF["${host}"]}" 1.3; then return 0; fi
-  probe_api "${API_URL_OF["${host}"]}" 2 | sed -n "s/^uninitialized\$/${host}/p"
+list_cleared_clients() {
+  local host
+  for host in "${HOSTS[@]}"; do
+    if is_server "${host}" || is_registered "${host}"; then continue; fi
+    probe_api "${API_URL_OF["${host}"]}" 1 | sed -n "s/^uninitialized\$/${host}/p"
+  done
 }
 
 # Prints those of the lost hosts that are servers, provided that every server is still a voting member.
