@@ -90,7 +90,7 @@ test('a new node stays closed until it is verified, and its services wait for th
   expect(read('plan-recovery/closed/db1')).toBe('n2\n');
   cluster.postgres = {};
   expectExit(await call('verify', 'verify_databases'), 75, /db1 +BROKEN.* n2 is closed/u);
-  expectExit(await reAdd(), 0, 'Opening node n2');
+  expectExit(await reAdd(), 0, 'Opening db1:n2');
   expect(cluster.database.spec).toMatchObject({
     nodes: [{}, {}, { name: 'n2', port: 5433, pg_hba_conf: rules }],
     services: [{ service_id: 'rest', host_ids: ['host-2'] }],
@@ -113,7 +113,7 @@ test('a slow copy is waited for, and a failed opening is repeated without anothe
   };
   expectExit(await reAdd('--writes-paused'), 1, 'the update of db1 failed');
   expectExit(await call('verify', 'verify_databases'), 75, 'n2 is closed');
-  expectExit(await reAdd(), 0, 'Opening node n2');
+  expectExit(await reAdd(), 0, 'Opening db1:n2');
   expect(cluster.changes).toEqual([update, opening, opening]);
   expect(cluster.bodies[2]?.spec.nodes).toHaveLength(3);
 });
@@ -593,7 +593,7 @@ test('a copy that has failed is cancelled at once, with its cause, and the same 
       cluster.postgres = {};
     }
   };
-  expectExit(await reAdd(), 0, 'Delete what the failed attempt has added', 'Opening node n2');
+  expectExit(await reAdd(), 0, 'Delete what the failed attempt has added', 'Opening db1:n2');
 });
 
 test('a copy that an earlier release has begun on old data is cancelled, and made again on a cleared host', async () => {
@@ -614,7 +614,7 @@ test('a copy that an earlier release has begun on old data is cancelled, and mad
   expectExit(await reAdd(), 75, 'Delete what the failed', 'on host-2, run bash recover.sh');
   expect(cluster.database.spec.nodes).toHaveLength(2);
   cluster.uncleared = [];
-  expectExit(await reAdd(), 0, 'Opening node n2');
+  expectExit(await reAdd(), 0, 'Opening db1:n2');
 });
 
 test('a replacement that lacks the version of the database is told which to install', async () => {
@@ -681,5 +681,5 @@ test('a node stays closed until its source replicates every column again', async
   expectExit(await reAdd(), 75, 'could not remove the temporary column lists');
   expect(cluster.changes).toEqual([update]);
   cluster.failingCommand = null;
-  expectExit(await reAdd(), 0, 'Opening node n2');
+  expectExit(await reAdd(), 0, 'Opening db1:n2');
 });

@@ -336,7 +336,7 @@ test.each([undefined, 'systemd'] as const)(
     // An earlier attempt's dump is outdated while the node is still there.
     write('plan-recovery/run/dumped.db1.n1', '');
     cluster.failingCommand = null;
-    expectExit(await remove('--rebuild', 'db1=n1'), 0, 'Dumping node n1');
+    expectExit(await remove('--rebuild', 'db1=n1'), 0, 'Dumping db1:n1');
     expect(cluster.changes).toEqual([update, removal]);
     expect(cluster.bodies[0]?.spec.nodes).toMatchObject([{ name: 'n3' }]);
     expect(read('plan-recovery/run/db1.n1.dump')).toContain('dump');

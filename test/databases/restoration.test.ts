@@ -145,7 +145,7 @@ test('a restored node rejects clients until it is complete, even if the opening 
   expectExit(
     await restore(),
     1,
-    'Opening node n1',
+    'Opening db1:n1',
     'refuses connections or could not be restarted',
     /pgedge.instance.id=db1-n1-\w+/u,
     'the update of db1 failed',
@@ -154,7 +154,7 @@ test('a restored node rejects clients until it is complete, even if the opening 
   cluster.onRequest = () => {};
   cluster.task = { status: 'completed' };
   const sent = cluster.commands.length;
-  expectExit(await restore(), 0, 'Opening node n1');
+  expectExit(await restore(), 0, 'Opening db1:n1');
   // The failed update may have let clients in, so the node is not examined and completed again.
   expect(cluster.commands.slice(sent).join()).not.toContain('has_large_objects');
   expect(cluster.changes.slice(0, 3)).toEqual([creation, update, update]);

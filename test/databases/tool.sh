@@ -3,7 +3,7 @@
 # It speaks HTTP itself, because starting curl for every call takes longer than the call.
 LC_ALL=C # lengths in bytes
 input=''
-if [[ " $* " == *' put '* || " $* " == *' txn '* ]]; then input=$(cat && echo .); fi
+if [[ "${*: -2:1}" == 'put' || " $* " == *' txn '* ]]; then input=$(cat && echo .); fi
 input="${input%.}"
 printf -v arguments '%s ' "${0##*/}" "$@"
 

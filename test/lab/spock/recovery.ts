@@ -298,7 +298,7 @@ async function countEarlyWrites(
   const answer = await mustAnswer(cluster, hostOf(cluster, survivor), 'GET', path, [200]);
   const { tasks } = answer as { readonly tasks: readonly Task[] };
   const findOpening = (node: string): Task | undefined => {
-    const opening = new RegExp(`Opening node .*\\b${node}\\b`, 'u');
+    const opening = new RegExp(`Opening .*\\b${node}\\b`, 'u');
     const command = commands.findLast(({ output }) => opening.test(output));
     if (command === undefined) return undefined;
     const ended = command.at + command.seconds * 1000;
