@@ -794,7 +794,11 @@ is_server() { is_one_of "$1" "${SERVERS[@]}"; }
 is_back() {
   local host="$1"
   is_registered "${host}" || return
-  if is_server "${host}"; then is_listed "${host}" "${JOINED_HOSTS}"; else ! is_listed "${host}" "${DOWN_HOSTS}"; fi
+  if is_server "${host}"; then
+    is_listed "${host}" "${JOINED_HOSTS}"
+  elif is_listed "${host}" "${DOWN_HOSTS}"; then
+    return 1
+  fi
 }
 
 is_up() { is_back "$1" && ! is_listed "$1" "${DOWN_HOSTS}"; }

@@ -183,11 +183,11 @@ require_no_foreign_mark() {
 # Prints the one of these servers that a recovery has marked, or nothing. For a minute after a revival, the other managers
 # cannot read the mark: they are demoted, and only the host that has revived the Swarm listens as a manager.
 find_reviving_host() {
-  local servers="$1"
+  local stopped="$1"
   local state host address
   state=$(with_timeout 2 'docker' info --format '{{json .}}' 2>/dev/null \
     | jq -r '.Swarm | "\(.LocalNodeState) \(.ControlAvailable)"') || return 0 # phase 1 reports what is wrong with Docker
-  for host in ${servers}; do
+  for host in ${stopped}; do
     address=$(get_url_at tcp://:2377 "${ADDRESSES_OF["${host}"]%% *}")
     if ! is_listening "${address}" 0.3; then continue; fi
     if is_one_of "${state}" 'pending false' 'active false' || has_recovery_mark "${host}"; then echo "${host}" && return; fi
