@@ -1442,7 +1442,9 @@ list_open_tasks() {
   for host in ${REGISTERED_HOSTS}; do
     row=$(find_row "${host}" remove)
     read -r _ _ _ _ when _ <<<"${row}"
-    if is_listed "${host}" "${FATES//=/ }" || { is_given_up "${host}" "${when}" && is_due remove "${host}"; }; then
+    if [[ " ${FATES//$'\n'/ }" =~ \ "${host}"=([a-z]+) ]]; then
+      echo "removing ${host}, which must stay off (confirmed: ${BASH_REMATCH[1]})"
+    elif is_given_up "${host}" "${when}" && is_due remove "${host}"; then
       echo "removing ${host}"
     elif ! is_up "${host}"; then
       echo "bringing ${host} back"
@@ -3125,6 +3127,7 @@ ask_about_hosts() {
   info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
   info '  retire     it stays off for good, and no machine replaces it'
   if [[ -n "${reattachable}" ]]; then info '  reattach   a server whose etcd data alone is damaged'; fi
+  if [[ -n "${FATES:-}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${FATES//$'\n'/, }"; fi
   for host in "${open[@]}"; do
     fates=(return replace retire)
     if is_listed "${host}" "${reattachable}"; then fates+=(reattach); fi
@@ -3142,6 +3145,7 @@ ask_about_partition() {
   info '  no         they went down at that moment, as in a power cut, and have been off since. Surviving primaries go on'
   info '  yes        a replica may have taken over there. Nodes with replicas stay read-only until all instances are compared'
   info '  not sure   the same as yes. It can prolong the outage, but loses no commit'
+  if [[ -n "${confirmed}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${confirmed}"; fi
   typed=$(ask_to_choose 'Could they have kept running?' "${confirmed:-not sure}" no yes 'not sure')
   if [[ "${typed}" != 'no' ]]; then OPTIONS['--hold-promotions']='yes' ANSWERS['--hold-promotions']=''; fi
 }

@@ -50,7 +50,7 @@ open_five_servers() {
   build_world "${three}"
   recovered host-1 'Log in to host-3' "${fenced[@]}" --retire host-2
   assert_next host-1 'Next: Log in to host-3'
-  assert_line --partial 'Unfinished: removing host-2; bringing host-3 back'
+  assert_line --partial 'Unfinished: removing host-2, which must stay off (confirmed: retire); bringing host-3 back'
   recovered host-3 'Log in to host-1 (192.168.104.1) and run: bash recover.sh --retire host-2'
   clear_journal
   recover host-1 --yes
@@ -79,7 +79,7 @@ open_five_servers() {
   answer replace return host-2 host-3 no yes
   assert_ended 1
   answer '' '' host-2 host-3 '' no
-  assert_output --regexp 'host-2 .*\[replace\].*To confirm, type host-2.*kept running\? \[no\]'
+  assert_output --regexp 'Enter: host-2=replace.*\[replace\].*To confirm, type host-2.*Enter: no.*kept running\? \[no\]'
   assert_line --partial 'Quorum lost: no other server has a leader, and this recovery has stopped host-1'
   recovered host-1 'Log in to host-3' "${fenced[@]}"
   recovered host-3 'Log in to host-1'

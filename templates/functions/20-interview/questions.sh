@@ -70,6 +70,7 @@ ask_about_hosts() {
   info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
   info '  retire     it stays off for good, and no machine replaces it'
   if [[ -n "${reattachable}" ]]; then info '  reattach   a server whose etcd data alone is damaged'; fi
+  if [[ -n "${FATES:-}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${FATES//$'\n'/, }"; fi
   for host in "${open[@]}"; do
     fates=(return replace retire)
     if is_listed "${host}" "${reattachable}"; then fates+=(reattach); fi
@@ -87,6 +88,7 @@ ask_about_partition() {
   info '  no         they went down at that moment, as in a power cut, and have been off since. Surviving primaries go on'
   info '  yes        a replica may have taken over there. Nodes with replicas stay read-only until all instances are compared'
   info '  not sure   the same as yes. It can prolong the outage, but loses no commit'
+  if [[ -n "${confirmed}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${confirmed}"; fi
   typed=$(ask_to_choose 'Could they have kept running?' "${confirmed:-not sure}" no yes 'not sure')
   if [[ "${typed}" != 'no' ]]; then OPTIONS['--hold-promotions']='yes' ANSWERS['--hold-promotions']=''; fi
 }
