@@ -156,6 +156,7 @@ declare IRREVERSIBLE='reviving a Swarm that has lost quorum, which restarts ever
 
 preflight() {
   require_this_machine
+  require_sound_machine
   select_run_to_prepare
   require_no_unfinished_recovery
   select_source 'local' '' ''
@@ -166,6 +167,7 @@ preflight() {
   require_fencing "${SOURCE}"
   assess_data_currency "${SOURCE}"
   assess_swarm
+  warn_of_new_host_name
 }
 
 apply() {
@@ -1669,12 +1671,14 @@ load_credentials() {
 # Requires certificates that the CA signed, that are valid now and match their keys.
 require_valid_certificates() {
   local directory="$1"
-  local name verdict certified_key public_key
+  local name verdict certified_key public_key set_clock='set the clock (timedatectl), then run this script again'
   local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   for name in etcd-user etcd-server; do
     verdict=$(get_response openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt")
     if [[ "${verdict}" != *': OK' ]]; then
-      die 78 "${name}.crt is not valid: ${verdict}" "correct the clock (date), or ${restore}"
+      require_clock_within "${directory}/ca.crt" "${set_clock}"
+      require_clock_within "${directory}/${name}.crt" "${set_clock}"
+      die 78 "${name}.crt is not valid: ${verdict}" "${restore}"
     fi
     certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
     public_key=$(get_response openssl pkey -pubout -in "${directory}/${name}.key")
@@ -1746,6 +1750,41 @@ list_silent_machines() {
 name_if_silent() {
   local host="$1"
   if ! is_machine_answering "${API_URL_OF["${host}"]}"; then echo "${host}"; fi
+}
+
+# == power-cut.sh
+# After a power cut, a fault of the machine can look like damaged data or a broken cluster. These checks name it first.
+
+# Requires that the clock is within the validity of a certificate. One that cannot be read is left to other checks.
+require_clock_within() {
+  local certificate="$1" fix="$2"
+  local dates first last now
+  if [[ ! -f "${certificate}" ]] || ! is_successful openssl x509 -noout -in "${certificate}"; then return 0; fi
+  dates=$(openssl x509 -noout -dates -in "${certificate}" | cut -d = -f 2)
+  first=$(date -d "${dates%$'\n'*}" +%s)
+  last=$(date -d "${dates#*$'\n'}" +%s)
+  now=$(date +%s)
+  if ((now >= first && now <= last)); then return 0; fi
+  now=$(date -u '+%b %e %T %Y GMT')
+  die 78 "the clock says ${now}, but ${certificate} is valid from ${dates/$'\n'/ to }" "${fix}"
+}
+
+require_writable_directory() {
+  local directory="$1"
+  if [[ -d "${directory}" && ! -w "${directory}" ]]; then
+    die 78 "${directory} is read-only" \
+      "check its file system (findmnt -T ${directory}, dmesg), and remount it read-write or reboot; then run this script again"
+  fi
+}
+
+# Requires that this shell has no limit on its address space, of which etcd maps about 10 GB.
+require_address_space() {
+  local limit
+  limit=$(ulimit -v)
+  if [[ "${limit}" != 'unlimited' ]] && ((limit < 16 * 1024 * 1024)); then
+    die 78 "this shell limits memory to ${limit} KiB of address space, which is too little for etcd" \
+      'run ulimit -v unlimited as root, then run this script again in that shell'
+  fi
 }
 
 # == swarm/docker.sh
@@ -1985,6 +2024,42 @@ pin_service() {
     run docker_once node rm --force "${old_node}" \
       || warn "could not remove the former Swarm node. Run: docker node demote ${old_node}; docker node rm --force ${old_node}"
   fi
+}
+
+# == swarm/power-cut.sh
+
+# Requires that Docker can write its state, and that the clock fits its Swarm certificate.
+# Docker is not asked where its state is, because it may not have started, and takes 20 s to answer without a leader.
+require_sound_machine() {
+  local docker_root=''
+  if [[ -f /etc/docker/daemon.json ]]; then
+    docker_root=$(jq -Rsr 'fromjson? | objects | ."data-root" | strings' /etc/docker/daemon.json)
+  fi
+  require_writable_directory "${docker_root:=/var/lib/docker}"
+  require_clock_within "${docker_root}/swarm/certificates/swarm-node.crt" \
+    'set the clock (timedatectl), systemctl restart docker, then run this script again. If the clock is right, see errors.md'
+}
+
+# Swarm does not start a service that is placed by the former name. Without a leader, its placement cannot be read.
+warn_of_new_host_name() {
+  local former current
+  former=$(get_latest_container | jq -r '.Config.Hostname // empty')
+  current=$(get_docker_info .Name)
+  if [[ "${former:-${current}}" != "${current}" ]]; then
+    warn "this machine's host name is ${current}, but ${SERVICE} last ran on ${former}. If the stack places it by \
+node.hostname, it will not start: first run hostnamectl set-hostname ${former}; systemctl restart docker"
+  fi
+}
+
+# == swarm/registry.sh
+
+# The daemon asks, because it has the proxy and the registry settings that a pull would use.
+is_in_registry() {
+  local image="$1" seconds="${2:-30}"
+  http_request "${seconds}" -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" \
+    "http://docker/distribution/${image}/json" && return 0
+  is_peer_failure || abort
+  return 1
 }
 
 # == swarm/repetition.sh
@@ -3340,15 +3415,6 @@ has_image() {
   is_successful docker_once image inspect "${image}"
 }
 
-# The daemon asks, because it has the proxy and the registry settings that a pull would use.
-is_in_registry() {
-  local image="$1" seconds="${2:-30}"
-  http_request "${seconds}" -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" \
-    "http://docker/distribution/${image}/json" && return 0
-  is_peer_failure || abort
-  return 1
-}
-
 # == revival.sh
 
 # Requires that this machine manages a Swarm that has a leader or can be revived, and that no other recovery has marked,
@@ -3425,7 +3491,7 @@ require_swarm_manager() {
       ;;
     *)
       die 78 "this machine's Swarm is in state ${node_state}: ${error}" \
-        "systemctl restart docker. If that does not help: ${start_over}"
+        "check the clock (date), then systemctl restart docker. If that does not help: ${start_over}"
       ;;
   esac
 }
@@ -4248,6 +4314,9 @@ skip_newest_raft_snapshot() {
   if [[ -z "${failure}" ]]; then
     die 75 'the temporary etcd exited without reporting an error' \
       "check ${DATA_DIR}/${RUN_DIR}/etcd.log and the free memory, then run this script again"
+  elif is_fault_of_machine "${failure}"; then
+    die 75 "the temporary etcd lacks memory or another resource: ${failure}" \
+      'check free -m, df and ulimit -a, then run this script again. This says nothing about the data'
   fi
   newest=$(find "${copy}/member/snap" -name '*.snap' | sort | tail -n 1)
   if [[ -z "${newest}" || "${failure}" != *snapshot* ]]; then
@@ -4255,6 +4324,13 @@ skip_newest_raft_snapshot() {
   fi
   info "etcd reports: ${failure}. Retrying on the copy without ${newest##*/}"
   run mv -- "${newest}" "${newest}.aside"
+}
+
+# etcd has one exit status for all failures, so only the operating system's words tell these from damaged data.
+is_fault_of_machine() {
+  local failure="$1"
+  local pattern='cannot allocate memory|out of memory|failed to reserve|no space left|read-only file system|too many open files'
+  [[ "${failure}" =~ ${pattern} ]]
 }
 
 # If this host's etcd was not running, it could not name the voters. Its stored host entries can.
@@ -4316,6 +4392,7 @@ refresh_stale_snapshot() {
 require_recoverable_host() {
   local directory="${1:-${DATA_DIR}}"
   local version
+  require_address_space
   require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
   require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   require_valid_certificates "${directory}/certificates"
@@ -4605,6 +4682,9 @@ prepare_snapshot() {
     # When: no backup is restored
     salvage_snapshot "${candidate}"
     revision=$(get_response get_snapshot_revision "${candidate}")
+    if is_fault_of_machine "${revision}"; then
+      die 75 "etcdutl lacks memory or another resource: ${revision%%$'\n'*}" 'check free -m and df, then run this script again'
+    fi
     revision="${revision##*$'\n'}" # etcdutl may log before it
     if [[ ! "${revision}" =~ ^[0-9]+$ ]]; then die_with_backups 'the snapshot of etcd/ is damaged'; fi
   fi

@@ -132,6 +132,7 @@ declare IRREVERSIBLE='promoting a database replica that was waiting for this hos
 
 preflight() {
   require_this_machine
+  require_sound_machine
   require_commands 'etcdctl'
   require_api_certificates
   require_credentials "${DATA_DIR}" "${REJOIN_ADVICE}"
@@ -1721,6 +1722,31 @@ require_machine_id() {
   fi
 }
 
+# == power-cut.sh
+# After a power cut, a fault of the machine can look like damaged data or a broken cluster. These checks name it first.
+
+# Requires that the clock is within the validity of a certificate. One that cannot be read is left to other checks.
+require_clock_within() {
+  local certificate="$1" fix="$2"
+  local dates first last now
+  if [[ ! -f "${certificate}" ]] || ! is_successful openssl x509 -noout -in "${certificate}"; then return 0; fi
+  dates=$(openssl x509 -noout -dates -in "${certificate}" | cut -d = -f 2)
+  first=$(date -d "${dates%$'\n'*}" +%s)
+  last=$(date -d "${dates#*$'\n'}" +%s)
+  now=$(date +%s)
+  if ((now >= first && now <= last)); then return 0; fi
+  now=$(date -u '+%b %e %T %Y GMT')
+  die 78 "the clock says ${now}, but ${certificate} is valid from ${dates/$'\n'/ to }" "${fix}"
+}
+
+require_writable_directory() {
+  local directory="$1"
+  if [[ -d "${directory}" && ! -w "${directory}" ]]; then
+    die 78 "${directory} is read-only" \
+      "check its file system (findmnt -T ${directory}, dmesg), and remount it read-write or reboot; then run this script again"
+  fi
+}
+
 # == swarm/docker.sh
 
 # Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
@@ -1914,6 +1940,20 @@ pin_service() {
     run docker_once node rm --force "${old_node}" \
       || warn "could not remove the former Swarm node. Run: docker node demote ${old_node}; docker node rm --force ${old_node}"
   fi
+}
+
+# == swarm/power-cut.sh
+
+# Requires that Docker can write its state, and that the clock fits its Swarm certificate.
+# Docker is not asked where its state is, because it may not have started, and takes 20 s to answer without a leader.
+require_sound_machine() {
+  local docker_root=''
+  if [[ -f /etc/docker/daemon.json ]]; then
+    docker_root=$(jq -Rsr 'fromjson? | objects | ."data-root" | strings' /etc/docker/daemon.json)
+  fi
+  require_writable_directory "${docker_root:=/var/lib/docker}"
+  require_clock_within "${docker_root}/swarm/certificates/swarm-node.crt" \
+    'set the clock (timedatectl), systemctl restart docker, then run this script again. If the clock is right, see errors.md'
 }
 
 # == swarm/repetition.sh

@@ -3644,6 +3644,29 @@ get_lease_wait() {
   echo "$((ttl > 0 && age < ttl + margin ? ttl + margin - age : 0))"
 }
 
+wait_for_leases() {
+  local deadline="$1"
+  local remaining
+  remaining=$((deadline - $(get_uptime)))
+  if ((remaining <= 0)); then return 0; fi
+  info "Waiting ${remaining} s to see that every Patroni has reconnected to etcd"
+  sleep "${remaining}"
+}
+
+list_patroni_members() {
+  local records="$1"
+  jq -c '.patroni | [keys[] | select(contains("/members/"))] + [to_entries[] | select(.key | endswith("/leader")).value]' \
+    <<<"${records}"
+}
+
+# The databases are checked during the wait. A report that has found no fault stands if no member or leader has changed.
+keep_valid_reports() {
+  local reports="$1" members_before="$2" records="$3"
+  local members
+  members=$(list_patroni_members "${records}")
+  if [[ "${members}" == "${members_before}" ]]; then jq -c 'select(.is_settled and .status != "BROKEN")' <<<"${reports}"; fi
+}
+
 # == observation.sh
 # Gathers the facts about a database, and judges nothing. The API only says which instances there should be.
 
@@ -3818,17 +3841,23 @@ assess_databases() {
 # the `verdict`, or the `opening` of a closed node.
 settle_databases() {
   local pending="$1" purpose="$2" limit="$3"
-  local records remaining deadline reports=''
+  local records remaining deadline members early_reports reports=''
   local -a bulky=(/resource_state/ plan-recovery/baselines/)
   if [[ "${pending}" != *[[:space:]]* ]]; then bulky=("${bulky[@]/%/${pending}}"); fi
   records=$(read_records "${bulky[@]}")
   remaining=$(get_lease_wait "${records}")
-  if ((remaining > 0)); then
-    info "Waiting ${remaining} s to see that every Patroni has reconnected to etcd"
-    sleep "${remaining}"
-    records=$(read_records "${bulky[@]}")
-  fi
   info "Checking database ${pending//[[:space:]]/, }"
+  if ((remaining > 0)); then
+    deadline=$(($(get_uptime) + remaining))
+    early_reports=$(inspect_databases "${pending}" "${purpose}" "${records}" '')
+    wait_for_leases "${deadline}"
+    members=$(list_patroni_members "${records}")
+    records=$(read_records "${bulky[@]}")
+    early_reports=$(keep_valid_reports "${early_reports}" "${members}" "${records}")
+    pending=$(jq -nr --arg all "${pending}" '([$all | scan("\\S+")] - [inputs.id])[]' <<<"${early_reports}")
+    if [[ -n "${early_reports}" ]]; then echo "${early_reports}"; fi
+    if [[ -z "${pending}" ]]; then return 0; fi
+  fi
   deadline=$(($(get_uptime) + limit))
   while true; do
     reports=$(inspect_databases "${pending}" "${purpose}" "${records}" "${reports}")
@@ -4124,6 +4153,11 @@ jq_assess_database() {
         rule("replica-slot-missing"; "at risk"; true;
           $cause; "look for spock_failover_slots in its Postgres log on \(.host)") + {settles: true});
 
+    # Only a subscriber reads a slot.
+    def snapshot_rules($db): rule("replica-without-snapshots"; "at risk"; .readiness.lacks_snapshots and ($db.nodes | length) > 1;
+      "a failover to \(.id) may skip the last commits of its primary, because spock.failover_slots_database is not set";
+      "set it to \($db.name) in the postgresql_conf of the spec, and restart the instance");
+
     # What the scripts have left unfinished. A node that somebody has closed again with an old spec needs --database.
     def unfinished_rules: . as $db
       | (.nodes[] | rule("closed"; "broken"; .is_closed; "\(.name) is closed to clients, because its rebuild is unfinished";
@@ -4209,7 +4243,7 @@ jq_assess_database() {
       $health[], (select($is_verdict) | unfinished_rules)] as $basics
     | [select($is_verdict) | ([.instances[] | select(.state) | readiness_rules($db)] | unique[]),
       ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | takeover_rules($db; $primary)),
-      (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
+      ($replicas[] | snapshot_rules($db)), (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
     # A fault that lasts is noted once. Rows are not compared while a basic one lasts, so one that follows a
     # comparison is a new event, as is each note of another host.
     | [.notes[]?] as $listed
@@ -4277,6 +4311,7 @@ jq_format_database_table() {
 # What the next failure would depend on:
 #   etcd_hosts       those in its patroni.yaml. Nothing else of that file leaves the server
 #   ready_slots      the logical slots that would survive a promotion. An unfinished copy does not
+#   lacks_snapshots  Spock could give those copies a consistent snapshot, which it does only if it is told the database
 #   awaited_slots    the `setting` that holds changes back for `absent` standbys, and its value with only the `others`
 sql_instance_readiness() {
   cat <<'SQL'
@@ -4286,7 +4321,10 @@ sql_instance_readiness() {
           coalesce(string_agg(quote_literal(slot[1]), ', ') FILTER (WHERE active), quote_literal('')) AS others
         FROM pg_settings, regexp_matches(lower(setting), '\w+', 'g') AS slot
         LEFT JOIN pg_replication_slots ON slot_name = slot[1]
-        WHERE name IN ('spock.pg_standby_slot_names', 'synchronized_standby_slots') GROUP BY name)
+        WHERE name IN ('spock.pg_standby_slot_names', 'synchronized_standby_slots') GROUP BY name
+        -- Spock may be content with some of its standbys.
+        HAVING name = 'synchronized_standby_slots' OR count(*) FILTER (WHERE active)
+          < coalesce(nullif(current_setting('spock.standby_slots_min_confirmed', true)::int, -1), count(*)))
     SELECT jsonb_build_object(
       'etcd_hosts', (SELECT array_agg(host[1])
         FROM regexp_replace(current_setting('data_directory'), '/data/pgdata$', '') AS directory,
@@ -4296,6 +4334,9 @@ sql_instance_readiness() {
         WHERE confirmed_flush_lsn IS NOT NULL AND NOT temporary AND wal_status <> 'lost'),
       'invalid_slots', ARRAY(SELECT slot_name FROM slots WHERE wal_status = 'lost'),
       'has_feedback', current_setting('hot_standby_feedback')::boolean,
+      'lacks_snapshots', current_setting('spock.failover_slots_database', true) = ''
+        AND current_setting('server_version_num')::int >= 160000
+        AND current_setting('sync_replication_slots', true) IS DISTINCT FROM 'on',
       'hides_discards', current_setting('spock.exception_logging', true) = 'none',
       'awaited_slots', (SELECT to_jsonb(standbys) FROM standbys WHERE absent IS NOT NULL LIMIT 1))
 SQL

@@ -86,6 +86,8 @@ export function createCluster() {
     /** For each node, the time of the last commit that it has applied, if that is recent enough to be found. */
     lastApplied: {} as Record<string, string>,
     lastCommit: '2029-12-31 23:58:07+00',
+    /** What Docker answers about an image in its registry. */
+    registryStatus: 200,
     /** The output of docker, by the start of its arguments. */
     docker: { ps: 'container', info: '{}' } as Record<string, string>,
     /** Tool commands that contain this text fail. */
@@ -133,6 +135,7 @@ export async function respond(
   cluster.onRequest(`${method} ${path}`);
   const override = cluster.overrides.get(`${method} ${path}`);
   if (override !== undefined) return override;
+  if (path.startsWith('/distribution/')) return [cluster.registryStatus, {}];
   if (path.endsWith('/create')) return [201, {}];
   return [200, method === 'GET' ? readApi(cluster, path) : changeApi(cluster, method, path, body)];
 }

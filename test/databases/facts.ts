@@ -58,6 +58,7 @@ const readiness = describeObject({
   ready_slots: [names, 'Its logical slots that would survive a promotion.'],
   invalid_slots: [names, 'Its slots whose WAL is gone.'],
   has_feedback: [flag, 'hot_standby_feedback is on.'],
+  lacks_snapshots: [flag, 'spock.failover_slots_database would take effect here, and is empty.'],
   hides_discards: [flag, 'Spock does not log what it discards.'],
   awaited_slots: [
     describeObject({

@@ -312,6 +312,26 @@ test('an accepted difference is counted and left alone, and verification repeats
   expect(cluster.commands.join()).not.toContain('pg_temp.change_nodes');
 });
 
+test('drops nothing while the registry that an update or a rebuild needs is silent', async () => {
+  const { cluster, remove } = await loseHost2();
+  storeCertificates(cluster);
+  cluster.registryStatus = 500;
+  cluster.docker['service ls --filter label=pgedge.database.id=db1'] = 'example.com/postgres:18';
+  expectExit(await remove('--rebuild', 'db1=n1'), 75, 'could be dropped, but not added again');
+  const orchestrator_opts = { swarm: { image: 'example.com/own:1' } };
+  cluster.database.spec = { ...cluster.database.spec, orchestrator_opts };
+  expectExit(
+    await remove(),
+    75,
+    'no registry serves example.com/own:1',
+    'on host-1, host-3, serve',
+  );
+  expect(cluster.changes).toEqual([]);
+  // The Control Plane may have a login.
+  cluster.registryStatus = 401;
+  expectExit(await remove(), 0);
+});
+
 test.each([undefined, 'systemd'] as const)(
   '--rebuild dumps a survivor, and drops it with the lost node (%s)',
   async (orchestrator) => {

@@ -44,11 +44,12 @@ issue_certificate() {
 @test "a certificate outside its validity period is reported before any host is probed" {
   build_world "${three}"
   issue_certificate '-10 days' '-1 day'
-  refused 78 'certificate has expired' "${prepare}"
-  assert_output --partial 'correct the clock (date)'
+  refused 78 'etcd-user.crt is valid from' "${prepare}"
+  assert_line --partial 'Fix: set the clock'
+  refute_output --partial 'backup'
   assert_not_ran 'curl'
   issue_certificate '+1 day' '+10 days'
-  refused 78 'certificate is not yet valid' "${prepare}"
+  refused 78 'the clock says' "${prepare}"
 }
 
 @test "a bare snapshot cannot be restored without the certificates" {

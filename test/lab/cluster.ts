@@ -67,6 +67,8 @@ export type Cluster = {
   readonly nodeIds: ReadonlyMap<string, string>;
   /** The stand-in's databases that are only records, without a Postgres to query. */
   readonly recordOnlyDatabases: Set<string>;
+  /** Whether the images come from a registry. Otherwise each machine imports the Control Plane's. */
+  readonly hasRegistry: boolean;
   /** Runs after the first boot of each machine, including replacements. */
   readonly provision: (host: Host) => Promise<void>;
 };
@@ -87,6 +89,8 @@ export async function createCluster(
     readonly extraManagers?: readonly { readonly name: string; readonly number: number }[];
     readonly environment?: Readonly<Record<string, string>>;
     readonly provision?: Cluster['provision'];
+    /** Fills a registry, before the stack is deployed. */
+    readonly publish?: (cluster: Cluster) => Promise<void>;
   } = {},
 ): Promise<Cluster> {
   const defaultRoute = controlPlane.generation === '0.6';
@@ -122,6 +126,7 @@ export async function createCluster(
     environment,
     nodeIds,
     recordOnlyDatabases: new Set<string>(),
+    hasRegistry: options.publish !== undefined,
     provision,
   };
   await Promise.all([...hosts.map((host) => bootHost(cluster, host)), ...extras.map(powerOn)]);
@@ -135,7 +140,8 @@ export async function createCluster(
     // Docker CLI 20.10 rejects a stack file without a version.
     await writeFile(join(rootOf(machine), stackFile), `version: "3.8"\n${stackFileOf(cluster)}`);
   }
-  await deployStack(first, stackFile);
+  await options.publish?.(cluster);
+  await deployStack(first, stackFile, cluster.hasRegistry);
   await Promise.all(hosts.map((host) => waitUninitialised(cluster, host)));
   await mustAnswer(cluster, first, 'GET', `/v1/cluster/init?cluster_id=lab`, [200]);
   for (const host of others) await joinHost(cluster, first, host);
@@ -147,6 +153,7 @@ export async function createCluster(
 export async function bootHost(cluster: Cluster, host: Host): Promise<void> {
   await mkdir(join(rootOf(host.machine), host.dataDirectory), { recursive: true });
   await powerOn(host.machine);
+  if (cluster.hasRegistry) return;
   const present = await attempt(host.machine, ['docker', 'image', 'inspect', controlPlaneImage]);
   if (present.status === 0) return;
   await importImage(cluster, host.machine);
@@ -180,7 +187,7 @@ export async function restartDocker(cluster: Cluster, host: Host): Promise<void>
   await bootHost(cluster, host);
 }
 
-async function importImage(cluster: Cluster, machine: Machine): Promise<void> {
+export async function importImage(cluster: Cluster, machine: Machine): Promise<void> {
   const tar = join(rootOf(machine), 'var/tmp/control-plane.tar');
   // Use a hard link where possible: the machine only reads the file.
   await runHere(['cp', '--link', cluster.controlPlane.image, tar]).catch(() =>
@@ -223,9 +230,9 @@ export async function readSwarmField(host: Host, field: string): Promise<string>
   return stdout.trim();
 }
 
-/** Deploys a stack file as the owner of an air-gapped cluster would. */
-export async function deployStack(manager: Host, file: string): Promise<void> {
-  const options = ['--resolve-image', 'never', '--compose-file', file];
+/** With a registry, Docker pins each service to a digest. */
+export async function deployStack(manager: Host, file: string, hasRegistry = false): Promise<void> {
+  const options = [...(hasRegistry ? [] : ['--resolve-image', 'never']), '--compose-file', file];
   await run(manager.machine, ['docker', 'stack', 'deploy', ...options, 'control-plane']);
 }
 

@@ -101,3 +101,31 @@ load case
   set_state host/host-2/no-image no
   recovered host-2 'Log in to host-3' --swarm-token-file /root/manager-token
 }
+
+@test "a new machine whose image was loaded without its digest gets the tag, unless a registry has the digest" {
+  world_after "${start}"
+  recovered host-1 'Log in to host-2' --replace host-2,host-3
+  set_state image "$(get_state image)@sha256:1d"
+  replace_machine host-2
+  replace_machine host-3
+  set_state host/host-2/no-image digest
+  set_state host/host-3/no-image digest
+  set_state registry no
+  recovered host-2 'Log in to host-3' --swarm-token-file /root/manager-token
+  assert_ran 'docker service update .*--image [^@ ]* control-plane_host-2'
+  set_state registry yes
+  recovered host-3 'Log in to host-1' --swarm-token-file /root/manager-token
+  assert_ran 'docker pull .*@sha256:1d'
+  assert_not_ran '.*--image .*host-3'
+}
+
+@test "a new client host gets the tag if no registry has the digest" {
+  local clients='guide-rejoin/09-start-clients-on-host-1.sh'
+  world_before "${clients}"
+  set_state image "$(get_state image)@sha256:1d"
+  set_state registry no
+  in_world leave_swarm host-4
+  in_world add_node host-4 worker
+  applied "${clients}"
+  assert_ran 'docker service update .*--image [^@ ]* control-plane_host-4'
+}

@@ -51,3 +51,15 @@ rehearse="${three}/before/rehearse-on-host-1.sh"
   applied "${save}"
   assert_file_contains "$(here plan-recovery/backup)" 'revision 1000'
 }
+
+@test "a backup holds the version manifest, and the rehearsal lists the images that no backup holds" {
+  WORLD_INTACT=yes build_world "${three}"
+  mkdir "$(here manifests)"
+  echo '{"images": {"postgres": [{"postgres_version": "16.1", "image": "pg:16"},
+    {"postgres_version": "18.9", "image": "pg:18", "default": true}]}}' >"$(here manifests/cache.json)"
+  applied "${rehearse}"
+  assert_line --partial 'also needs a copy of /data/pgedge/control-plane/manifests'
+  assert_equal "$(<"$(here plan-recovery/images)")" "$(get_state image)"$'\nghcr.io/pgedge/pg:18\npgedge-postgres:18.4'
+  run tar -tf "$(here plan-recovery/snapshots)"/*.tar
+  assert_line files/data/pgedge/control-plane/manifests/cache.json
+}

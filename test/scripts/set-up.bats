@@ -59,3 +59,16 @@ use_bundle() {
   assert_line --partial 'sudo systemctl disable --now plan-old-host-1-{snapshot,rehearse,watch}.timer'
   assert_line --partial "start with: sudo bash '${GENERATED}/${three}'/triage.sh"
 }
+
+@test "a quick revival is offered until it has been accepted" {
+  use_bundle "${three}"
+  run on_machine host-1 "${GENERATED}/${three}/set-up.sh"
+  assert_line --partial 'set-up.sh --apply --quick-revival'
+  run on_machine host-1 "${GENERATED}/${three}/set-up.sh" --apply
+  assert_line --partial 'set-up.sh --apply --quick-revival'
+  assert_not_ran 'docker swarm update'
+  run on_machine host-1 "${GENERATED}/${three}/set-up.sh" --apply --quick-revival
+  assert_ended 0
+  assert_ran 'docker swarm update --snapshot-interval 5'
+  refute_output --partial 'longer than necessary'
+}

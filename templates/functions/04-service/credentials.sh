@@ -34,12 +34,14 @@ load_credentials() {
 # Requires certificates that the CA signed, that are valid now and match their keys.
 require_valid_certificates() {
   local directory="$1"
-  local name verdict certified_key public_key
+  local name verdict certified_key public_key set_clock='set the clock (timedatectl), then run this script again'
   local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   for name in etcd-user etcd-server; do
     verdict=$(get_response openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt")
     if [[ "${verdict}" != *': OK' ]]; then
-      die 78 "${name}.crt is not valid: ${verdict}" "correct the clock (date), or ${restore}"
+      require_clock_within "${directory}/ca.crt" "${set_clock}"
+      require_clock_within "${directory}/${name}.crt" "${set_clock}"
+      die 78 "${name}.crt is not valid: ${verdict}" "${restore}"
     fi
     certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
     public_key=$(get_response openssl pkey -pubout -in "${directory}/${name}.key")

@@ -5,15 +5,6 @@ has_image() {
   is_successful docker_once image inspect "${image}"
 }
 
-# The daemon asks, because it has the proxy and the registry settings that a pull would use.
-is_in_registry() {
-  local image="$1" seconds="${2:-30}"
-  http_request "${seconds}" -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" \
-    "http://docker/distribution/${image}/json" && return 0
-  is_peer_failure || abort
-  return 1
-}
-
 # Succeeds if the running Docker starts a task without asking the registry.
 has_offline_starts() {
   local pid
@@ -28,22 +19,17 @@ list_database_images() {
 # A new client host cannot read the services, so this is said on the recovery host.
 report_needed_images() {
   local images
-  images=$({ get_service_spec "${SERVICE}" .TaskTemplate.ContainerSpec.Image && list_database_images; } | paste -sd ' ')
-  remind "first pull or load these images on a new machine: ${images}. Without a registry, see no-registry.md"
+  images=$({ get_service_image "${SERVICE}" && list_database_images; } | sed 's/@.*//' | paste -sd ' ')
+  remind "first pull or load these images on a new machine: ${images}. Offline, it needs more: see no-registry.md"
 }
 
 # Only a manager can read the services, so a new machine cannot do this before it has joined the Swarm.
 fetch_images() {
   local image images
   wait_to_become_manager
-  image=$(get_service_spec "${SERVICE}" .TaskTemplate.ContainerSpec.Image)
-  if ! has_image "${image}" && ! has_image "${image%@*}"; then
-    is_in_registry "${image}" || die 75 "the image ${image} is not on this machine, and no registry serves it without a login" \
-      "run docker load -i FILE, or docker login and docker pull ${image}; then run this script again"
-    # When: the image is not on this machine
-    # Change: docker pull <image>
-    run with_timeout "${DEADLINE_TRANSFER}" 'docker' pull "${image}"
-  fi
+  image=$(get_service_image "${SERVICE}")
+  # When: the image is not on this machine
+  if ! has_image "${image}"; then fetch_own_image "${image}"; fi
   images=$(list_database_images)
   for image in ${images}; do
     if ! is_in_registry "${image}" 5; then
@@ -52,4 +38,18 @@ fetch_images() {
       warn "Swarm pulls nothing on this machine. Before it gets its instances, run: docker pull ${image}"
     fi
   done
+}
+
+fetch_own_image() {
+  local image="$1"
+  if is_in_registry "${image}"; then
+    # Change: docker pull <image>
+    run with_timeout "${DEADLINE_TRANSFER}" 'docker' pull "${image}"
+  elif has_image "${image%@*}"; then
+    # Rarely: no registry serves the digest
+    drop_digest "${SERVICE}" "${image}"
+  else
+    die 75 "the image ${image} is not on this machine, and no registry serves it without a login" \
+      "run docker load -i FILE, or docker login and docker pull ${image}; then run this script again"
+  fi
 }

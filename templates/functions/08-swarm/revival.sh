@@ -72,7 +72,7 @@ require_swarm_manager() {
       ;;
     *)
       die 78 "this machine's Swarm is in state ${node_state}: ${error}" \
-        "systemctl restart docker. If that does not help: ${start_over}"
+        "check the clock (date), then systemctl restart docker. If that does not help: ${start_over}"
       ;;
   esac
 }

@@ -66,6 +66,9 @@ skip_newest_raft_snapshot() {
   if [[ -z "${failure}" ]]; then
     die 75 'the temporary etcd exited without reporting an error' \
       "check ${DATA_DIR}/${RUN_DIR}/etcd.log and the free memory, then run this script again"
+  elif is_fault_of_machine "${failure}"; then
+    die 75 "the temporary etcd lacks memory or another resource: ${failure}" \
+      'check free -m, df and ulimit -a, then run this script again. This says nothing about the data'
   fi
   newest=$(find "${copy}/member/snap" -name '*.snap' | sort | tail -n 1)
   if [[ -z "${newest}" || "${failure}" != *snapshot* ]]; then
@@ -73,6 +76,13 @@ skip_newest_raft_snapshot() {
   fi
   info "etcd reports: ${failure}. Retrying on the copy without ${newest##*/}"
   run mv -- "${newest}" "${newest}.aside"
+}
+
+# etcd has one exit status for all failures, so only the operating system's words tell these from damaged data.
+is_fault_of_machine() {
+  local failure="$1"
+  local pattern='cannot allocate memory|out of memory|failed to reserve|no space left|read-only file system|too many open files'
+  [[ "${failure}" =~ ${pattern} ]]
 }
 
 # If this host's etcd was not running, it could not name the voters. Its stored host entries can.

@@ -4,6 +4,7 @@
 require_recoverable_host() {
   local directory="${1:-${DATA_DIR}}"
   local version
+  require_address_space
   require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
   require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   require_valid_certificates "${directory}/certificates"
@@ -293,6 +294,9 @@ prepare_snapshot() {
     # When: no backup is restored
     salvage_snapshot "${candidate}"
     revision=$(get_response get_snapshot_revision "${candidate}")
+    if is_fault_of_machine "${revision}"; then
+      die 75 "etcdutl lacks memory or another resource: ${revision%%$'\n'*}" 'check free -m and df, then run this script again'
+    fi
     revision="${revision##*$'\n'}" # etcdutl may log before it
     if [[ ! "${revision}" =~ ^[0-9]+$ ]]; then die_with_backups 'the snapshot of etcd/ is damaged'; fi
   fi

@@ -188,6 +188,7 @@ require_valid_update() {
     users=$(jq -r '[.spec.database_users[]?.username] | join(" or ")' "${request_file}") || return
     die 78 "database ${database} has a service without a database user" "add --connect-as USER: ${users}"
   fi
+  require_spec_images "${database}" "${request_file}"
 }
 
 is_cancelling() {

@@ -38,12 +38,13 @@ require_rebuildable_node() {
     choices=$(jq -r '[.spec.nodes[].name] | join(", ")' "${directory}/request.json")
     die 64 "${node} is not a node of database ${database} that another one can replace" "its nodes are: ${choices}"
   fi
+  hosts=$(get_node_hosts "${database}" "${node}")
   if ! can_query_database "${directory}/database.json"; then
-    hosts=$(get_node_hosts "${database}" "${node}")
     die 78 "${HOST} cannot dump node ${node}, because it has no instance of database ${database}" \
       "run pg_dump on ${hosts%%,*}, and go on as A database on other hosts in systemd.md says"
   fi
   require_room_for_dump "${database}"
+  require_node_images "${database}" "${hosts}"
   warn "${database}:${node} will refuse writes, and is then dropped. What only it has stays in \
 ${DATA_DIR}/${RUN_DIR}/${database}.${node}.dump"
 }

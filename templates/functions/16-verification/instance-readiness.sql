@@ -1,6 +1,7 @@
 -- What the next failure would depend on:
 --   etcd_hosts       those in its patroni.yaml. Nothing else of that file leaves the server
 --   ready_slots      the logical slots that would survive a promotion. An unfinished copy does not
+--   lacks_snapshots  Spock could give those copies a consistent snapshot, which it does only if it is told the database
 --   awaited_slots    the `setting` that holds changes back for `absent` standbys, and its value with only the `others`
 WITH slots AS (SELECT * FROM pg_replication_slots WHERE database = current_database()),
   standbys AS (
@@ -8,7 +9,10 @@ WITH slots AS (SELECT * FROM pg_replication_slots WHERE database = current_datab
       coalesce(string_agg(quote_literal(slot[1]), ', ') FILTER (WHERE active), quote_literal('')) AS others
     FROM pg_settings, regexp_matches(lower(setting), '\w+', 'g') AS slot
     LEFT JOIN pg_replication_slots ON slot_name = slot[1]
-    WHERE name IN ('spock.pg_standby_slot_names', 'synchronized_standby_slots') GROUP BY name)
+    WHERE name IN ('spock.pg_standby_slot_names', 'synchronized_standby_slots') GROUP BY name
+    -- Spock may be content with some of its standbys.
+    HAVING name = 'synchronized_standby_slots' OR count(*) FILTER (WHERE active)
+      < coalesce(nullif(current_setting('spock.standby_slots_min_confirmed', true)::int, -1), count(*)))
 SELECT jsonb_build_object(
   'etcd_hosts', (SELECT array_agg(host[1])
     FROM regexp_replace(current_setting('data_directory'), '/data/pgdata$', '') AS directory,
@@ -18,5 +22,8 @@ SELECT jsonb_build_object(
     WHERE confirmed_flush_lsn IS NOT NULL AND NOT temporary AND wal_status <> 'lost'),
   'invalid_slots', ARRAY(SELECT slot_name FROM slots WHERE wal_status = 'lost'),
   'has_feedback', current_setting('hot_standby_feedback')::boolean,
+  'lacks_snapshots', current_setting('spock.failover_slots_database', true) = ''
+    AND current_setting('server_version_num')::int >= 160000
+    AND current_setting('sync_replication_slots', true) IS DISTINCT FROM 'on',
   'hides_discards', current_setting('spock.exception_logging', true) = 'none',
   'awaited_slots', (SELECT to_jsonb(standbys) FROM standbys WHERE absent IS NOT NULL LIMIT 1))

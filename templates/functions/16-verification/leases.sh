@@ -16,3 +16,26 @@ get_lease_wait() {
   age=$((now > restarted ? now - restarted : 0)) # the clock may have been set back
   echo "$((ttl > 0 && age < ttl + margin ? ttl + margin - age : 0))"
 }
+
+wait_for_leases() {
+  local deadline="$1"
+  local remaining
+  remaining=$((deadline - $(get_uptime)))
+  if ((remaining <= 0)); then return 0; fi
+  info "Waiting ${remaining} s to see that every Patroni has reconnected to etcd"
+  sleep "${remaining}"
+}
+
+list_patroni_members() {
+  local records="$1"
+  jq -c '.patroni | [keys[] | select(contains("/members/"))] + [to_entries[] | select(.key | endswith("/leader")).value]' \
+    <<<"${records}"
+}
+
+# The databases are checked during the wait. A report that has found no fault stands if no member or leader has changed.
+keep_valid_reports() {
+  local reports="$1" members_before="$2" records="$3"
+  local members
+  members=$(list_patroni_members "${records}")
+  if [[ "${members}" == "${members_before}" ]]; then jq -c 'select(.is_settled and .status != "BROKEN")' <<<"${reports}"; fi
+}

@@ -34,17 +34,23 @@ assess_databases() {
 # the `verdict`, or the `opening` of a closed node.
 settle_databases() {
   local pending="$1" purpose="$2" limit="$3"
-  local records remaining deadline reports=''
+  local records remaining deadline members early_reports reports=''
   local -a bulky=(/resource_state/ plan-recovery/baselines/)
   if [[ "${pending}" != *[[:space:]]* ]]; then bulky=("${bulky[@]/%/${pending}}"); fi
   records=$(read_records "${bulky[@]}")
   remaining=$(get_lease_wait "${records}")
-  if ((remaining > 0)); then
-    info "Waiting ${remaining} s to see that every Patroni has reconnected to etcd"
-    sleep "${remaining}"
-    records=$(read_records "${bulky[@]}")
-  fi
   info "Checking database ${pending//[[:space:]]/, }"
+  if ((remaining > 0)); then
+    deadline=$(($(get_uptime) + remaining))
+    early_reports=$(inspect_databases "${pending}" "${purpose}" "${records}" '')
+    wait_for_leases "${deadline}"
+    members=$(list_patroni_members "${records}")
+    records=$(read_records "${bulky[@]}")
+    early_reports=$(keep_valid_reports "${early_reports}" "${members}" "${records}")
+    pending=$(jq -nr --arg all "${pending}" '([$all | scan("\\S+")] - [inputs.id])[]' <<<"${early_reports}")
+    if [[ -n "${early_reports}" ]]; then echo "${early_reports}"; fi
+    if [[ -z "${pending}" ]]; then return 0; fi
+  fi
   deadline=$(($(get_uptime) + limit))
   while true; do
     reports=$(inspect_databases "${pending}" "${purpose}" "${records}" "${reports}")

@@ -21,6 +21,7 @@ import { heal } from '../machines.ts';
 import { returnHosts } from '../stage.ts';
 import { clientEnvironment, type Database, runInInstance } from './databases.ts';
 import type { Command, Incident } from './incident.ts';
+import { serveSavedImages, stopServingImages } from './registry.ts';
 
 export type Habits = {
   /** Promotes a held node on the first host if that is offered, instead of waiting for its primary's host. */
@@ -70,6 +71,7 @@ export function listRules(incident: Incident, habits: Habits): readonly Rule[] {
     powerClientsOn(incident),
     logIn(travel),
     typeRemedies(incident),
+    serveImages(incident),
     visitMissingHost(({ step }) => [step]),
     fetchToken(copyToken),
     decideOnBalances,
@@ -135,6 +137,20 @@ function typeRemedies({ type }: Incident): Rule {
     const restarts = [...output.matchAll(/is not connected to etcd: run "(.*?)"/gu)];
     for (const [, restart = ''] of restarts) await type(step.host, restart);
     return restarts.length > 0 ? [step] : undefined;
+  };
+}
+
+function serveImages({ cluster, record }: Incident): Rule {
+  return async ({ step, output }) => {
+    const hosts = /Fix: on (.*), serve the saved images/u.exec(output)?.[1];
+    if (hosts === undefined) return;
+    await record(`The operator serves the saved images on ${hosts}.`);
+    for (const id of hosts.split(', ')) {
+      const { machine } = hostOf(cluster, id);
+      await stopServingImages(machine);
+      await serveSavedImages(machine);
+    }
+    return [step];
   };
 }
 

@@ -1,15 +1,19 @@
-// A lab cluster whose Control Plane can create real databases: it pulls Postgres from a local registry.
+// A lab cluster that is installed as the Control Plane's guide says, and can create real databases.
 
-import { copyFile, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
-import { $ } from 'zx';
-import { type Cluster, controlPlaneImage, createCluster, hostOf } from '../cluster.ts';
+import { type Cluster, controlPlaneImage, createCluster, hostOf, importImage } from '../cluster.ts';
 import { copyIn, run } from '../machines.ts';
 import { type Stage, servers } from '../stage.ts';
-import { readOfflineSetUp, registryName, startRegistry } from './registry.ts';
+import { ownImage } from './databases.ts';
+import {
+  makeMultiPlatform,
+  readOfflineSetUp,
+  registryName,
+  serveManifest,
+  startRegistry,
+} from './registry.ts';
 
 const imageName = 'pgedge-postgres:lab';
-const tag = `${registryName}/${imageName}`;
+const postgresImages = [`${registryName}/${imageName}`, ownImage];
 
 /** The Control Plane derives settings such as max_connections from what Docker reads there. */
 export const withMemory = (gigabytes: number) => ({
@@ -30,35 +34,50 @@ export async function createSpockCluster(stage: Stage, hosts = servers(3)): Prom
     ...withMemory(2),
     ...(await readOfflineSetUp()),
   };
-  const cluster = await createCluster(
+  const environment = {
+    PGEDGE_DOCKER_SWARM__IMAGE_REPOSITORY_HOST: registryName,
+    PGEDGE_DOCKER_SWARM__MANIFEST_URL: await serveManifest(stage.network, buildManifest()),
+  };
+  return createCluster(
     { ...stage.network, engine: { ...engine, options }, files },
-    { ...stage.controlPlane, image: await addVersionManifest(stage) },
+    stage.controlPlane,
     hosts,
-    {
-      environment: {
-        PGEDGE_DOCKER_SWARM__IMAGE_REPOSITORY_HOST: registryName,
-        PGEDGE_DOCKER_SWARM__MANIFEST_PATH: '/versions.json',
-      },
-    },
+    { environment, publish: (cluster) => publishImages(cluster, image) },
   );
+}
+
+/** Every host ends up with the Control Plane's image as Swarm pulls it: by its digest, without the tag. */
+async function publishImages(cluster: Cluster, postgresRoot: string): Promise<void> {
   const { machine } = hostOf(cluster, 'host-1');
-  await copyIn(machine, image, '/var/tmp/postgres.tar');
+  await importImage(cluster, machine);
+  await copyIn(machine, postgresRoot, '/var/tmp/postgres.tar');
   const settings = ['--change', 'USER postgres', '--change', 'ENV LANG=C.UTF-8'];
-  await run(machine, ['docker', 'import', ...settings, '/var/tmp/postgres.tar', tag]);
+  for (const image of postgresImages) {
+    await run(machine, ['docker', 'import', ...settings, '/var/tmp/postgres.tar', image]);
+    await run(machine, ['docker', 'push', image]);
+  }
   await run(machine, ['rm', '/var/tmp/postgres.tar']);
-  for (const each of [tag, controlPlaneImage]) await run(machine, ['docker', 'push', each]);
-  await Promise.all(cluster.hosts.map(({ id }) => pullPostgres(cluster, id)));
-  return cluster;
+  await run(machine, ['docker', 'push', controlPlaneImage]);
+  await run(machine, ['docker', 'rmi', controlPlaneImage]);
+  const digest = await makeMultiPlatform(cluster.network, controlPlaneImage);
+  await Promise.all(
+    cluster.hosts.map(({ id }) => pullImages(cluster, id, `${controlPlaneImage}@${digest}`)),
+  );
 }
 
-/** Pulls the image ahead of time, so that no measurement includes the download. */
-export async function pullPostgres(cluster: Cluster, hostId: string): Promise<void> {
-  await run(hostOf(cluster, hostId).machine, ['docker', 'pull', tag]);
+/** Swarm pulls nothing on these machines, so no measurement includes a download. */
+export async function pullImages(
+  cluster: Cluster,
+  hostId: string,
+  controlPlane = controlPlaneImage,
+): Promise<void> {
+  const { machine } = hostOf(cluster, hostId);
+  for (const image of [controlPlane, ...postgresImages])
+    await run(machine, ['docker', 'pull', image]);
 }
 
-/** Returns a copy of the Control Plane image with a manifest that makes our image the default. */
-async function addVersionManifest({ network, controlPlane }: Stage): Promise<string> {
-  const { directory } = network.state;
+/** A version manifest that makes our image the default. */
+function buildManifest(): string {
   const postgres = {
     postgres_version: process.env.PLAN_LAB_POSTGRES_VERSION ?? '18.4',
     spock_version: '5',
@@ -66,10 +85,5 @@ async function addVersionManifest({ network, controlPlane }: Stage): Promise<str
     stability: 'stable',
     default: true,
   };
-  const manifest = { schema_version: 1, images: { postgres: [postgres] } };
-  await writeFile(join(directory, 'versions.json'), JSON.stringify(manifest));
-  const image = join(directory, 'control-plane.tar');
-  await copyFile(controlPlane.image, image);
-  await $`tar --append --file ${image} --directory ${directory} ./versions.json`;
-  return image;
+  return JSON.stringify({ schema_version: 1, images: { postgres: [postgres] } });
 }

@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ask, type Cluster, hostOf, mustAnswer } from '../cluster.ts';
 import { outside, type Ran, run, sharedFolder, until } from '../machines.ts';
+import { registryName } from './registry.ts';
 
 export type DatabaseNode = {
   readonly name: string;
@@ -25,6 +26,9 @@ export const withBackups = {
     swarm: { extra_volumes: [{ host_path: sharedFolder, destination_path: '/backups' }] },
   },
 };
+
+/** An image that the version manifest does not list. */
+export const ownImage = `${registryName}/own/postgres:lab`;
 
 export const clientEnvironment = { PGUSER: 'admin', PGPASSWORD: 'lab-only', PGDATABASE: 'app' };
 

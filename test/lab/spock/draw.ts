@@ -18,6 +18,8 @@ export type Draw = {
   /** Whether the registry, and the name server, keep answering. */
   readonly hasRegistry: boolean;
   readonly hasNameServer: boolean;
+  /** Whether the set-up shortens the Swarm's snapshot interval, which then stays short. */
+  readonly hasQuickRevival: boolean;
   /** Whether ordinary failures follow the recovery. */
   readonly hasNextFailures: boolean;
   /** The hosts in the order in which they are considered as the survivor. */
@@ -25,7 +27,7 @@ export type Draw = {
 };
 
 const shapeNames = Object.keys(shapes) as readonly ShapeName[];
-const knownWords = 'idle no-backup drift pgbench recipe registry no-dns next'.split(' ');
+const knownWords = 'idle no-backup drift pgbench recipe registry no-dns slow next'.split(' ');
 const hosts = ['host-1', 'host-2', 'host-3'];
 
 /** The same key gives the same order. */
@@ -58,6 +60,7 @@ export function parseDraw(text: string, key: string): Draw {
     followsRecipe,
     hasRegistry: words.includes('registry'),
     hasNameServer: !words.includes('no-dns'),
+    hasQuickRevival: !words.includes('slow'),
     hasNextFailures: words.includes('next'),
     survivors: named.length > 0 ? named : usual,
   };
@@ -79,6 +82,7 @@ export function drawAtRandom(key: string): Draw {
     followsRecipe: false,
     hasRegistry: false,
     hasNameServer: true,
+    hasQuickRevival: true,
     hasNextFailures: false,
     survivors: shuffle(hosts, key),
   };
@@ -95,6 +99,7 @@ export function nameDraw(draw: Draw, survivor?: string): string {
     draw.followsRecipe && 'recipe',
     draw.hasRegistry && 'registry',
     !draw.hasNameServer && 'no-dns',
+    !draw.hasQuickRevival && 'slow',
     draw.hasNextFailures && 'next',
     survivor,
   ];

@@ -11,7 +11,7 @@ import {
   stackFileOf,
 } from '../cluster.ts';
 import { findTable } from '../database-table.ts';
-import { rootOf } from '../machines.ts';
+import { rootOf, run } from '../machines.ts';
 import { type Bundle, carry, compileHealthyBundle, readRecoveryLog } from '../operator.ts';
 import type { Stage } from '../stage.ts';
 import { followAdvice } from './advice.ts';
@@ -27,7 +27,7 @@ import { initializePgbench } from './pgbench.ts';
 import { recordProfile } from './profile.ts';
 import { followRecipe } from './recipe.ts';
 import { hasRegions, survivingRegion } from './regions.ts';
-import { silence } from './registry.ts';
+import { silence, stopServingImages } from './registry.ts';
 import {
   database,
   type Loss,
@@ -57,7 +57,7 @@ export type Result = {
   failure?: string;
 };
 
-const directory = '/root/recovery';
+export const directory = '/root/recovery';
 
 export async function playRecovery(
   stage: Stage,
@@ -86,6 +86,7 @@ export async function playRecovery(
   const { hasPgbench, hasDrift } = draw;
   for (const each of hasPgbench ? databases : []) await initializePgbench(cluster, each);
   const bundle = await deliverBundle(cluster, directory);
+  if (shape !== undefined && draw.hasQuickRevival) await shortenRevival(cluster);
   const load = draw.isIdle || shape === undefined ? null : ordinaryLoad;
   const site = { stage, cluster, bundle, databases, load, hasPgbench, directory };
   const incident = await startIncident(site, 'transcript');
@@ -108,6 +109,9 @@ export async function playRecovery(
   } finally {
     await incident.pauseWrites();
     await silence(cluster.network, []);
+    for (const { machine } of cluster.hosts) {
+      if (machine.power.pid !== null) await stopServingImages(machine);
+    }
   }
 }
 
@@ -128,6 +132,12 @@ function chooseSurvivor(
   if (survivor === undefined)
     throw new Error(`${survivors.join(', ')} cannot be the survivor of ${shape}`);
   return survivor;
+}
+
+/** What `set-up.sh --quick-revival` does. These machines have no systemd for its timers. */
+async function shortenRevival(cluster: Cluster): Promise<void> {
+  const { machine } = hostOf(cluster, 'host-1');
+  await run(machine, ['docker', 'swarm', 'update', '--snapshot-interval', '5']);
 }
 
 /** As the owner would: hosts that have rejoined the Swarm have new node ids. */

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { type Cluster, type HostSpec, hostOf } from '../cluster.ts';
 import { outside, portOf, until } from '../machines.ts';
 import { servers } from '../stage.ts';
-import { type Database, withBackups } from './databases.ts';
+import { type Database, ownImage, withBackups } from './databases.ts';
 import { startServer } from './registry.ts';
 
 /** host-4 is in the region of host-1, and so on. */
@@ -14,7 +14,7 @@ export const regionalHosts: readonly HostSpec[] = servers(6).map((host) =>
 
 export const survivingRegion = ['host-1', 'host-4'] as const;
 
-/** db2 has no instance on any server. */
+/** db2 has no instance on any server, and an image of its own. */
 export const regionalDatabases: readonly Database[] = [
   {
     id: 'db1',
@@ -28,6 +28,7 @@ export const regionalDatabases: readonly Database[] = [
   {
     id: 'db2',
     nodes: [1, 2, 3].map((n) => ({ name: `n${n}`, port: 5440, host_ids: [`host-${n + 3}`] })),
+    spec: { orchestrator_opts: { swarm: { image: ownImage } } },
   },
 ];
 

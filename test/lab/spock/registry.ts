@@ -1,7 +1,8 @@
 // The lab's registry and name server, which fall silent with an incident, and the manual's ways to do without them.
 
 import { spawn } from 'node:child_process';
-import { readFile, writeFile } from 'node:fs/promises';
+import { createHash } from 'node:crypto';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { $, which } from 'zx';
 import {
@@ -17,7 +18,8 @@ import { recordProcess } from '../state.ts';
 
 export const registryName = 'registry.lab';
 
-const ports = { registry: ['tcp', '80'], 'name server': ['udp', '53'] } as const;
+/** The version manifest is served next to the registry, and falls silent with it. */
+const ports = { registry: ['tcp', '80:81'], 'name server': ['udp', '53'] } as const;
 
 /** Runs a program in the lab's network until the lab is cleaned up. */
 export async function startServer(network: Network, argv: readonly string[]): Promise<void> {
@@ -50,6 +52,38 @@ export async function startRegistry(network: Network): Promise<string> {
     ...['--address=/#/', `--host-record=${registryName},${address}`, `--listen-address=${address}`],
   ]);
   return address;
+}
+
+/** Returns its URL. */
+export async function serveManifest(network: Network, manifest: string): Promise<string> {
+  const address = `${network.prefix}.254:81`;
+  const folder = join(network.state.directory, 'www');
+  await mkdir(folder, { recursive: true });
+  await writeFile(join(folder, 'versions.json'), manifest);
+  await startServer(network, ['busybox', 'httpd', '-f', '-p', address, '-h', folder]);
+  return `http://${address}/versions.json`;
+}
+
+/** Points a pushed tag at an index of two platforms, and returns the digest of that. */
+export async function makeMultiPlatform(network: Network, image: string): Promise<string> {
+  const [name, tag] = image.slice(registryName.length + 1).split(':');
+  const request = ['curl', '--fail', `http://${network.prefix}.254/v2/${name}/manifests/${tag}`];
+  const digestOf = (text: string) => `sha256:${createHash('sha256').update(text).digest('hex')}`;
+  const mediaType = 'application/vnd.docker.distribution.manifest.v2+json';
+  const { stdout } = await must(outside(network, [...request, '-H', `Accept: ${mediaType}`]));
+  const manifest = { mediaType, size: stdout.length, digest: digestOf(stdout) };
+  const index = {
+    schemaVersion: 2,
+    mediaType: 'application/vnd.docker.distribution.manifest.list.v2+json',
+    manifests: ['amd64', 'arm64'].map((architecture) => ({
+      ...manifest,
+      platform: { architecture, os: 'linux' },
+    })),
+  };
+  const stdin = JSON.stringify(index);
+  const upload = ['-X', 'PUT', '-H', `Content-Type: ${index.mediaType}`, '--data-binary', '@-'];
+  await must(outside(network, [...request, ...upload], { stdin }));
+  return digestOf(stdin);
 }
 
 /** Drops the packets to these servers, and to no others. */
@@ -90,4 +124,11 @@ export async function saveImages(machine: Machine): Promise<void> {
 
 export async function serveSavedImages(machine: Machine): Promise<void> {
   await run(machine, ['bash', '-ec', `cd ${sharedFolder}\n${await readCommands('docker load')}`]);
+}
+
+/** As the manual says to do once the registry is back. */
+export async function stopServingImages(machine: Machine): Promise<void> {
+  const commands = `if grep -q ${registryName} /etc/hosts; then
+    others=$(grep -v ${registryName} /etc/hosts) && echo "$others" >/etc/hosts && docker rm -fv registry; fi`;
+  await run(machine, ['bash', '-ec', commands]);
 }

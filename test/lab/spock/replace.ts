@@ -8,7 +8,7 @@ import { hostOf, moveHost } from '../cluster.ts';
 import { copyIn, rootOf, run } from '../machines.ts';
 import { lose, replaceHost, returnHosts, twoOfThree } from '../stage.ts';
 import { followAdvice } from './advice.ts';
-import { pullPostgres } from './cluster.ts';
+import { pullImages } from './cluster.ts';
 import { type Database, runTask, withBackups } from './databases.ts';
 import type { Incident } from './incident.ts';
 import { probeArchive } from './oracle.ts';
@@ -95,7 +95,7 @@ async function destroy(incident: Incident, hosts: readonly string[]): Promise<vo
   for (const host of hosts) {
     await moveHost(hostOf(cluster, host));
     await replaceHost(stage, cluster, host, bundle);
-    await pullPostgres(cluster, host);
+    await pullImages(cluster, host);
   }
   await noticed;
 }

@@ -9,7 +9,7 @@ import { hostOf } from '../cluster.ts';
 import { dockerEngine } from '../engine/build.ts';
 import { controlPlane } from '../image.ts';
 import { keepLogs } from '../logs.ts';
-import { createNetwork } from '../machines.ts';
+import { createNetwork, run } from '../machines.ts';
 import { transcripts } from '../operator.ts';
 import { meetRequirements } from '../requirements.ts';
 import type { Stage } from '../stage.ts';
@@ -18,7 +18,7 @@ import { createSpockCluster } from './cluster.ts';
 import { type Draw, drawAtRandom, everyShape, nameDraw, parseDraw } from './draw.ts';
 import { loadCluster, saveCluster, type Veteran } from './kept.ts';
 import { createDatabase } from './ordinary.ts';
-import { playRecovery, type Result } from './recovery.ts';
+import { deliverBundle, directory, playRecovery, type Result } from './recovery.ts';
 import { regionalHosts, separateRegions } from './regions.ts';
 import { saveImages } from './registry.ts';
 import { listDatabases } from './shapes.ts';
@@ -27,7 +27,7 @@ import { formatSummary, hasPassed, type Played } from './summary.ts';
 const usage = `usage: npm run lab:spock -- [OPTION...] [SHAPE[:WORD...][:HOST]...]
   SHAPE       return, destroyed, lagging, young, site, second, diverged, migrated, interrupted, cancelled, crashed, large,
               reconsidered or together. finish continues a kept cluster's last recovery
-  WORD        idle, no-backup, drift, pgbench, recipe, registry, no-dns or next
+  WORD        idle, no-backup, drift, pgbench, recipe, registry, no-dns, slow or next
   --regions   build three regions with a server and a client each, for the shapes return, destroyed, together,
               client-returns, regions-return and regions-destroyed
   --all       the first six shapes, under load and idle
@@ -123,7 +123,12 @@ async function buildCluster(state: State, keep: boolean, hasRegions: boolean): P
   stage.note('== building a cluster');
   const cluster = await createSpockCluster(stage, hasRegions ? regionalHosts : undefined);
   await Promise.all(listDatabases(cluster).map((database) => createDatabase(cluster, database)));
-  await saveImages(hostOf(cluster, 'host-1').machine);
+  await deliverBundle(cluster, directory);
+  const { machine } = hostOf(cluster, 'host-1');
+  const rehearsal = ['bash', `${directory}/host-1/before/rehearse-on-host-1.sh`, '--apply'];
+  const { stdout, stderr } = await run(machine, rehearsal, { timeout: 600 });
+  stage.note(`the rehearsal:\n${stdout}${stderr}`);
+  await saveImages(machine);
   if (hasRegions) await separateRegions(cluster);
   return { cluster, recoveryHosts: [] };
 }

@@ -12,6 +12,7 @@ import {
   attemptScript,
   type Database,
   type DatabaseNode,
+  ownImage,
   query,
   queryInstance,
   runInInstance,
@@ -31,7 +32,12 @@ import { takeBackup } from './situations.ts';
 const n1 = { name: 'n1', port: 5432, host_ids: ['host-3', 'host-2'] };
 const n2 = { name: 'n2', port: 5433, host_ids: ['host-1', 'host-3'] };
 export const n3 = { name: 'n3', port: 5434, host_ids: ['host-2'] };
-export const database: Database = { id: 'db1', nodes: [n1, n2, n3], spec: withBackups };
+const swarm = { ...withBackups.orchestrator_opts.swarm, image: ownImage };
+export const database: Database = {
+  id: 'db1',
+  nodes: [n1, n2, n3],
+  spec: { ...withBackups, orchestrator_opts: { swarm } },
+};
 
 export const listDatabases = (cluster: Cluster): readonly Database[] =>
   hasRegions(cluster) ? regionalDatabases : [database];

@@ -7,7 +7,7 @@ import { handOverToken, hostOf } from '../cluster.ts';
 import { copyIn, rootOf, run } from '../machines.ts';
 import { lose, replaceHost, returnHosts, twoOfThree } from '../stage.ts';
 import { followAdvice } from './advice.ts';
-import { pullPostgres } from './cluster.ts';
+import { pullImages } from './cluster.ts';
 import { type Database, query, runTask } from './databases.ts';
 import type { Incident } from './incident.ts';
 import { createDatabase } from './ordinary.ts';
@@ -65,7 +65,7 @@ async function oneHostIsReplaced(incident: Incident): Promise<void> {
   const removal = await type('host-1', `${recover} --replace host-3`);
   assert.match(removal, /n1 is the most complete copy of n3 .*Repaired the rows .* on n2/su);
   await replaceHost(stage, cluster, 'host-3', bundle);
-  await pullPostgres(cluster, 'host-3');
+  await pullImages(cluster, 'host-3');
   await bringBack(incident, ['host-3']);
   assert.match(await reAdd(incident, ''), /db1 +ok +3\/3/u);
 }
@@ -123,7 +123,7 @@ async function recoveryHostIsReplaced(incident: Incident): Promise<void> {
   await lose(stage, cluster, ['host-1']);
   await lose(stage, cluster, twoOfThree);
   await replaceHost(stage, cluster, 'host-1', bundle);
-  await pullPostgres(cluster, 'host-1');
+  await pullImages(cluster, 'host-1');
   await copyIn(machine, join(rootOf(offHost), copy), copy);
   await type('host-1', `${restore} --from ${copy}`);
   await bringBack(incident, twoOfThree);
@@ -164,7 +164,7 @@ async function databaseLosesEveryNode(incident: Incident): Promise<void> {
   await type('host-1', `${remove} --delete-database lost`);
   for (const host of twoOfThree) {
     await replaceHost(stage, cluster, host, bundle);
-    await pullPostgres(cluster, host);
+    await pullImages(cluster, host);
     await bringBack(incident, [host]);
   }
   // Nothing of the old database may be in the way of a new one with its id.

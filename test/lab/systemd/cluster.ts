@@ -53,6 +53,7 @@ export async function createSystemdCluster(
     environment: {},
     nodeIds: new Map(),
     recordOnlyDatabases: new Set<string>(),
+    hasRegistry: false,
     provision: async () => {},
   };
   const cluster = { ...options, binary, network, hosts, controlPlane, ...swarmSettings };

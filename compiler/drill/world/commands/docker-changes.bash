@@ -14,6 +14,11 @@ change_swarm() {
       put "host/${WORLD_HOST}/no-image" no
       ;;
     'swarm init') init_swarm "${@:3}" ;;
+    'swarm update')
+      require_manager
+      [[ "$3" == --snapshot-interval ]] || unsupported "$*"
+      put snapshot-interval "$4"
+      ;;
     'swarm leave') leave_swarm "${WORLD_HOST}" ;;
     'node update') update_node "${@:3}" ;;
     'node demote')
@@ -99,6 +104,7 @@ update_service() {
         take forced "${folder}/task-forced" 0
         put "${folder}/task-forced" "$((forced + 1))"
         ;;
+      --image) put "${folder}/image" "$2" && shift ;;
       --replicas) scale_service "${service}" "$2" && shift ;;
       --restart-delay) put "${folder}/delay" "${2/%000000000ns/s}" && shift ;;
       --restart-condition | --restart-max-attempts | --update-failure-action) put "${folder}/${1#--}" "$2" && shift ;;

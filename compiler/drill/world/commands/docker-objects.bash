@@ -36,6 +36,7 @@ describe_service() {
   take host "service/${service}/host"
   take data "host/${host}/data"
   take image image
+  take image "service/${service}/image" "${image}"
   take scale "service/${service}/scale"
   take forced "service/${service}/task-forced" 0
   take condition "service/${service}/restart-condition" any
@@ -65,7 +66,8 @@ describe_object() {
 }
 
 describe_container() {
-  local container="$1" data source port key_root image target mounts
+  local container="$1" data source port key_root image name target mounts
+  take name "host/${WORLD_HOST}/former-name" "${WORLD_HOST}"
   take data "host/${WORLD_HOST}/data"
   take source "host/${WORLD_HOST}/mounted" "${data}"
   take port "host/${WORLD_HOST}/api-port"
@@ -76,9 +78,9 @@ describe_container() {
   take target "host/${WORLD_HOST}/container-mount"
   mounts+="${target:+,{\"Type\":\"bind\",\"Source\":\"${target#*|}\",\"Destination\":\"${target%%|*}\"\}}"
   printf -v JSON '{"Id":"%s","State":{"Status":"running","Running":true},
-    "Config":{"Image":"%s","Env":["PGEDGE_HOST_ID=%s","PGEDGE_DATA_DIR=%s","PGEDGE_HTTP__PORT=%s"%s]},
+    "Config":{"Hostname":"%s","Image":"%s","Env":["PGEDGE_HOST_ID=%s","PGEDGE_DATA_DIR=%s","PGEDGE_HTTP__PORT=%s"%s]},
     "Mounts":[%s]}' \
-    "${container}" "${image}" "${WORLD_HOST}" "${data}" "${port}" "${key_root:+,\"PGEDGE_ETCD_KEY_ROOT=${key_root}\"}" \
+    "${container}" "${name}" "${image}" "${WORLD_HOST}" "${data}" "${port}" "${key_root:+,\"PGEDGE_ETCD_KEY_ROOT=${key_root}\"}" \
     "${mounts#,}"
 }
 

@@ -40,7 +40,9 @@ respond() {
     ps) list_containers ;;
     'inspect '*) inspect object "${WORDS[@]:1}" ;;
     'image inspect')
-      if is "host/${WORLD_HOST}/no-image" yes; then daemon_error "No such image: ${WORDS[2]}"; fi
+      if is "host/${WORLD_HOST}/no-image" yes || { [[ "${WORDS[2]}" == *@* ]] && is "host/${WORLD_HOST}/no-image" digest; }; then
+        daemon_error "No such image: ${WORDS[2]}"
+      fi
       echo sha256:1d
       ;;
     'secret inspect' | 'config inspect' | 'network inspect') require_object "${WORDS[0]}" "${WORDS[2]}" ;;
@@ -95,11 +97,12 @@ take_swarm_address() {
 }
 
 print_info() {
-  local state=active control=false error='' cluster='' managers='' swarm host node version more
+  local state=active control=false error='' cluster='' managers='' swarm host node version more interval
+  take interval snapshot-interval 10000
   [[ "${FORMAT}" == '{{json .}}' ]] || unsupported "info --format ${FORMAT}"
   take swarm "host/${WORLD_HOST}/swarm-id"
   case "${SWARM}" in
-    manager) control=true cluster=",\"Cluster\":{\"ID\":\"${swarm}\"}" ;;
+    manager) control=true cluster=",\"Cluster\":{\"ID\":\"${swarm}\",\"Spec\":{\"Raft\":{\"SnapshotInterval\":${interval}}}}" ;;
     leaderless | recovering)
       control=true error='rpc error: code = Unknown desc = The swarm does not have a leader.'
       if [[ "${SWARM}" == recovering ]]; then state=pending; fi

@@ -60,12 +60,22 @@ start_client_service() {
         "start it and run bash recover.sh there, then run this script again${offer}"
     fi
     # Rarely: the client host is a new Swarm node
-    if [[ "${LAST_STATE}" != 'ready' ]]; then pin_service "${service}" "${LAST_STATE##* }"; fi
+    if [[ "${LAST_STATE}" != 'ready' ]]; then move_client_service "${service}" "${LAST_STATE##* }"; fi
   fi
   # Rarely: the client host has moved
   if has_moved "${host}"; then set_service_address "${host}" "${service}"; fi
   # Change: docker service scale ${service}=1
   run docker_retry service scale --detach "${service}=1"
+}
+
+# A manager cannot see which images the new node has. The pin comes last, because a rerun takes it for the end.
+move_client_service() {
+  local service="$1" node="$2"
+  local image
+  image=$(get_service_image "${service}")
+  # Rarely: no registry serves the digest
+  if [[ "${image}" == *@* ]] && ! is_in_registry "${image}" 5; then drop_digest "${service}" "${image}"; fi
+  pin_service "${service}" "${node}"
 }
 
 # Prints `ready as NODE_ID` for a ready node at one of the host's addresses, or else the state of its service's node.
@@ -77,6 +87,16 @@ probe_client_node() {
     | map(select(.Status | .State == "ready" and (.Addr | IN($addresses | splits("\n")))))
     | max_by(.CreatedAt).ID | strings') || return
   if [[ -n "${node}" ]]; then echo "ready as ${node}"; else probe_service_node "${SERVICE_OF["${host}"]}"; fi
+}
+
+# Succeeds if a new machine has joined the Swarm for a host whose service is still pinned to the old one.
+has_new_node() {
+  local host="$1"
+  local pinned state
+  probe_replicas "${SERVICE_OF["${host}"]}" >/dev/null || return 1 # only a manager with a leader can ask
+  pinned=$(get_pinned_node "${SERVICE_OF["${host}"]}") || abort
+  state=$(probe_client_node "${host}") || return 1 # no node is at its address, and the old one is gone
+  [[ -n "${pinned}" && "${state}" == 'ready as '* && "${state##* }" != "${pinned}" ]]
 }
 
 # Fails unless the Swarm hears from the old machine of a host.

@@ -10,7 +10,8 @@ require_config_as_planned() {
   if is_one_of "${HOST}" "${SERVERS[@]}"; then mode='server'; fi
   require_setting "${file}" orchestrator systemd unset
   require_setting "${file}" data_dir "${DATA_DIR}" unset
-  require_setting "${file}" host_id "${HOST}" "${HOSTNAME%%.*}"
+  require_setting "${file}" host_id "${HOST}" "${HOSTNAME%%.*}" \
+    "unless ${CONFIG_FILE} sets host_id, it is the host name. If that has changed, run: hostnamectl set-hostname ${HOST}"
   require_setting "${file}" http.port "${API_URL##*:}" 3000
   require_setting "${file}" etcd_mode "${mode}" server
   if [[ "${mode}" == 'server' ]]; then
@@ -21,6 +22,7 @@ require_config_as_planned() {
 
 require_setting() {
   local file="$1" key="$2" expected="$3" default="$4"
+  local fix="${5:-"set ${key} in ${CONFIG_FILE}, or correct the inventory and compile again"}"
   local actual environment environment_files command_line variable="PGEDGE_${key//./__}"
   actual=$(jq -r --arg default "${default}" ".${key} // \$default" "${file}")
   if [[ "${actual%/}" == "${expected}" ]] || [[ "${actual}" == /* && "${actual}" -ef "${expected}" ]]; then return; fi
@@ -34,8 +36,7 @@ require_setting() {
   elif [[ -n "${environment_files}" || "${command_line}" == *" --${key//_/-}"* ]]; then
     warn "could not verify that ${key} is ${expected}: it is ${actual} unless ${SERVICE} overrides it"
   else
-    die 78 "${key} is ${actual} on this machine, but ${expected} in the inventory" \
-      "set ${key} in ${CONFIG_FILE}, or correct the inventory and compile again"
+    die 78 "${key} is ${actual} on this machine, but ${expected} in the inventory" "${fix}"
   fi
 }
 

@@ -30,6 +30,15 @@ list_service_files() {
     if is_responding "${path}"; then find -L "${path}" -maxdepth 0 -type f -size -1025k || true; fi
   done <<<"${paths}"
   list_tls_files
+  list_version_manifests
+}
+
+# The Control Plane downloads which image each Postgres version has, and falls back on these copies.
+list_version_manifests() {
+  local file
+  for file in "${DATA_DIR}"/manifests/*.json; do
+    if [[ -f "${file}" ]]; then printf '%s\n' "${file}"; fi
+  done
 }
 
 # Prints the image, the variables and the mounted directories of the Control Plane's container, and the settings of

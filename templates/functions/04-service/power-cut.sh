@@ -1,0 +1,33 @@
+# After a power cut, a fault of the machine can look like damaged data or a broken cluster. These checks name it first.
+
+# Requires that the clock is within the validity of a certificate. One that cannot be read is left to other checks.
+require_clock_within() {
+  local certificate="$1" fix="$2"
+  local dates first last now
+  if [[ ! -f "${certificate}" ]] || ! is_successful openssl x509 -noout -in "${certificate}"; then return 0; fi
+  dates=$(openssl x509 -noout -dates -in "${certificate}" | cut -d = -f 2)
+  first=$(date -d "${dates%$'\n'*}" +%s)
+  last=$(date -d "${dates#*$'\n'}" +%s)
+  now=$(date +%s)
+  if ((now >= first && now <= last)); then return 0; fi
+  now=$(date -u '+%b %e %T %Y GMT')
+  die 78 "the clock says ${now}, but ${certificate} is valid from ${dates/$'\n'/ to }" "${fix}"
+}
+
+require_writable_directory() {
+  local directory="$1"
+  if [[ -d "${directory}" && ! -w "${directory}" ]]; then
+    die 78 "${directory} is read-only" \
+      "check its file system (findmnt -T ${directory}, dmesg), and remount it read-write or reboot; then run this script again"
+  fi
+}
+
+# Requires that this shell has no limit on its address space, of which etcd maps about 10 GB.
+require_address_space() {
+  local limit
+  limit=$(ulimit -v)
+  if [[ "${limit}" != 'unlimited' ]] && ((limit < 16 * 1024 * 1024)); then
+    die 78 "this shell limits memory to ${limit} KiB of address space, which is too little for etcd" \
+      'run ulimit -v unlimited as root, then run this script again in that shell'
+  fi
+}

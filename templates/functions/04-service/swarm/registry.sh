@@ -1,0 +1,30 @@
+# The daemon asks, because it has the proxy and the registry settings that a pull would use.
+is_in_registry() {
+  local image="$1" seconds="${2:-30}"
+  http_request "${seconds}" -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" \
+    "http://docker/distribution/${image}/json" && return 0
+  is_peer_failure || abort
+  return 1
+}
+
+# Unlike is_in_registry, this accepts a demand for a login: the Control Plane may have one.
+is_registry_answering() {
+  local image="$1"
+  local http_status
+  http_status=$(http_request 15 -o /dev/null -w '%{http_code}' --unix-socket "${DOCKER_SOCKET}" \
+    "http://docker/distribution/${image}/json") || is_peer_failure || abort
+  is_one_of "${http_status}" 200 401 403
+}
+
+get_service_image() {
+  local service="$1"
+  get_service_spec "${service}" .TaskTemplate.ContainerSpec.Image
+}
+
+# `docker stack deploy` pins a service to a digest, but `docker load` restores only tags.
+drop_digest() {
+  local service="$1" image="$2"
+  info "No registry serves ${image}, so ${service} now uses the tag alone"
+  # Change: docker service update --no-resolve-image --image <its tag> ${service}
+  run docker_retry service update --detach --no-resolve-image --image "${image%@*}" "${service}"
+}

@@ -1,0 +1,31 @@
+# The Control Plane asks the registry before it updates a database, even if every host has the image.
+
+# Each host of a database asks about an image that the spec names.
+require_spec_images() {
+  local database="$1" request_file="$2"
+  local images hosts
+  images=$(jq -r '[.spec | ., .nodes[] | .orchestrator_opts.swarm.image | values] | unique[]' "${request_file}") || return
+  if [[ -z "${images}" ]]; then return 0; fi
+  hosts=$(jq -r '[.spec.nodes[].host_ids[]] | unique | join(",")' "${request_file}") || return
+  require_registry "${images}" "${hosts}" "the Control Plane rejects every update of database ${database}"
+}
+
+# A node that is dropped has to come back, and the host of a new instance pulls its image.
+require_node_images() {
+  local database="$1" hosts="$2"
+  local images
+  images=$(docker_retry service ls --filter "label=pgedge.database.id=${database}" --format '{{.Image}}' | sort -u)
+  require_registry "${images}" "${hosts}" "a node of database ${database} could be dropped, but not added again"
+}
+
+# Only this host's view can be checked.
+require_registry() {
+  local images="$1" hosts="$2" consequence="$3"
+  local image
+  for image in ${images}; do
+    if is_registry_answering "${image}"; then continue; fi
+    if ! is_listed "${HOST}" "${hosts}"; then hosts="${HOST},${hosts}"; fi
+    die 75 "no registry serves ${image}, so ${consequence}" \
+      "on ${hosts//,/, }, serve the saved images as no-registry.md says; then run this script again"
+  done
+}
