@@ -45,7 +45,13 @@ const keptDocuments = /^(?:inventory\.json|plan\.json|README\.md|RUNBOOK\.md)$/u
 
 /** The usual recovery, and monitoring. The checksums stand in for the files that are left out. */
 const keptInReadable =
-  /^(?:\d\d-.*\.sh|recover\.sh|REVIEW\.md|SHA256SUMS|before\/(?:alerts\.yml|watch\.sh))$/u;
+  /^(?:\d\d-.*\.sh|recover\.sh|SHA256SUMS|before\/(?:alerts\.yml|watch\.sh))$/u;
+
+/** What else an example keeps. The README compiles the second. */
+const keptIn: Readonly<Record<string, RegExp>> = {
+  [readable]: keptInReadable,
+  'before-the-incident': /^(?:REVIEW\.md|SHA256SUMS)$/u,
+};
 
 /**
  * Each example keeps its documents, and the main section (as NAME.excerpt) of each kind of script
@@ -53,8 +59,7 @@ const keptInReadable =
  */
 export async function committedOf(example: string): Promise<readonly EmittedFile[]> {
   const excerpted = chooseExcerpts(example);
-  const isKept = (path: string) =>
-    keptDocuments.test(path) || (example === readable && keptInReadable.test(path));
+  const isKept = (path: string) => keptDocuments.test(path) || keptIn[example]?.test(path) === true;
   return (await bundleOf(example)).flatMap((file) => {
     if (isKept(file.path)) return [file];
     return excerpted.has(file.path) ? [excerptScript(file)] : [];

@@ -59,8 +59,8 @@ api_pid=$!
 read -r -t 60 -u "${api_output}" api_url
 
 # generated/ keeps only some files of the example, but the checksums of all.
-matches_example() { # BUNDLE
-  diff -- "$1/SHA256SUMS" generated/three-servers-two-lost/SHA256SUMS \
+matches_example() { # BUNDLE [EXAMPLE]
+  diff -- "$1/SHA256SUMS" "generated/${2:-three-servers-two-lost}/SHA256SUMS" \
     && (cd "$1" && sha256sum --quiet --check SHA256SUMS)
 }
 
@@ -68,7 +68,7 @@ quick_start() {
   cp -r "${workdir}/clone" "${workdir}/unscripted"
   cd "${workdir}/unscripted"
   npm_config_ignore_scripts=true run_documented "${readme}" '^npm ci|^npx plan compile generated/'
-  matches_example recovery
+  matches_example recovery before-the-incident
 }
 check 'README: the quick start, even with npm scripts disabled' quick_start
 

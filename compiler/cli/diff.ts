@@ -13,25 +13,29 @@ export function diffCommand(): Command {
   return setHelp(outputOptions(command).action(run), {
     examples: {
       'plan diff recovery recovery-2':
-        'show what the scripts would now do differently, and which values caused it',
+        'show what has changed in the inventory and with what consequences, and then in the scripts',
     },
     exits: { 0: 'same', 1: 'different', 2: 'could not run' },
   });
 }
 
 async function run(old: string, now: string, options: OutputOptions): Promise<void> {
-  const [{ openDiffInput }, { diffBundles }, { formatDiff }] = await Promise.all([
-    import('../review/diff-input.ts'),
-    import('../review/diff.ts'),
-    import('../review/format-diff.ts'),
-  ]);
+  const [{ openDiffInput }, { diffBundles }, { formatDiff }, { formatSummary, summarizeDiff }] =
+    await Promise.all([
+      import('../review/diff-input.ts'),
+      import('../review/diff.ts'),
+      import('../review/format-diff.ts'),
+      import('../review/diff-summary.ts'),
+    ]);
   const [before, after] = [await openDiffInput(old), await openDiffInput(now)];
   if (!(before.ok && after.ok)) {
     await printReport(reportCannotRun(listFailures([before, after])), options);
     return;
   }
-  const result = diffBundles(before.input, after.input);
+  const difference = diffBundles(before.input, after.input);
+  const summary = difference.same ? null : summarizeDiff(before.input, after.input);
+  const result = { summary, ...difference };
   if (await printReport({ exit: result.same ? 0 : 1, diagnostics: [], result }, options)) {
-    print(formatDiff(result));
+    print((summary === null ? '' : formatSummary(summary)) + formatDiff(result));
   }
 }

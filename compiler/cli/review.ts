@@ -40,7 +40,7 @@ export function reviewCommand(): Command {
       2: 'could not run',
     },
     remark:
-      "--known ignores documents such as the runbook, and the inventory digest embedded in each script. For a new client host, it lists only that host's values.",
+      '--known ignores documents such as the runbook, and the inventory digest embedded in each script. After a change to the inventory alone, use "plan diff" instead.',
   });
 }
 

@@ -11,6 +11,7 @@ import { loadTemplates } from '../emit/templates.ts';
 import { parseInventory } from '../inventory/parse.ts';
 import { inputName, readInputText } from '../io/read.ts';
 import type { Entry } from '../pack/tar.ts';
+import { getRelease } from '../package/version.ts';
 import { buildPlans } from '../pipeline/compile.ts';
 import type { Plan } from '../plan/ir.ts';
 import { readPlan } from '../plan/read.ts';
@@ -20,6 +21,8 @@ export interface DrillBundle {
   readonly files: readonly Entry[];
   /** That of the first recovery host. */
   readonly plan: Plan;
+  /** Whether this release has compiled it. The simulation knows only the commands of its own scripts. */
+  readonly isCurrent: boolean;
 }
 
 export async function loadBundle(path: string): Promise<Result<DrillBundle>> {
@@ -28,11 +31,10 @@ export async function loadBundle(path: string): Promise<Result<DrillBundle>> {
   const [first] = loaded.files
     .filter((file) => file.path.endsWith('plan.json'))
     .sort((a, b) => compareIds(a.path, b.path));
-  const read = readPlan(
-    new TextDecoder().decode(first?.bytes),
-    join(path, first?.path ?? 'plan.json'),
-  );
-  return read.ok ? { ...loaded, plan: read.plan } : read;
+  const text = new TextDecoder().decode(first?.bytes);
+  const read = readPlan(text, join(path, first?.path ?? 'plan.json'));
+  if (!read.ok) return read;
+  return { ...loaded, plan: read.plan, isCurrent: JSON.parse(text).compiler === getRelease() };
 }
 
 async function compileBundle(path: string): Promise<Result<Pick<DrillBundle, 'files'>>> {

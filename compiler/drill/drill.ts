@@ -30,6 +30,9 @@ Nothing reaches your cluster, or this computer's services and data. Waits take n
 const closing = `A drill shows the procedure. Only the rehearsal proves that your backups can be restored, and only a real
 cluster tests your network, your databases and how long a recovery takes. After a real one, follow manual/afterwards.md.`;
 
+const otherRelease = `This bundle is from another release of plan, which this simulation may not support. That says nothing about a real
+recovery. Compile its inventory.json again, and drill the new bundle.`;
+
 export async function runDrill(
   path: string,
   options: DrillOptions,
@@ -50,7 +53,8 @@ export async function runDrill(
     const bundle = await loadBundle(path);
     if (!bundle.ok) return reportCannotRun(bundle.diagnostics);
     const verdict = await conductDrill(bundle, options, print);
-    print(`\n${formatVerdict(verdict)}\n\n${closing}\n`);
+    const isInDoubt = !bundle.isCurrent && !hasPassed(verdict);
+    print(`\n${formatVerdict(verdict)}\n\n${isInDoubt ? otherRelease : closing}\n`);
     return { exit: hasPassed(verdict) ? 0 : 1, diagnostics: [], result: verdict };
   } finally {
     sandbox.close();

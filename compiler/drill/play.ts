@@ -19,7 +19,7 @@ import { changeWorld, type Result, readHost, runOnTerminal } from './world.ts';
 
 /** Throws if the advice does not lead to an end. */
 export async function playDrill(
-  { files, plan }: DrillBundle,
+  { files, plan, isCurrent }: DrillBundle,
   incident: Incident,
   print: (text: string) => void,
 ): Promise<void> {
@@ -53,7 +53,7 @@ export async function playDrill(
 
   const { output } = await type(incident.firstHost, 'bash triage.sh');
   const [unknown] = /^UNKNOWN .*/mu.exec(output) ?? [];
-  if (unknown !== undefined) throw new Error(`triage.sh is inconclusive: ${unknown}`);
+  if (unknown !== undefined && isCurrent) throw new Error(`triage.sh is inconclusive: ${unknown}`);
   const rules = [settleHolds, ...listRules(notes)];
   await operate(
     { run, rules, maxCommands: 5 + 4 * incident.hosts.length },

@@ -10,25 +10,32 @@ export function getRemote(target: string): string | null {
   return match?.[1] ?? match?.[2] ?? null;
 }
 
+/** Returns the name by which an rsync target points at one of these hosts, or null. */
+export function findOwnHost(
+  {
+    hosts,
+  }: { readonly hosts: readonly { readonly id: string; readonly addresses: readonly string[] }[] },
+  target: string,
+): string | null {
+  const remote = getRemote(target.replace(/^rsync:\/\/([^/]+)/u, '$1:')) ?? '';
+  const loopback = ['localhost', '127.0.0.1', '::1'];
+  const names = [...loopback, ...hosts.flatMap(({ id, addresses }) => [id, ...addresses])];
+  return names.includes(canonicalAddress(remote) ?? remote) ? remote : null;
+}
+
 /** Returns a note unless backups are copied to a place that would survive the loss of every server. */
 export function checkOffHostCopy(
   { inventory, locate }: ParsedInventory,
   file: string,
 ): readonly Diagnostic[] {
   const { rsync, rclone } = inventory.before;
-  const remote = getRemote(rsync ?? '') ?? '';
-  const servers = inventory.hosts.filter(({ mode }) => mode === 'server');
-  const names = [
-    'localhost',
-    '127.0.0.1',
-    '::1',
-    ...servers.flatMap(({ id, addresses }) => [id, ...addresses]),
-  ];
-  const isOnServer = names.includes(canonicalAddress(remote) ?? remote);
-  if (rclone !== null || (rsync !== null && !isOnServer)) return [];
-  const found = isOnServer
-    ? `backups are copied only to the server ${remote}`
-    : 'backups stay on the servers';
+  const hosts = inventory.hosts.filter(({ mode }) => mode === 'server');
+  const server = findOwnHost({ hosts }, rsync ?? '');
+  if (rclone !== null || (rsync !== null && server === null)) return [];
+  const found =
+    server === null
+      ? 'backups stay on the servers'
+      : `backups are copied only to the server ${server}`;
   return [
     createDiagnostic('INV062', [file, rsync === null ? null : locate(['before', 'rsync'])], {
       what: `${found}, so losing every server loses everything`,

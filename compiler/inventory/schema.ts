@@ -459,7 +459,10 @@ export const recoveryObject = strict({
     swarm: deadline('a Swarm leader or a ready node', 120),
     etcd: deadline('a temporary etcd to start', 60),
     api: deadline('the Control Plane API', 180),
-    fresh: deadline('an up-to-date host or instance status', 90),
+    fresh: deadline(
+      'a current status, a replica that is to be promoted, a pause in writes, or a database to pass verification',
+      90,
+    ),
     task: deadline('a Control Plane task', 600),
     join: deadline(
       'a new member to become a voter, or a new Swarm manager to accept a change',

@@ -36,9 +36,11 @@ export const scriptsSubject = 'scripts';
 const documents =
   /(?:^|\/)(?:(?:plan|inventory)\.json|README\.md|(?:REVIEW|RUNBOOK|manual\/[\w-]+)\.(?:md|html)|SHA256SUMS)$/u;
 
+export const isDocument = (path: string): boolean => documents.test(path);
+
 /** Returns a script's text, an empty string for other executables, and null for documents. */
 export function readExecutable(bundle: OpenBundle, path: string): string | null {
-  if (documents.test(path) || !bundle.scan.files.has(path)) return null;
+  if (isDocument(path) || !bundle.scan.files.has(path)) return null;
   return (path.endsWith('.sh') && readBundleFile(bundle, path)) || '';
 }
 

@@ -4154,7 +4154,8 @@ jq_assess_database() {
           $cause; "look for spock_failover_slots in its Postgres log on \(.host)") + {settles: true});
 
     # Only a subscriber reads a slot.
-    def snapshot_rules($db): rule("replica-without-snapshots"; "at risk"; .readiness.lacks_snapshots and ($db.nodes | length) > 1;
+    def snapshot_rules($db): rule("replica-without-snapshots"; "at risk";
+      .readiness.lacks_snapshots and ($db.nodes | length) > 1;
       "a failover to \(.id) may skip the last commits of its primary, because spock.failover_slots_database is not set";
       "set it to \($db.name) in the postgresql_conf of the spec, and restart the instance");
 
@@ -4243,7 +4244,8 @@ jq_assess_database() {
       $health[], (select($is_verdict) | unfinished_rules)] as $basics
     | [select($is_verdict) | ([.instances[] | select(.state) | readiness_rules($db)] | unique[]),
       ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | takeover_rules($db; $primary)),
-      ($replicas[] | snapshot_rules($db)), (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
+      ($replicas[] | snapshot_rules($db)),
+      (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
     # A fault that lasts is noted once. Rows are not compared while a basic one lasts, so one that follows a
     # comparison is a new event, as is each note of another host.
     | [.notes[]?] as $listed
@@ -4483,6 +4485,7 @@ jq_summarize_databases() {
 
     "Databases: " + (group_by(.status) | map("\(if length > 3 then length else names end) \(.[0].status)") | join("; "))
       + if any(.findings[0]) then ". The table above says what is left" else "" end,
+    "Statuses: \(map({(.id): .status}) | add | tojson)",
     (map(select(any(.findings[]; .status == "repair" or .status == "at risk"))) | select(. != []) | "Decision: \(names)")' "$@"
 }
 

@@ -84,9 +84,7 @@ readonly RECOVERY_HOST='host-1'
 declare RECOVERY_API='http://192.168.104.1:3000'
 declare RECOVERY_ETCD='https://192.168.104.1:2379'
 readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
-readonly DEADLINE_SWARM='120'
 readonly DEADLINE_ETCD='60'
-readonly DEADLINE_JOIN='600'
 readonly -a API_TLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
@@ -1381,7 +1379,7 @@ finish_interrupted() {
 
 finish() {
   local status="$1" state="$2" text="$3" next_script="${4:-}" next_host="${5:-${HOST}}"
-  local left moved repairs='{}'
+  local left moved statuses repairs='{}'
   left=$(printf '%s\n' "${LEFT[@]}")
   if [[ "${state}" == 'stopped' ]] && has_moved "${RECOVERY_HOST}"; then
     moved=$(get_moved_option '')
@@ -1392,11 +1390,12 @@ finish() {
   info "${text}"
   if [[ -n "${OPTIONS[--json]:-}" ]]; then
     if [[ -n "${REGISTERED_HOSTS:-}" ]]; then repairs=$(get_repair_plans) || repairs='null'; fi
-    jq --arg plan 'acme-host-1' --arg host "${HOST}" --arg state "${state}" --arg text "${text}" --arg left "${left}" \
+    statuses=$(sed -n 's/^Statuses: //p' /dev/fd/8 | tail -n 1)
+    jq --argjson databases "${statuses:-null}" --arg plan 'acme-host-1' --arg host "${HOST}" --arg state "${state}" --arg text "${text}" --arg left "${left}" \
       --arg script "${next_script}" --arg next_host "${next_host}" --arg address "${ADDRESSES_OF["${next_host}"]%% *}" \
       '{format: "recover/1", $plan, $host, $state, $text, done: $ARGS.positional, left: ($left / "\n"),
         next: (if $script == "" then null else {$script, host: $next_host, $address} end),
-        repairs: .}' --args -- "${FINISHED[@]}" <<<"${repairs}"
+        $databases, repairs: .}' --args -- "${FINISHED[@]}" <<<"${repairs}"
   fi
   exit "${status}"
 }
@@ -1496,7 +1495,7 @@ can_skip_dry_run() {
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
-# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
+# Sets: BUNDLED_TOOLS_DIR, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
 
 # == consequences.sh
 # On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
@@ -1949,13 +1948,6 @@ get_service_commands() {
 
 # == time.sh
 
-# Prints the seconds since boot. Unlike the wall clock, they never jump.
-get_uptime() {
-  local seconds
-  read -r seconds _ </proc/uptime
-  printf '%s\n' "${seconds%.*}"
-}
-
 # Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
 with_timeout() {
   local seconds="$1"
@@ -1973,33 +1965,6 @@ retry_once() {
   local output
   output=$("$@" 2>/dev/null) || output=$("$@") || return
   printf '%s\n' "${output}"
-}
-
-# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE. A probe that fails has none.
-poll_until() {
-  local limit="$1" subject="$2" expected="$3"
-  local started elapsed next_report=5
-  local -A in_words=([false]='not yet' [no]='not yet' [silent]='no answer')
-  started=$(get_uptime) || abort
-  while true; do
-    if ! LAST_STATE=$("${@:4}"); then LAST_STATE=''; elif [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; then return 0; fi
-    LAST_STATE="${LAST_STATE:-no answer}"
-    elapsed=$(($(get_uptime) - started)) || abort
-    if ((elapsed >= limit)); then return 1; fi
-    if ((elapsed >= next_report)); then
-      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${in_words["${LAST_STATE}"]:-${LAST_STATE}}"
-      next_report=$((elapsed + 12))
-    fi
-    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
-  done
-}
-
-# Like poll_until, but exits when the time is up. The way out is for a wait that would never end.
-wait_for() {
-  local limit="$1" subject="$2" way_out="$3"
-  poll_until "${limit}" "${subject}" "${@:4}" || die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
-    "run this script again to keep waiting. If it times out again, ${way_out}"
 }
 
 # == tools.sh
@@ -2598,35 +2563,6 @@ name_if_silent() {
 
 # == swarm/docker.sh
 
-# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect.
-# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
-  local output error deadline now spec_before LAST_STATE reported=''
-  # A service is pinned to a manager that has just joined. From another region, that can block changes for minutes.
-  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
-  spec_before=$(get_spec_before_update "$@") || return
-  deadline=$(($(get_uptime) + limit)) || return
-  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
-    error=$(tail -n 1 -- "${error_file}") || return
-    now=$(get_uptime) || return
-    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error:-no answer}" \
-        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
-    fi
-    if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to ${limit} s: ${error:-no answer}"
-    fi
-    reported='yes'
-    sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
-      'done|repeatable' probe_docker_result "${spec_before}" "$@"
-    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
-  done
-  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
-}
-
 # For probes. Docker itself takes 20 s to give up on finding a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
@@ -2635,26 +2571,20 @@ get_docker_info() {
   jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
 }
 
-# Prints a value of a service's spec, given as a jq filter, or nothing.
-get_service_spec() {
-  local service="$1" filter="$2"
-  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
-}
-
 # Prints a service's replica count. It does not wait for the Swarm to find a leader.
 probe_replicas() {
   local service="$1"
   with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
 } 2>/dev/null
 
-# Prints all nodes as a JSON array.
-get_nodes() {
+# Like get_nodes, without waiting for a leader.
+probe_nodes() {
   local listing
   local -a ids
-  listing=$(docker_retry node ls --quiet) || return
+  listing=$(docker_once node ls --quiet) || return
   mapfile -t ids <<<"${listing}"
-  docker_retry node inspect "${ids[@]}"
-}
+  docker_once node inspect "${ids[@]}"
+} 2>/dev/null
 
 # Prints elected or none. Without a leader, Docker says so or hangs.
 probe_swarm_leader() {
@@ -2665,12 +2595,6 @@ probe_swarm_leader() {
 }
 
 # == swarm/placement.sh
-
-# Prints the node ID in a service's constraints, or nothing.
-get_pinned_node() {
-  local service="$1"
-  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
-}
 
 # Prints the state of the node that a service runs on, such as ready or down.
 probe_service_node() {
@@ -2695,7 +2619,7 @@ probe_client_node() {
   local host="$1"
   local address ip_addresses node
   ip_addresses=$(for address in ${ADDRESSES_OF["${host}"]}; do get_ip_addresses "${address}" || return; done) || return
-  node=$(get_nodes | jq -nr --arg addresses "${ip_addresses}" 'input
+  node=$(probe_nodes | jq -nr --arg addresses "${ip_addresses}" 'input
     | map(select(.Status | .State == "ready" and (.Addr | IN($addresses | splits("\n")))))
     | max_by(.CreatedAt).ID | strings') || return
   if [[ -n "${node}" ]]; then echo "ready as ${node}"; else probe_service_node "${SERVICE_OF["${host}"]}"; fi
@@ -2705,8 +2629,8 @@ probe_client_node() {
 has_new_node() {
   local host="$1"
   local pinned state
-  probe_replicas "${SERVICE_OF["${host}"]}" >/dev/null || return 1 # only a manager with a leader can ask
-  pinned=$(get_pinned_node "${SERVICE_OF["${host}"]}") || abort
+  pinned=$(with_timeout 3 'docker' service inspect "${SERVICE_OF["${host}"]}" 2>/dev/null | jq -r '
+    .[0].Spec.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id') || return 1 # not a manager
   state=$(probe_client_node "${host}") || return 1 # no node is at its address, and the old one is gone
   [[ -n "${pinned}" && "${state}" == 'ready as '* && "${state##* }" != "${pinned}" ]]
 }
@@ -2717,53 +2641,6 @@ describe_ready_node() {
   local state
   state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # only a manager with a leader can ask
   [[ "${state}" == 'ready' ]] && echo 'its old node is ready in the Swarm'
-}
-
-# == swarm/repetition.sh
-# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
-# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
-
-# Prints the spec of a service if this command is an update of it that must not be repeated.
-get_spec_before_update() {
-  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
-    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
-  fi
-}
-
-# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
-probe_docker_result() {
-  local spec_before="$1" command="${*:2}" target="${*: -1}"
-  local is_done='false' name
-  if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
-  elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
-  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
-    name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
-  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
-  elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true) || return
-  fi
-  case "${is_done}" in
-    true) echo 'done' ;;
-    false) echo repeatable ;;
-    *) return 1 ;;
-  esac
-} 2>/dev/null
-
-# Prints one answer if a service exists and the other if it does not.
-probe_service_existence() {
-  local service="$1" if_present="$2" if_absent="$3"
-  local error
-  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
-    echo "${if_present}"
-  elif [[ "${error,,}" == *'no such service'* ]]; then
-    echo "${if_absent}"
-  else
-    return 1
-  fi
 }
 
 # == swarm/service.sh

@@ -79,11 +79,10 @@ test.each([1400, 400])(
 );
 
 test.each(['three-servers-two-lost', 'systemd'])(
-  'the first screen of %s shows the hosts',
+  'the first screen of %s shows the commands that check it',
   async (example) => {
     const page = await open(await bundleOf(example), 1280);
-    const { y = 0, height = Infinity } =
-      (await page.getByRole('table').first().boundingBox()) ?? {};
+    const { y = 0, height = Infinity } = (await page.locator('pre').first().boundingBox()) ?? {};
     expect(y + height).toBeLessThanOrEqual(800);
     expect(await page.locator('html').evaluate(({ scrollWidth }) => scrollWidth)).toBe(1280);
   },
@@ -98,7 +97,10 @@ test('every link leads to a place on the page, or to the manual', async () => {
     await page.locator('[id]').evaluateAll((all) => all.map(({ id }) => `#${id}`)),
   );
   expect(targets.length).toBeGreaterThan(500);
-  expect(targets.filter((target) => !ids.has(target ?? ''))).toEqual(['manual/how-it-works.html']);
+  expect(targets.filter((target) => !ids.has(target ?? ''))).toEqual([
+    'manual/how-it-works.html',
+    'manual/testing.html',
+  ]);
 });
 
 test.each([

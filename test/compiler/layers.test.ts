@@ -19,6 +19,7 @@ const layers = [
   'evidence/',
   'inventory/',
   'plan/',
+  'settings/',
   'emit/',
   'check/',
   'bundle/',

@@ -6,7 +6,7 @@ import type { Change } from '../../compiler/emit/changes/list.ts';
 /** Builtins and programs that change nothing. */
 const readOnlyCommands = new Set(
   `[ : break cd compgen continue declare echo exec exit export false jobs kill local mapfile printf read readonly return set
-  shift shopt trap true type umask unset wait
+  shift shopt trap true type ulimit umask unset wait
   awk base64 cat cmp comm cut date df diff dpkg-query du findmnt flock getent grep gzip head jq mountpoint od openssl paste realpath
   sha256sum sleep sort stat tail tr uname wc`.split(/\s+/u),
 );

@@ -49,6 +49,7 @@ test('no condition rests on jq -e', () => {
 test('a predicate aborts if it cannot tell, unless its caller asks again or then takes the careful way', () => {
   expect(listCallers(functions.flatMap(findFailuresAsAnswers))).toEqual([
     'has_foreign_swarm_certificate', // the wait for the Swarm asks again
+    'has_new_node', // the operator is sent to that machine, which knows
     'has_too_few_managers', // nothing is revived, and the next script requires a leader
     'has_workflow_ended', // the wait for the task asks again
     'is_successful', // it judges the status itself

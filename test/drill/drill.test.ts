@@ -1,7 +1,10 @@
 // @module-tag slow
 
-import { readdirSync, readFileSync } from 'node:fs';
-import { expect, test } from 'vitest';
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { brotliDecompressSync } from 'node:zlib';
+import { expect, onTestFinished, test } from 'vitest';
 import { $ } from 'zx';
 import { drill, expectRecovery, getInventory } from './play.ts';
 import { typeInDrill } from './terminal.ts';
@@ -99,4 +102,18 @@ test.each([
   const { stdout } =
     await $`jq -rn --slurpfile story ${story} --slurpfile more ${more} -f test/scripts/world/answers.jq`;
   expect(readFileSync(`compiler/drill/world/answers-${generation}.txt`, 'utf8')).toBe(stdout);
+});
+
+test('the bundle of an earlier release plays on', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'earlier-'));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const input = brotliDecompressSync(
+    readFileSync('test/fixtures/releases/1d5b397a/bundles.tar.br'),
+  );
+  await $({ input })`tar -x -C ${folder}`;
+  const { exitCode, stdout } = await drill(join(folder, 'lost'), '--play');
+  expect(stdout).toContain('# bash recover.sh');
+  expect(stdout).toMatch(
+    exitCode === 0 ? /cluster was recovered/u : /Compile its inventory.json again/u,
+  );
 });

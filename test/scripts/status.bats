@@ -44,6 +44,8 @@ open_five_servers() {
   assert_line --regexp 'app +ok'
   recovered host-1 'The recovery is finished'
   assert_next host-3 'The recovery is finished'
+  recover host-1 --json
+  assert_output --regexp '"databases": \{[[:space:]]+"app": "ok"'
 }
 
 @test "every host knows a confirmed fate, which removes nothing by itself" {

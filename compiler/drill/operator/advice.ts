@@ -255,6 +255,10 @@ const fixes: readonly (readonly [RegExp, Remedy])[] = [
     (situation, host) => [goTo(situation, host)],
   ],
   [
+    /ERROR: (\S+) is not a ready node.*\nFix: start it and run bash recover\.sh there/u,
+    (situation, host) => [goTo(situation, host)],
+  ],
+  [
     /healthy hosts: (\S+) .*\nFix: .*run bash recover\.sh there/u,
     (situation, host) => [goTo(situation, host)],
   ],

@@ -45,7 +45,7 @@ export function buildAuditView(review: Review) {
   };
 }
 
-export function listPartsWithCode({ parts }: Review): readonly PartCode[] {
+function listPartsWithCode({ parts }: Review): readonly PartCode[] {
   return parts.filter(({ rest, usual }) => rest.lines + usual.lines > 0);
 }
 
@@ -103,11 +103,7 @@ function describeChanges(changes: readonly ListedChange[]) {
   }));
 }
 
-export function linkToChange({
-  path,
-  place,
-  command,
-}: Pick<ListedChange, 'path' | 'place' | 'command'>) {
+function linkToChange({ path, place, command }: Pick<ListedChange, 'path' | 'place' | 'command'>) {
   return { command: [code(command)], link: `${path}#${place.replace(':', '-')}` };
 }
 

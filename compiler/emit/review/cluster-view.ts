@@ -1,31 +1,39 @@
 // The values that review.md.hbs reads: what a colleague needs to sign for one cluster.
 
-import { basename } from 'node:path/posix';
 import type { Host } from '../../cluster/hosts.ts';
+import { apiUrl } from '../../plan/addresses.ts';
+import { describeSetting, listGaps } from '../../settings/consequences.ts';
+import { formatValue, listSettings, readInventory, type Setting } from '../../settings/list.ts';
 import { toolPath } from '../../tools/tool.ts';
-import { isRare } from '../changes/list.ts';
 import { code } from '../runbook/inline.ts';
-import { toAnchor } from '../runbook/markdown.ts';
 import { createViewBuilder } from '../scripts/view.ts';
-import { linkToChange, listPartsWithCode, type Review } from './audit-view.ts';
-import { locateSections, sumLines } from './sections.ts';
-import { describeStep, listSteps } from './steps.ts';
-import { abbreviateList, type Example } from './summary.ts';
+import type { Review } from './audit-view.ts';
+import { abbreviateList } from './summary.ts';
 
-export function buildClusterView(review: Review) {
-  const { plan, folder, examples, scripts } = review;
-  const expected = examples.filter(({ script }) => script.when === 'always');
-  const hasSeveralPlans = folder !== '' && plan.recovery.chosen === 'each';
+/** The table of hosts has the first two, and the runbook the others. */
+const shownElsewhere = /^hosts\[\]\.(?:state|dataDirectory)$|notes$|^recovery\.because$/u;
+
+export function buildClusterView({ plan, folder }: Review) {
+  const inventory = readInventory(plan);
+  if (inventory === null) throw new Error('the values of a plan are no inventory');
+  const { cluster, recovery } = plan;
+  const host = cluster.hosts.find(({ id }) => id === recovery.host) as Host;
+  const isForAnySurvivor = recovery.chosen === 'each';
+  const covered = { ...inventory.recovery, host: isForAnySurvivor ? null : recovery.host };
+  const { planView } = createViewBuilder(plan);
   return {
-    ...createViewBuilder(plan).planView,
-    hasSeveralPlans,
-    hostRows: plan.cluster.hosts.map(describeHost),
-    order: expected.map((example) => describeScript(example, review)),
-    parts: listPartsWithCode(review).map(({ part }) => ({ ...part, anchor: toAnchor(part.title) })),
-    phases: expected.slice(0, 4).map(({ path }) => ({
-      path,
-      lines: sumLines([locateSections(scripts.get(path) ?? '').main]),
+    ...planView,
+    offHost: [code(planView.backup.offHost)],
+    folder,
+    isForAnySurvivor,
+    apiUrl: apiUrl(cluster.api, host),
+    hostRows: cluster.hosts.map(describeHost),
+    settings: describeSettings(inventory),
+    gaps: listGaps({ ...inventory, recovery: covered }).map((gap) => ({
+      ...gap,
+      text: [gap.text],
     })),
+    rejoinsByRemoval: recovery.rejoin === 'guide',
     tools: (plan.tools ?? []).map((tool) => ({ ...tool, path: toolPath(tool) })),
   };
 }
@@ -39,31 +47,20 @@ function describeHost({ id, addresses, mode, state, dataDirectory }: Host) {
   };
 }
 
-function describeScript({ path, script, similar }: Example, { plan, scripts }: Review) {
-  const steps = listSteps(plan, script, scripts.get(path) ?? '').filter((step) => !step.isRare);
-  return {
-    name: basename(path),
-    host: script.host,
-    similar: abbreviateList(similar),
-    steps: steps.map((step) => {
-      const changes = step.changes.filter((change) => !isRare(change));
-      const commands = changes
-        .map(({ command, place }) => ({ path, place, command: nameCommand(command) }))
-        .filter(
-          ({ command }, index, all) => all.findIndex((each) => each.command === command) === index,
-        );
-      return { ...describeStep({ ...step, changes }), commands: commands.map(linkToChange) };
-    }),
-  };
-}
-
-/** Leaves out the arguments, which only the audit's notation can show. */
-function nameCommand(command: string): string {
-  const withSubcommands =
-    /^(?:docker|etcd[cu]tl|systemctl|ip)(?: (?:swarm|service|node|stack|snapshot|user|member))? \w\S*/u;
-  const fileEdit = /^write [\w./-]+$/u;
-  return (
-    (withSubcommands.exec(command) ?? fileEdit.exec(command) ?? /\w+/u.exec(command))?.[0] ??
-    command
-  );
+/** Warnings come first. The hosts share one item for each key. */
+function describeSettings(inventory: Parameters<typeof listSettings>[0]) {
+  const groups = new Map<string, [Setting, ...Setting[]]>();
+  for (const setting of listSettings(inventory)) {
+    if (setting.isDefault || shownElsewhere.test(setting.key)) continue;
+    const group = groups.get(setting.key);
+    if (group === undefined) groups.set(setting.key, [setting]);
+    else group.push(setting);
+  }
+  const formatItem = ({ host, value }: Setting) => formatValue(value) + (host ? ` on ${host}` : '');
+  return [...groups]
+    .map(([key, group]) => {
+      const { text, isWarning } = describeSetting(inventory, group[0]);
+      return { key, value: [code(abbreviateList(group.map(formatItem)))], text: [text], isWarning };
+    })
+    .sort((a, b) => Number(b.isWarning) - Number(a.isWarning));
 }

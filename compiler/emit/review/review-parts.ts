@@ -42,6 +42,7 @@ export function getPartOf(path: string): PartName {
 export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[] {
   const swarm = cluster.orchestrator === 'swarm';
   const repairsRows = recovery.repairRows !== false;
+  const copiesBackups = (cluster.before.rsync ?? cluster.before.rclone) !== null;
   const onSwarm = (words: string) => (swarm ? words : '');
   const ifRepairing = (words: string) => (repairsRows ? words : '');
   const queries = swarm ? 'Runs short-lived containers for queries.' : 'Nothing.';
@@ -51,7 +52,7 @@ export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[
       title: partTitles.quorum,
       when: 'always',
       etcd: "Replaces its data with a snapshot, and keeps the old data. Resets the members, and may defragment it and clear its alarms. Holds Patroni's leader keys, suspends the logins of lost instances, and adds its own keys.",
-      hosts: `Kills and restarts the Control Plane, and edits configuration files. Signs a certificate if a host has moved.${onSwarm(" May revive or rebuild the Swarm, restarting the host's containers and briefly muting its gossip. Runs short-lived containers.")}`,
+      hosts: `Kills and restarts the Control Plane, and edits configuration files. Signs a certificate if a host has moved.${onSwarm(" May revive or rebuild the Swarm, restarting the host's containers and briefly blocking Docker's gossip with other nodes. Runs short-lived containers.")}`,
       data: 'Changes no row. Databases may be down or read-only meanwhile.',
       irreversible: `${onSwarm('Reviving, creating or leaving a Swarm, and removing its old nodes. ')}Starting the restored cluster, and letting a second server rejoin it.`,
     },
@@ -92,9 +93,9 @@ export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[
       title: partTitles.hosts,
       when: 'the operator gives a host up',
       etcd: "Removes and adds members, and deletes logins and leader keys. Edits the Control Plane's internal keys, and its own keys.",
-      hosts: `Kills and starts the Control Plane, edits configuration files, and sets old data aside. Has Postgres run df.${onSwarm(' Edits Swarm nodes. Runs short-lived containers.')}`,
+      hosts: `Kills and starts the Control Plane, edits configuration files, and sets old data aside. Runs df through Postgres, to check for free space.${onSwarm(' Edits Swarm nodes. Runs short-lived containers.')}`,
       data: `**Drops a destroyed host's database nodes**, with any rows that only they had. **Deletes a database** if you name it. May ${ifRepairing('repair rows, ')}pause writes and rename slots.`,
-      irreversible: `Removing hosts, with their logins${onSwarm(', Swarm nodes')}, slots and database nodes. Rows that only those nodes had are lost. On request: deleted databases, and a cancelled task.`,
+      irreversible: `Removing hosts, with their logins${onSwarm(', Swarm nodes')}, slots and database nodes. Rows that only those nodes had are lost. If an option asks for them: deleted databases, and a cancelled task of the Control Plane.`,
     },
     {
       name: 'nodes',
@@ -104,7 +105,7 @@ export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[
       hosts: `Has the Control Plane create, restart and delete database instances. Runs shell commands through Postgres.${swarm ? ' Runs short-lived containers.' : ' May restart a new node through Patroni.'}`,
       data: `Copies or restores a node, with its sequences, grants and slots. Edits Spock's catalogs, and ends its dead sessions. May ${ifRepairing('repair rows and ')}pause writes. **Drops a node** that is lost or named. **Deletes a database** you name.`,
       irreversible:
-        'Dropping lost, half-added or named database nodes, with their logins and slots. On request: deleted databases, and a cancelled task.',
+        'Dropping lost, half-added or named database nodes, with their logins and slots. If an option asks for them: deleted databases, and a cancelled task of the Control Plane.',
     },
     {
       name: 'rollback',
@@ -120,7 +121,7 @@ export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[
       title: partTitles.backups,
       when: 'before an incident',
       etcd: 'Saves snapshots, and adds its own keys.',
-      hosts: `Installs timers${swarm ? '' : ' and a start guard'}. Writes and copies backups, which hold the CA key.${onSwarm(' Runs short-lived containers.')}`,
+      hosts: `Installs timers${swarm ? '' : ' and a start guard'}. Writes backups, which hold the CA key${copiesBackups ? ', and copies them' : ''}.${onSwarm(" Runs short-lived containers, and may lower the Swarm's snapshot interval.")}`,
       data: 'Changes no row.',
       irreversible: 'Deleting expired backups.',
     },

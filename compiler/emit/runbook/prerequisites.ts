@@ -8,10 +8,9 @@ export function listRequirements({ tools = [], cluster, recovery }: Plan): reado
   const { api, stackFile, before } = cluster;
   const bundled = new Set(tools.map(({ name }) => name));
   const jq = bundled.has('jq') ? '' : 'jq 1.6 or later, ';
-  const age = before.recipients.length > 0 && !bundled.has('age') ? 'age, ' : '';
   const requirements: Inline[] = [
     [
-      `bash 4.4 or later, ${jq}${age}curl, openssl, tar, gzip, awk, coreutils, iproute2, flock and getent`,
+      `bash 4.4 or later, ${jq}curl, openssl, tar, gzip, awk, coreutils, iproute2, flock and getent`,
     ],
     cluster.orchestrator === 'swarm'
       ? [
@@ -22,6 +21,8 @@ export function listRequirements({ tools = [], cluster, recovery }: Plan): reado
       ? sentence`the bundle's ${code('tools/')} directory (${[...bundled].join(', ')}), on a file system without noexec`
       : sentence`etcd, etcdctl and etcdutl 3.6 in ${code(recovery.toolsDirectory ?? '/usr/local/bin')}, from a 3.6 archive at https://github.com/etcd-io/etcd/releases. Distribution packages are usually older, and the Control Plane cannot read data from 3.7`,
   ];
+  if (before.recipients.length > 0 && !bundled.has('age'))
+    requirements.push(['on every server, age to encrypt the backups']);
   for (const tool of ['rsync', 'rclone'] as const) {
     if (before[tool] !== null)
       requirements.push([`on every server, ${tool} for the off-host copies`]);

@@ -12,6 +12,8 @@ export function backupView({ cluster: { before, api } }: Plan) {
   return {
     backup: {
       period: hourly ? 'hour' : 'day',
+      when: hourly ? 'Every hour' : `Daily at ${backupHour}:00`,
+      rehearsalTime: `${rehearsalHour}:30`,
       offHost: [before.rsync, before.rclone].filter((target) => target !== null).join(' and '),
       rsync,
       rclone,

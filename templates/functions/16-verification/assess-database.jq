@@ -27,7 +27,8 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
   $health[], (select($is_verdict) | unfinished_rules)] as $basics
 | [select($is_verdict) | ([.instances[] | select(.state) | readiness_rules($db)] | unique[]),
   ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | takeover_rules($db; $primary)),
-  ($replicas[] | snapshot_rules($db)), (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
+  ($replicas[] | snapshot_rules($db)),
+  (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
 # A fault that lasts is noted once. Rows are not compared while a basic one lasts, so one that follows a
 # comparison is a new event, as is each note of another host.
 | [.notes[]?] as $listed

@@ -167,7 +167,8 @@ def takeover_rules($db; $primary):
       $cause; "look for spock_failover_slots in its Postgres log on \(.host)") + {settles: true});
 
 # Only a subscriber reads a slot.
-def snapshot_rules($db): rule("replica-without-snapshots"; "at risk"; .readiness.lacks_snapshots and ($db.nodes | length) > 1;
+def snapshot_rules($db): rule("replica-without-snapshots"; "at risk";
+  .readiness.lacks_snapshots and ($db.nodes | length) > 1;
   "a failover to \(.id) may skip the last commits of its primary, because spock.failover_slots_database is not set";
   "set it to \($db.name) in the postgresql_conf of the spec, and restart the instance");
 

@@ -1,5 +1,5 @@
 // @module-tag slow
-// The table at the top of the review is written by hand. These tests compare it with what the scripts declare.
+// The table at the top of the audit is written by hand. These tests compare it with what the scripts declare.
 
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';

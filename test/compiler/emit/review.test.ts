@@ -93,11 +93,12 @@ test('the overview gives the sum of the lines that each part lists, and each par
   }
 });
 
-test("the cluster's review is short, has no notation, and ends with its own signature", () => {
-  expect(clusterReview.split(/\s+/u).length).toBeLessThan(2500);
+test("the cluster's review is short, has no notation and no code, and has its own signature", () => {
+  expect(clusterReview.split(/\s+/u).length).toBeLessThan(2000);
   expect(clusterReview).not.toMatch(/[$<{@]|\.\.\.|\*\*!/u);
-  expect(clusterReview.trimEnd()).toMatch(/\*\*This cluster\.\*\* Reviewed by: .*$/u);
-  expect(clusterReview.match(/(?<=^- \[ \] \[`)\d\d/gmu)).toEqual(['01', '02', '03', '04']);
+  expect(clusterReview).toMatch(/\*\*This cluster\.\*\* Reviewed by: /u);
+  expect(clusterReview).not.toMatch(/\]\(\S+\.sh/u);
+  expect(clusterReview).toContain('**Warning:** This bundle works only if s-1 survives');
 });
 
 test("the cluster's review does not describe a repair that the inventory forbids", () => {
@@ -106,7 +107,7 @@ test("the cluster's review does not describe a repair that the inventory forbids
     recovery: { ...plan.recovery, repairRows: false as const },
   }));
   const [text] = splitReview([...emitBundle(plans, null, loadTemplates())]);
-  expect(text).not.toMatch(/repair(?!-on-)/iu);
+  expect(text).not.toMatch(/Changing rows|approve changes/u);
 });
 
 test('quorum is signed without reading SQL, and no step has a placeholder', () => {

@@ -9,6 +9,7 @@ import { parseInventory } from '../../../compiler/inventory/parse.ts';
 import { buildPlans } from '../../../compiler/pipeline/compile.ts';
 import { type Difference, diffBundles } from '../../../compiler/review/diff.ts';
 import { type DiffInput, openDiffInput } from '../../../compiler/review/diff-input.ts';
+import { formatSummary, summarizeDiff } from '../../../compiler/review/diff-summary.ts';
 import { formatDiff } from '../../../compiler/review/format-diff.ts';
 import { changedValues } from '../../../compiler/review/values.ts';
 import { unwrap } from '../../tools/unwrap.ts';
@@ -273,3 +274,36 @@ test('before an incident, a changed host is reported once for all candidates', {
   const { values } = await compared(after, before);
   expect(values.filter(({ name }) => name === 'recovery restart')).toHaveLength(1);
 });
+
+const summarize = async (after: string) =>
+  formatSummary(summarizeDiff(await sideOf(old), await sideOf(after))).replace(
+    /\n+Details\n+/u,
+    '',
+  );
+
+test('the summary has a new host in a few lines, and then says that the code is the same', async () => {
+  const host = '{"id": "c-9", "addresses": ["10.9.9.9"], "mode": "client"},';
+  const summary = await summarize(changed('"hosts": [', `"hosts": [${host}`));
+  expect(summary.split('\n')).toEqual([
+    'Inventory',
+    '  c-9 is added, as a client at 10.9.9.9',
+    expect.stringContaining('does not count for quorum'),
+    '  state of c-9: "alive"',
+    expect.stringContaining('The shared code is the same'),
+  ]);
+});
+
+test('the summary warns of a setting that weakens the recovery', async () => {
+  const summary = await summarize(changed('"before": {}', '"before": {"keep": 1}'));
+  expect(summary).toMatch(/^Inventory\n {2}before\.keep: 14 -> 1\n {4}Warning: .*\nThe shared/u);
+});
+
+test.each(['triage.sh', '01-prepare-on-s-1.sh'])(
+  'the summary notices an edit of %s',
+  async (name) => {
+    const edited = files.map((file) =>
+      file.path === name ? { ...file, text: `${file.text}id\n` } : file,
+    );
+    expect(await summarize(place(edited))).toMatch(/may differ\. The new bundle is not/u);
+  },
+);

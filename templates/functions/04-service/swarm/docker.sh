@@ -77,6 +77,15 @@ get_nodes() {
   docker_retry node inspect "${ids[@]}"
 }
 
+# Like get_nodes, without waiting for a leader.
+probe_nodes() {
+  local listing
+  local -a ids
+  listing=$(docker_once node ls --quiet) || return
+  mapfile -t ids <<<"${listing}"
+  docker_once node inspect "${ids[@]}"
+} 2>/dev/null
+
 # Prints elected or none. Without a leader, Docker says so or hangs.
 probe_swarm_leader() {
   local error status=0 timed_out=124

@@ -83,7 +83,7 @@ probe_client_node() {
   local host="$1"
   local address ip_addresses node
   ip_addresses=$(for address in ${ADDRESSES_OF["${host}"]}; do get_ip_addresses "${address}" || return; done) || return
-  node=$(get_nodes | jq -nr --arg addresses "${ip_addresses}" 'input
+  node=$(probe_nodes | jq -nr --arg addresses "${ip_addresses}" 'input
     | map(select(.Status | .State == "ready" and (.Addr | IN($addresses | splits("\n")))))
     | max_by(.CreatedAt).ID | strings') || return
   if [[ -n "${node}" ]]; then echo "ready as ${node}"; else probe_service_node "${SERVICE_OF["${host}"]}"; fi
@@ -93,8 +93,8 @@ probe_client_node() {
 has_new_node() {
   local host="$1"
   local pinned state
-  probe_replicas "${SERVICE_OF["${host}"]}" >/dev/null || return 1 # only a manager with a leader can ask
-  pinned=$(get_pinned_node "${SERVICE_OF["${host}"]}") || abort
+  pinned=$(with_timeout 3 'docker' service inspect "${SERVICE_OF["${host}"]}" 2>/dev/null | jq -r '
+    .[0].Spec.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id') || return 1 # not a manager
   state=$(probe_client_node "${host}") || return 1 # no node is at its address, and the old one is gone
   [[ -n "${pinned}" && "${state}" == 'ready as '* && "${state##* }" != "${pinned}" ]]
 }

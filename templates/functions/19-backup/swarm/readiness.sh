@@ -5,7 +5,8 @@ report_images_to_keep() {
   local images manifests
   if ! is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"; then return 0; fi
   manifests=$(list_version_manifests)
-  images=$({ get_service_image "${SERVICE}" && list_database_images && list_validation_images "${manifests}"; } | sort -u)
+  images=$(get_service_image "${SERVICE}" && list_database_images && list_validation_images "${manifests}")
+  images=$(sort -u <<<"${images}")
   run write_file plan-recovery/images <<<"${images}"
   info "Without a registry, a new machine needs these images (see no-registry.md): ${images//$'\n'/ }"
   if [[ -n "${manifests}" ]]; then info "Offline, it also needs a copy of ${DATA_DIR}/manifests"; fi

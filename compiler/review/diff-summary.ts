@@ -1,0 +1,129 @@
+// The lines with which `plan diff` begins: the change in the inventory's terms, and whether any code has changed.
+
+import { emitBundle } from '../bundle/bundle.ts';
+import { abbreviateList } from '../emit/review/summary.ts';
+import { loadTemplates } from '../emit/templates.ts';
+import type { HostText, InventoryText } from '../inventory/schema.ts';
+import { sha256 } from '../io/sha256.ts';
+import { getRelease } from '../package/version.ts';
+import { readPlan } from '../plan/read.ts';
+import { type Consequence, describeSetting, listGaps } from '../settings/consequences.ts';
+import { formatValue, listSettings, readInventory, type Setting } from '../settings/list.ts';
+import { toolPath } from '../tools/tool.ts';
+import type { DiffInput } from './diff-input.ts';
+import { isDocument } from './digests.ts';
+
+export interface DiffSummary {
+  /** A line that is indented has the consequence of the one before it. */
+  readonly inventory: readonly string[];
+  /** The sides, `old` or `new`, whose code is not exactly what this release generates from their plans. */
+  readonly foreign: readonly string[];
+}
+
+export function summarizeDiff(old: DiffInput, now: DiffInput): DiffSummary {
+  const [before, after] = [old, now].map(({ plans }) => readInventory([...plans.values()][0]));
+  const tools = listTools(old) === listTools(now) ? [] : ['the bundled tools have changed'];
+  return {
+    inventory:
+      before && after
+        ? [...describeChanges(before, after), ...tools]
+        : ['could not be compared, because a plan is damaged'],
+    foreign: [isAsGenerated(old) ? [] : 'old', isAsGenerated(now) ? [] : 'new'].flat(),
+  };
+}
+
+export function formatSummary({ inventory, foreign }: DiffSummary): string {
+  const generated = `what plan ${getRelease()} generates from the inventory`;
+  const subject = foreign.length > 1 ? 'Neither bundle is' : `The ${foreign[0]} bundle is not`;
+  return [
+    inventory.length === 0 ? 'The inventory is the same.' : 'Inventory',
+    ...inventory.map((line) => `  ${line}`),
+    foreign.length === 0
+      ? `The shared code is the same: each bundle is exactly ${generated}.`
+      : `The shared code may differ. ${subject} ${generated}, because of another release or an edit: read the details.`,
+    '\nDetails\n\n',
+  ].join('\n');
+}
+
+function describeChanges(old: InventoryText, now: InventoryText): readonly string[] {
+  const [oldIds, newIds] = [old, now].map(({ hosts }) => new Set(hosts.map(({ id }) => id)));
+  const identify = ({ key, host }: Setting) =>
+    host ? `${key.replace('hosts[].', '')} of ${host}` : key;
+  const earlier = new Map(listSettings(old).map((each) => [identify(each), each.value]));
+  const settings = listSettings(now).flatMap((setting) => {
+    const [before, after] = [earlier.get(identify(setting)), setting.value].map(formatValue);
+    const isOfNewHost = setting.host !== null && !oldIds?.has(setting.host);
+    if (isOfNewHost ? setting.isDefault : before === after) return [];
+    if (isOfNewHost) return `${identify(setting)}: ${after}`;
+    const isRequired = /^(?:cluster|hosts\[\]\.(?:addresses|mode))$/u.test(setting.key);
+    const consequence =
+      setting.isDefault && !isRequired
+        ? 'That is the default.'
+        : formatConsequence(describeSetting(now, setting));
+    return [`${identify(setting)}: ${before} -> ${after}`, `  ${consequence}`];
+  });
+  const known = [...listWarnings(old), ...settings.map((line) => line.trim())];
+  return [
+    ...now.hosts.filter(({ id }) => !oldIds?.has(id)).flatMap(describeNewHost),
+    ...old.hosts.filter(({ id }) => !newIds?.has(id)).flatMap(describeFormerHost),
+    ...settings,
+    ...describeQuorumChange(old, now),
+    ...listWarnings(now).filter((line) => !known.includes(line)),
+  ];
+}
+
+const formatConsequence = ({ text, isWarning }: Consequence) =>
+  isWarning ? `Warning: ${text}` : text;
+
+/** One setting can weaken another, as when the only good target of the backups is removed. */
+function listWarnings(inventory: InventoryText): readonly string[] {
+  const settings = listSettings(inventory).filter(({ isDefault }) => !isDefault);
+  const all = [...settings.map((each) => describeSetting(inventory, each)), ...listGaps(inventory)];
+  return [...new Set(all.filter(({ isWarning }) => isWarning).map(formatConsequence))];
+}
+
+function describeNewHost({ id, mode, addresses }: HostText): readonly string[] {
+  return [
+    `${id} is added, as a ${mode} at ${abbreviateList(addresses)}`,
+    mode === 'server'
+      ? '  It counts for quorum, and set-up.sh installs the timers there.'
+      : '  A recovery restarts its Control Plane, or replaces it. It does not count for quorum, and gets no timers.',
+  ];
+}
+
+function describeFormerHost({ id, mode }: HostText): readonly string[] {
+  const danger = mode === 'server' ? 'the scripts refuse to recover' : 'no script brings it back';
+  return [`${id}, a ${mode}, is removed`, `  If it is still in the cluster, ${danger}.`];
+}
+
+function describeQuorumChange(...inventories: readonly InventoryText[]): readonly string[] {
+  const [before, after] = inventories.map(({ hosts }) => {
+    const servers = hosts.filter(({ mode }) => mode === 'server').length;
+    return `${Math.floor(servers / 2) + 1} of ${servers}`;
+  });
+  return before === after ? [] : [`quorum needs ${after} servers, instead of ${before}`];
+}
+
+function listTools({ files }: DiffInput): string {
+  return [...(files ?? [])]
+    .filter(([path]) => path.startsWith('tools/'))
+    .sort()
+    .join();
+}
+
+/** Whether the plans account for every file that could be run. Documents may differ. */
+function isAsGenerated({ plans, scripts, files }: DiffInput): boolean {
+  if (files === null) return true; // a plan.json is shown with this release's scripts
+  const read = [...plans.values()].map((plan) => readPlan(JSON.stringify(plan), 'plan.json'));
+  const valid = read.flatMap((each) => (each.ok ? each.plan : []));
+  const [first] = valid;
+  if (first === undefined || valid.length < read.length) return false;
+  if (valid.some(({ inventory }) => inventory !== first.inventory)) return false;
+  const expected = new Map((first.tools ?? []).map((tool) => [toolPath(tool), tool.sha256]));
+  for (const { path, text } of emitBundle(valid, null, loadTemplates()))
+    expected.set(path, sha256(text));
+  return (
+    [...files].every(([path, sum]) => isDocument(path) || expected.get(path) === sum) &&
+    [...scripts].every(([path, readText]) => expected.get(path) === sha256(readText() ?? ''))
+  );
+}

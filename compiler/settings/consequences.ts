@@ -1,0 +1,180 @@
+// Says what each setting does to a recovery, and which losses a bundle does not cover. The words are plain text.
+
+import { findOwnHost, getRemote } from '../inventory/off-host.ts';
+import { type InventoryText, recoveryObject } from '../inventory/schema.ts';
+import { pluralize } from '../text/pluralize.ts';
+import type { Setting } from './list.ts';
+
+export interface Consequence {
+  readonly text: string;
+  /** Whether it weakens the recovery. */
+  readonly isWarning: boolean;
+}
+
+type Describe = (inventory: InventoryText, setting: Setting) => Consequence;
+
+const note = (text: string): Consequence => ({ text, isWarning: false });
+const warning = (text: string): Consequence => ({ text, isWarning: true });
+const always =
+  (consequence: Consequence): Describe =>
+  () =>
+    consequence;
+const mustMatch = (what: string) =>
+  always(note(`It must be ${what}, or the scripts refuse to run.`));
+const noEffect = always(note('No script depends on it.'));
+const usual = recoveryObject.parse({});
+
+/** For a value other than the default. A test requires an entry for every key of the schema, or for its object. */
+export const consequences: Readonly<Record<string, Describe>> = {
+  $schema: noEffect,
+  notes: noEffect,
+  cluster: always(
+    note(
+      'It names the timers and the backups. The former timers keep running until you remove them.',
+    ),
+  ),
+  orchestrator: always(
+    note('Lost hosts start at boot with their old data, so power them on one at a time.'),
+  ),
+  'swarm.stack': mustMatch('the name of the deployed stack'),
+  'swarm.stackFile': always(
+    note('Backups hold this file, and a new Swarm deploys it. Keep it current on every server.'),
+  ),
+  'swarm.dockerSocket': mustMatch("Docker's socket on every host"),
+  systemd: mustMatch('that of the Control Plane on every host'),
+  api: always(
+    note('The scripts call the API over TLS. Every host needs these files, and backups hold them.'),
+  ),
+  'hosts[].id': mustMatch("the Control Plane's host ID"),
+  'hosts[].addresses': mustMatch("the machine's address, with that of etcd first"),
+  'hosts[].mode': always(note('It decides whether the host counts for quorum.')),
+  'hosts[].dataDirectory': mustMatch("the Control Plane's data directory"),
+  'hosts[].ports': mustMatch("the Control Plane's port"),
+  'hosts[].service': mustMatch("the Control Plane's service"),
+  'hosts[].machineId': always(
+    note('The scripts refuse to run on any other machine, except for a replacement.'),
+  ),
+  'hosts[].state': always(
+    note('The bundle is for one incident, in which this has become of the host.'),
+  ),
+  'hosts[].notes': noEffect,
+  'recovery.host': always(note('The recovery can begin only there.')),
+  'recovery.because': noEffect,
+  'recovery.snapshot.source': ({ recovery }) =>
+    recovery.snapshot.source === 'salvage'
+      ? note("The recovery host's own data is restored.")
+      : warning(
+          'A file is restored even if the recovery host has newer data, so later Control Plane changes are lost.',
+        ),
+  'recovery.snapshot.path': always(note('Phase 1 stops unless the recovery host has this file.')),
+  'recovery.snapshot.sha256': always(note('Phase 1 stops if the file has another checksum.')),
+  'recovery.revisionBump': ({ recovery: { revisionBump } }) =>
+    revisionBump === 'none' || revisionBump < Number(usual.revisionBump)
+      ? warning(
+          "etcd's revision can go backwards. Patroni and the Control Plane then miss changes until you restart them.",
+        )
+      : note("etcd's revision jumps further than usual, which is harmless."),
+  'recovery.rewriteMembership': always(
+    warning('Phase 3 does not force etcd to a single member. It only checks that.'),
+  ),
+  'recovery.tokenWindow': ({ recovery: { tokenWindow } }) =>
+    tokenWindow < usual.tokenWindow
+      ? warning(
+          'Surviving databases may keep an old etcd login, and stay read-only until you restart them.',
+        )
+      : warning(`The outage lasts ${tokenWindow - usual.tokenWindow} s longer.`),
+  'recovery.rejoin': always(
+    warning(
+      'Every other server is removed, even if its disk is intact. That drops its database nodes, with any rows that only they had.',
+    ),
+  ),
+  'recovery.restart': ({ orchestrator, recovery }) => {
+    if (orchestrator === 'systemd') return note('It has no effect on systemd.');
+    return recovery.restart === 'none'
+      ? warning('Client hosts may keep using the etcd endpoints from before the incident.')
+      : warning('The API goes down a second time, while all hosts restart.');
+  },
+  'recovery.repairRows': always(
+    note('Rows that a node has missed are reported, and you correct them yourself.'),
+  ),
+  'recovery.owner': always(
+    note('The restored data gets this owner. The Control Plane must be able to write it.'),
+  ),
+  'recovery.deadlines': (_, { key, value }) => {
+    const standard = usual.deadlines[key.split('.')[2] as keyof typeof usual.deadlines];
+    return Number(value) < standard
+      ? warning(
+          `This wait gives up after ${value} s instead of ${standard} s, which can stop a recovery that is only slow.`,
+        )
+      : note(`A step that hangs is reported after ${value} s instead of ${standard} s.`);
+  },
+  'recovery.tools': always(note("Every host needs etcd's tools there.")),
+  'before.schedule': describeRetention,
+  'before.keep': describeRetention,
+  'before.hour': always(
+    note('Daily backups begin at this hour, and the weekly rehearsal an hour later.'),
+  ),
+  'before.share': ({ before }) =>
+    note(`Older backups are deleted once they take ${before.share}% of the disk.`),
+  'before.rsync': (inventory) => describeTarget(inventory, 'rsync'),
+  'before.rclone': (inventory) => describeTarget(inventory, 'rclone'),
+  'before.proxy': always(note('rclone reaches its remote through it.')),
+  'before.recipients': always(
+    note('Off-host copies are encrypted. Without one of the private keys, they are useless.'),
+  ),
+  'before.files': always(note('Every backup also holds these files.')),
+};
+
+export function describeSetting(inventory: InventoryText, setting: Setting): Consequence {
+  const describe = consequences[setting.key] ?? consequences[setting.key.replace(/\.\w+$/u, '')];
+  if (describe === undefined) throw new Error(`${setting.key} has no consequence`);
+  return describe(inventory, setting);
+}
+
+/** Damage can go unnoticed over a weekend. */
+function describeRetention({ before: { schedule, keep } }: InventoryText): Consequence {
+  const isHourly = schedule === 'hourly';
+  const text = `A server's backups go back ${pluralize(keep, isHourly ? 'hour' : 'day')}.`;
+  return keep < (isHourly ? 72 : 3)
+    ? warning(`${text} Damage that is noticed later is in all of them.`)
+    : note(text);
+}
+
+function describeTarget(inventory: InventoryText, program: 'rsync' | 'rclone'): Consequence {
+  const target = inventory.before[program] ?? '';
+  const host = program === 'rsync' ? findOwnHost(inventory, target) : null;
+  if (getRemote(target) === null)
+    return warning(
+      'Without a colon, this is a local directory. Unless it is a network share, no backup leaves the host.',
+    );
+  if (host !== null)
+    return warning(`${host} is part of this cluster, so the copies can be lost with it.`);
+  return note('Each backup is copied there, as root. Nothing there is ever deleted.');
+}
+
+/** The losses that the bundle does not cover, and the dangers that no single setting causes. */
+export function listGaps(inventory: InventoryText): readonly Consequence[] {
+  const { hosts, recovery, before } = inventory;
+  const isIncident = hosts.some(({ state }) => state !== null);
+  const programs = (['rsync', 'rclone'] as const).filter((name) => before[name] !== null);
+  const gaps = [
+    (isIncident || recovery.host !== null) &&
+      warning(
+        `This bundle works only if ${recovery.host ?? 'its recovery host'} survives, or a new machine gets its backup. For any survivor, compile it without recovery.host, --lost and the hosts' states.`,
+      ),
+    programs.every((name) => describeTarget(inventory, name).isWarning) &&
+      warning(
+        `No backup ${programs.length === 0 ? 'leaves' : 'is sure to leave'} the cluster, so losing every server loses the Control Plane for good. Set before.rsync or before.rclone.`,
+      ),
+    programs.length > 0 &&
+      before.recipients.length === 0 &&
+      warning(
+        "The copies are not encrypted, and hold the cluster's CA key and database passwords. Set before.recipients.",
+      ),
+    note(
+      'Postgres data is not backed up. A database that loses every node needs its own pgBackRest repository.',
+    ),
+    note('Commits that only a destroyed disk had are lost.'),
+  ];
+  return gaps.filter((gap) => gap !== false);
+}

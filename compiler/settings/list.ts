@@ -1,0 +1,75 @@
+// Lists the settings of a plan in the inventory's terms. The keys and their defaults come from the schema.
+
+import {
+  defaultDataDirectory,
+  type HostText,
+  type InventoryText,
+  inventoryObject,
+  serviceName,
+} from '../inventory/schema.ts';
+import { asRecord } from '../io/json.ts';
+import { reconstructInventory } from '../plan/source.ts';
+
+export interface Setting {
+  /** As in the inventory's reference, such as `before.keep` or `hosts[].ports.api`. */
+  readonly key: string;
+  /** Null unless it is a setting of one host. */
+  readonly host: string | null;
+  readonly value: unknown;
+  readonly isDefault: boolean;
+}
+
+/** Reads a plan of any release. Returns null if its values are no inventory. */
+export function readInventory(plan: unknown): InventoryText | null {
+  return inventoryObject.safeParse(JSON.parse(reconstructInventory(plan))).data ?? null;
+}
+
+/** A key that is required counts as a default. */
+export function listSettings(inventory: InventoryText): readonly Setting[] {
+  const { hosts, ...shared } = inventory;
+  const { hosts: hostDefaults, ...defaults } = buildDefaults(inventory);
+  return [
+    ...compare(shared, defaults, '', null),
+    ...hosts.flatMap((host, index) => compare(host, hostDefaults[index], 'hosts[].', host.id)),
+  ];
+}
+
+function buildDefaults({ cluster, orchestrator, swarm, systemd, hosts }: InventoryText) {
+  const toRequired = ({ id, addresses, mode }: HostText) => ({
+    id,
+    addresses,
+    mode,
+    dataDirectory: defaultDataDirectory[orchestrator],
+  });
+  const defaults = inventoryObject.parse({ cluster, hosts: hosts.map(toRequired) });
+  const getService = (host: HostText) =>
+    orchestrator === 'swarm' ? serviceName(swarm.stack, host) : systemd.unit;
+  return {
+    ...defaults,
+    recovery: { ...defaults.recovery, repairRows: true },
+    hosts: defaults.hosts.map((host) => ({ ...host, service: getService(host) })),
+  };
+}
+
+function compare(
+  values: unknown,
+  defaults: unknown,
+  prefix: string,
+  host: string | null,
+): Setting[] {
+  const [own, usual] = [asRecord(values), asRecord(defaults)];
+  return [...new Set([...Object.keys(own), ...Object.keys(usual)])].flatMap((name) => {
+    const key = prefix + name;
+    const value = (name in own ? own[name] : usual[name]) ?? null;
+    if (typeof value === 'object' && value !== null && !Array.isArray(value))
+      return compare(value, usual[name], `${key}.`, host);
+    return { key, host, value, isDefault: formatValue(value) === formatValue(usual[name]) };
+  });
+}
+
+/** Spells a value as an inventory does. */
+export function formatValue(value: unknown): string {
+  return value === null || value === undefined
+    ? 'unset'
+    : JSON.stringify(value === 'gone' ? 'retired' : value);
+}

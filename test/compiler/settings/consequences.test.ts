@@ -1,0 +1,74 @@
+import { expect, test } from 'vitest';
+import { parseInventory } from '../../../compiler/inventory/parse.ts';
+import { buildPlans } from '../../../compiler/pipeline/compile.ts';
+import {
+  consequences,
+  describeSetting,
+  listGaps,
+} from '../../../compiler/settings/consequences.ts';
+import { listSettings, readInventory } from '../../../compiler/settings/list.ts';
+import { renderInventoryReference } from '../../tools/inventory-reference.ts';
+import { unwrap } from '../../tools/unwrap.ts';
+
+const hosts = [1, 2, 3].map((n) => ({ id: `s-${n}`, addresses: [`10.0.0.${n}`], mode: 'server' }));
+
+function describeInventory(settings: object) {
+  const text = JSON.stringify({ cluster: 'acme', hosts, ...settings });
+  const inventory = readInventory(buildPlans(unwrap(parseInventory(text, 'a.json')).inventory)[0]);
+  if (inventory === null) throw new Error('no inventory');
+  const particular = listSettings(inventory).filter(({ isDefault }) => !isDefault);
+  return {
+    keys: particular.map(({ key }) => key),
+    warned: particular
+      .filter((each) => describeSetting(inventory, each).isWarning)
+      .map(({ key }) => key),
+    gaps: listGaps(inventory)
+      .flatMap(({ text, isWarning }) => (isWarning ? text : []))
+      .join('\n'),
+  };
+}
+
+test('every key of the schema has a consequence', () => {
+  const keys = renderInventoryReference().match(/(?<=^\| `)[^`]+/gmu) ?? [];
+  const leaves = keys.filter((key) => !keys.some((other) => other.startsWith(`${key}.`)));
+  expect(leaves.length).toBeGreaterThan(40);
+  expect(
+    leaves.filter((key) => !(key in consequences || key.replace(/\.\w+$/u, '') in consequences)),
+  ).toEqual([]);
+});
+
+test('a default is not listed, even if the inventory spells it out', () => {
+  expect(describeInventory({ before: { keep: 14 }, recovery: { repairRows: true } }).keys).toEqual(
+    [],
+  );
+  expect(describeInventory({ orchestrator: 'systemd' }).keys).toEqual(['orchestrator']);
+  expect(describeInventory({ swarm: { stack: 'cp' } }).keys).toEqual(['swarm.stack']);
+});
+
+test.each([
+  ['recovery', 'revisionBump', 'none', true],
+  ['recovery', 'revisionBump', 1000, true],
+  ['recovery', 'tokenWindow', 0, true],
+  ['recovery', 'rejoin', 'guide', true],
+  ['recovery', 'repairRows', false, false],
+  ['before', 'keep', 1, true],
+  ['before', 'keep', 30, false],
+  ['before', 'schedule', 'hourly', true],
+  ['before', 'rsync', '/var/backups', true],
+  ['before', 'rsync', 'root@10.0.0.2:acme/', true],
+  ['before', 'rsync', 'rsync://s-2/acme', true],
+  ['before', 'rsync', 'backup.example.com:acme/', false],
+  ['before', 'rclone', 's3/acme', true],
+])('%s.%s as %j is listed, and whether it is a warning: %s', (object, name, value, isWarning) => {
+  const { keys, warned } = describeInventory({ [object]: { [name]: value } });
+  expect(keys).toEqual([`${object}.${name}`]);
+  expect(warned).toEqual(isWarning ? keys : []);
+});
+
+test.each([
+  [{}, /^No backup leaves the cluster[^\n]*$/u],
+  [{ before: { rclone: 's3:acme' } }, /^The copies are not encrypted[^\n]*$/u],
+  [{ recovery: { host: 's-2' } }, /works only if s-2 survives/u],
+])('the gaps of %j', (settings, words) => {
+  expect(describeInventory(settings).gaps).toMatch(words);
+});
