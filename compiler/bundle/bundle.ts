@@ -83,7 +83,9 @@ function* emitPreIncidentFiles(
   yield reviewed.add(emitSetUp(first, templates));
   yield* emitTriage(first, templates).map(reviewed.add);
   yield* emitManual(first, templates);
-  yield* reviewed.files(`cluster ${first.cluster.name}, for every recovery host`, first, templates);
+  const scope =
+    first.recovery.chosen === 'each' ? 'every recovery host' : `${first.recovery.host} alone`;
+  yield* reviewed.files(`cluster ${first.cluster.name}, for ${scope}`, first, templates);
 }
 
 function* emitPlanFiles(

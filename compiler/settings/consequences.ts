@@ -136,7 +136,7 @@ function describeRetention({ before: { schedule, keep } }: InventoryText): Conse
   const isHourly = schedule === 'hourly';
   const text = `A server's backups go back ${pluralize(keep, isHourly ? 'hour' : 'day')}.`;
   return keep < (isHourly ? 72 : 3)
-    ? warning(`${text} Damage that is noticed later is in all of them.`)
+    ? warning(`${text} For damage that is noticed later, only an off-host copy can help.`)
     : note(text);
 }
 
@@ -149,7 +149,7 @@ function describeTarget(inventory: InventoryText, program: 'rsync' | 'rclone'): 
     );
   if (host !== null)
     return warning(`${host} is part of this cluster, so the copies can be lost with it.`);
-  return note('Each backup is copied there, as root. Nothing there is ever deleted.');
+  return note('Each backup is copied there.');
 }
 
 /** The losses that the bundle does not cover, and the dangers that no single setting causes. */
@@ -164,7 +164,7 @@ export function listGaps(inventory: InventoryText): readonly Consequence[] {
       ),
     programs.every((name) => describeTarget(inventory, name).isWarning) &&
       warning(
-        `No backup ${programs.length === 0 ? 'leaves' : 'is sure to leave'} the cluster, so losing every server loses the Control Plane for good. Set before.rsync or before.rclone.`,
+        `No backup ${programs.length === 0 ? 'leaves' : 'is sure to leave'} the cluster, so losing every server loses the Control Plane for good. Point before.rsync or before.rclone at a remote place.`,
       ),
     programs.length > 0 &&
       before.recipients.length === 0 &&

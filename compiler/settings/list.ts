@@ -16,6 +16,7 @@ export interface Setting {
   /** Null unless it is a setting of one host. */
   readonly host: string | null;
   readonly value: unknown;
+  readonly defaultValue: unknown;
   readonly isDefault: boolean;
 }
 
@@ -63,7 +64,14 @@ function compare(
     const value = (name in own ? own[name] : usual[name]) ?? null;
     if (typeof value === 'object' && value !== null && !Array.isArray(value))
       return compare(value, usual[name], `${key}.`, host);
-    return { key, host, value, isDefault: formatValue(value) === formatValue(usual[name]) };
+    const defaultValue = usual[name] ?? null;
+    return {
+      key,
+      host,
+      value,
+      defaultValue,
+      isDefault: formatValue(value) === formatValue(defaultValue),
+    };
   });
 }
 

@@ -100,6 +100,7 @@ test('every link leads to a place on the page, or to the manual', async () => {
   expect(targets.filter((target) => !ids.has(target ?? ''))).toEqual([
     'manual/how-it-works.html',
     'manual/testing.html',
+    'manual/testing.html',
   ]);
 });
 

@@ -60,7 +60,15 @@ function describeSettings(inventory: Parameters<typeof listSettings>[0]) {
   return [...groups]
     .map(([key, group]) => {
       const { text, isWarning } = describeSetting(inventory, group[0]);
-      return { key, value: [code(abbreviateList(group.map(formatItem)))], text: [text], isWarning };
+      const { defaultValue } = group[0];
+      const usual = typeof defaultValue === 'object' ? null : [code(formatValue(defaultValue))];
+      return {
+        key,
+        usual,
+        value: [code(abbreviateList(group.map(formatItem)))],
+        text: [text],
+        isWarning,
+      };
     })
     .sort((a, b) => Number(b.isWarning) - Number(a.isWarning));
 }

@@ -1,6 +1,7 @@
 // The backup schedule, as the scripts in before/ and the runbook need it.
 
 import type { Plan } from '../../plan/ir.ts';
+import { pluralize } from '../../text/pluralize.ts';
 
 export function backupView({ cluster: { before, api } }: Plan) {
   const hourly = before.schedule === 'hourly';
@@ -13,6 +14,7 @@ export function backupView({ cluster: { before, api } }: Plan) {
     backup: {
       period: hourly ? 'hour' : 'day',
       when: hourly ? 'Every hour' : `Daily at ${backupHour}:00`,
+      reach: pluralize(before.keep, hourly ? 'hour' : 'day'),
       rehearsalTime: `${rehearsalHour}:30`,
       offHost: [before.rsync, before.rclone].filter((target) => target !== null).join(' and '),
       rsync,

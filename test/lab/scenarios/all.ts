@@ -23,6 +23,8 @@ import { encryptedBackup } from './29-encrypted-backup.ts';
 import { ordinarySite } from './30-ordinary-site.ts';
 import { staleBackup } from './31-stale-backup.ts';
 import { manyDatabases } from './32-many-databases.ts';
+import { faultyMachine } from './33-faulty-machine.ts';
+import { snapshotInterval } from './34-snapshot-interval.ts';
 import { losses } from './losses.ts';
 
 const all: readonly Scenario[] = [
@@ -54,6 +56,8 @@ const all: readonly Scenario[] = [
   ordinarySite,
   staleBackup,
   manyDatabases,
+  faultyMachine,
+  snapshotInterval,
 ];
 
 export const scenarios: readonly Scenario[] = [...all].sort(
