@@ -2,10 +2,11 @@
 # databases to restore, the held nodes, whether the records of removals leave work for the re-add script, whether this plan
 # has announced a recovery, and its record.
 def has_registered: any(.[]; IN($registered / "\n" | .[]));
-def has_work: .deleted or .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | has_registered)
+def has_work: .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | has_registered)
   or (.voters and ($servers / " " - .voters | has_registered));
 
 [([.quarantine[].host] - $servers / " " | unique), (.retired, .restore, .holds | keys),
-  [if any(.removed[]; has_work) then "yes" else "no" end],
+  # The spec of a deleted database stays on record, in case it is to be restored after all.
+  [if any(.removed[]; has_work) or .restore != {} then "yes" elif any(.removed[]; .deleted) then "maybe" else "no" end],
   if .recovery | startswith("\($plan)-") then ["yes"], [.incident] else ["no"] end]
 | map(join(" ")) | join(";")
