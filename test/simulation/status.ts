@@ -20,6 +20,10 @@ function findNext(output: string): string | undefined {
 const hasOwnKnowledge = ({ output }: Result) =>
   /holds no credentials|stays stopped until its data has been checked there/u.test(output);
 
+/** Powering it on is enough for the others to count it as back. */
+const isClientOff = (host = '') =>
+  readHost(host, 'mode') === 'client' && readHost(host, 'power') !== 'on';
+
 async function askForStatus(host: string, commandLine: string): Promise<Status> {
   const result = await runOnTerminal(host, commandLine, (screen) => {
     if (/(\]|Type \S+): $/u.test(screen)) throw new Finding(`--status asks: ${screen}`);
@@ -61,7 +65,8 @@ export function watchStatus(hosts: readonly string[], formatCommand: (host: stri
     const actual = findNext(run.output);
     const hasWork = /^(What happens:|ERROR)/mu.test(run.output) || actual === host;
     const hasOtherAnswer = /\[(return|replace|retire)\]: (?!\1\n)/u.test(run.output);
-    announced = isUndisturbed && !hasOwnKnowledge(run) ? actual : undefined;
+    const isLasting = isUndisturbed && !hasOwnKnowledge(run) && !isClientOff(actual);
+    announced = isLasting ? actual : undefined;
     if (next === undefined || !isUndisturbed || !isPlain || hasOtherAnswer) return;
     if (next === host ? !hasWork : hasWork || actual !== next)
       throw new Finding(`--status on ${host} has named ${next}, but recover.sh does otherwise`);
