@@ -606,7 +606,7 @@ test('a copy that an earlier release has begun on old data is cancelled, and mad
   cluster.onRequest = (request) => {
     if (request.endsWith('/cancel')) cluster.task = { status: 'canceled' };
   };
-  expectExit(await reAdd(), 1, 'n2 of database db1 has started on its old data on host-2');
+  expectExit(await reAdd(), 1, 'db1:n2 has started on its old data on host-2');
   cluster.postgres = {};
   cluster.onRequest = (request) => {
     if (request === withdrawal) cluster.task = { status: 'completed' };

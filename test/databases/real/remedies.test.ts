@@ -65,6 +65,22 @@ test.runIf(hasSpock)("a lost standby's slot that holds back replication", async 
   await waitUntil('n2', 'SELECT count(*) FROM t', '1');
 });
 
+test.runIf(hasSpock)('a lost standby is not blamed if Spock does not wait for it', async () => {
+  const { sql } = await startDatabase();
+  const readiness = readFileSync(
+    'templates/functions/16-verification/instance-readiness.sql',
+    'utf8',
+  );
+  const getAwaited = (minimum: number) =>
+    sql(
+      'n1',
+      `ALTER SYSTEM SET spock.standby_slots_min_confirmed = ${minimum}; ${reconnect};\n${readiness}`,
+    );
+  sql('n1', "ALTER SYSTEM SET spock.pg_standby_slot_names = 'lost'");
+  expect(getAwaited(1)).toContain('"absent": "lost"');
+  expect(getAwaited(0)).toContain('"awaited_slots": null');
+});
+
 test.runIf(hasSpock).each([
   [
     'exception_behaviour = sub_disable',
