@@ -19,7 +19,8 @@ fails() {
   rehearse 0 ' 1 writes from the last 10 h'
   assert_output --partial 'a new machine needs: control-plane:v0.10.0, docker 28.2.2, etcd 3.6.'
   assert_output --partial 'WARNING: a new machine also needs the image control-plane:v0.10.0'
-  assert_equal "$(cd "${DATA}/plan-recovery" && echo *) $(kept)" 'backup exposure log obstacles rehearsal snapshots 1'
+  assert_equal "$(cd "${DATA}/plan-recovery" && echo *) $(kept)" \
+    'backup exposure images log obstacles rehearsal snapshots 1'
   assert_equal "$(get_record rehearsal result) $(get_record rehearsal revision)" 'passed 4'
 }
 
