@@ -605,7 +605,8 @@ is_due() {
 # Hosts return in any order, so one whose script comes earlier may still be missing.
 may_go_back() {
   local role="$1" host="$2"
-  is_cluster_up && [[ "${host}" != "${HOST}" ]] && ! is_restore_phase "${role}" && [[ "${role}" != 'client-swarm' ]]
+  if [[ "${role}" == 'client-swarm' ]]; then return 1; fi
+  is_cluster_up && [[ "${host}" != "${HOST}" ]] && ! is_restore_phase "${role}"
 }
 
 # Any other host may do its own part as soon as quorum is back. The recovery host goes ahead only if an option asks for

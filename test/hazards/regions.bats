@@ -94,7 +94,7 @@ lose_regions() {
   assert_line --partial 'To promote it, run bash recover.sh on host-4 now'
   refute_line --partial 'Waiting for the instances'
   clear_faults
-  recovered host-4 'Log in to host-5'
+  recovered host-4 'Log in to host-2'
   assert_line --partial 'Promoting app-n1-host4'
   refute_line --partial 'recover.sh --replace host-5'
 }

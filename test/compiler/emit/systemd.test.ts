@@ -35,6 +35,7 @@ test.each([
   const mentions = files.flatMap(({ path, text }) =>
     [path, ...text.split('\n')]
       .filter((line) => /docker|swarm|(?<!azure_)container|stack file/iu.test(line))
+      .filter((line) => !/orchestrator.* instead of /u.test(line)) // the review names each default
       .map((line) => `${path}: ${line.trim()}`),
   );
   expect(files.length).toBeGreaterThan(20);

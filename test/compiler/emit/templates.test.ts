@@ -20,7 +20,7 @@ describe('placeholders', () => {
     ['runbook', ['inline']],
     ['runbookPage', ['css', 'section']],
     ['choice', ['inline']],
-    ['review', ['inline']],
+    ['review', ['inline', 'sh']],
   ] as const)('%s: no triple-stash, helpers %j', (name, known) => {
     const helpers: string[] = [];
     let triple = 0;
