@@ -10,7 +10,6 @@ BEGIN
     JOIN pg_replication_slots s ON slot_name = spock.spock_gen_slot_name(current_database(), own.node_name,
       format('sub_%s_%s', own.node_name, peer.node_name)::name)
   LOOP
-    -- Spock holds a slot while it makes its first copy from the primary. That copy goes with its process.
     PERFORM pg_terminate_backend(slot.active_pid, 5000);
     PERFORM pg_copy_logical_replication_slot(slot_name, slot.parked::name) FROM pg_replication_slots
     WHERE slot_name = slot.slot_name AND wal_status <> 'lost' AND NOT EXISTS (

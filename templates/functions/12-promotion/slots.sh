@@ -15,14 +15,17 @@
 observe_slots() {
   local database="$1" name="$2" instance="$3"
   local obstacle_sql progress_sql peers_sql
-  obstacle_sql=$(sql_find_slot_obstacle) && progress_sql=$(sql_progress) && peers_sql=$(sql_list_peers) || return
+  obstacle_sql=$(sql_release_slots && echo ';' && sql_find_slot_obstacle) || return
+  progress_sql=$(sql_progress) && peers_sql=$(sql_list_peers) || return
+  # When: the database has other nodes
+  # Change: psql SELECT pg_terminate_backend(...) (the process that holds one of the replica's Spock slots)
   ask_instances 30 "${database}" "${name}" "${instance}" obstacle "${obstacle_sql}" "${instance}" progress \
     "${progress_sql}" "${instance}" peers "${peers_sql}" \
     | jq -nce 'input[] | select(.obstacle > "" or (.obstacle and has("progress") and .peers))'
 }
 
-# Prepares an instance of a replicated database for its promotion. Fails if its slots cannot be checked, and has then changed
-# nothing. Once it has begun, it finishes or exits.
+# Prepares an instance of a replicated database for its promotion. Fails if its slots cannot be checked, and has then parked
+# none. Once it has begun, it finishes or exits.
 park_slots() {
   local scope="$1" instance="$2" may_lag="$3" is_replaying="${4:-false}"
   local database="${scope%%:*}" name facts fields obstacle progress peers earlier record sql

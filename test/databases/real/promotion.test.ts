@@ -291,7 +291,13 @@ test('a replica whose slots Postgres synchronizes is refused before any of them 
     "SELECT pg_catalog.pg_create_logical_replication_slot('synced', 'pgoutput', failover => true)",
   );
   const sync = `SELECT pg_sync_replication_slots(); SELECT count(*) FROM pg_replication_slots WHERE synced`;
-  await expect.poll(() => sql('n1b', sync), { timeout: 20_000 }).toMatch(/1$/u);
+  // Postgres discards a copy that starts ahead of the primary's slot.
+  const advanceAndSync = () => {
+    sql('n1', 'SELECT pg_log_standby_snapshot()');
+    sql('n1', "SELECT pg_replication_slot_advance('synced', pg_current_wal_lsn())");
+    return sql('n1b', sync);
+  };
+  await expect.poll(advanceAndSync, { timeout: 20_000 }).toMatch(/1$/u);
   expectExit(
     await call('promote', `park_slots db1:n1 ${idOf('n1b')} true || echo refused`),
     0,
@@ -329,4 +335,23 @@ test('a promotion waits for no synchronous standby, but says that applications d
   );
   expect(sql('n1b', 'SHOW default_transaction_read_only')).toBe('off');
   expect(sql('n1b', 'SHOW synchronous_standby_names')).toBe('lost');
+});
+
+test('a replica is refused while a process that ignores SIGTERM holds one of its slots', async (context) => {
+  const { sql, call, start, stop, describe, startLoad, waitUntil } =
+    await startWithLaggingReplica('without slots');
+  context.skip(Number(sql('n1', 'SHOW server_version_num')) < 160_000, 'needs Postgres 16');
+  stop('n1', 'immediate');
+  start('n1b');
+  describe('n1b', 'n2');
+  // Without a primary, this holds the slot for ever. Once stopped, it is like Spock's worker on a dead connection.
+  startLoad('n1b', `SELECT pg_catalog.pg_create_logical_replication_slot('${slot}', 'pgoutput');`);
+  await waitUntil('n1b', 'SELECT count(active_pid) FROM pg_replication_slots', '1');
+  const holder = Number(sql('n1b', 'SELECT active_pid FROM pg_replication_slots'));
+  const park = `park_slots db1:n1 ${idOf('n1b')} true`;
+  process.kill(holder, 'SIGSTOP');
+  const refusal = await call('promote', `${park} || echo refused`);
+  process.kill(holder, 'SIGCONT');
+  expectExit(refusal, 0, /does not exit.*refused/su);
+  expectExit(await call('promote', park), 0);
 });
