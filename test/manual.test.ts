@@ -47,7 +47,7 @@ test('the README and the manual link only to pages that are installed', () => {
   expect(findBrokenLinks([readme, ...pages])).toEqual([]);
 });
 
-test("the README's figures are those that were measured with destroyed hosts", () => {
+test("the README's figures are those of the manual's measurements", () => {
   const { text } = read('templates/manual/measurements.md');
   const measured = [...text.matchAll(/\| ([\d.]+) s +\|$/gmu)];
   const repeated = [...readme.text.matchAll(/\| (\d+) s +\|$/gmu)];
