@@ -176,12 +176,12 @@ finish_recovery() {
   assert_output --regexp 'promote-on-host-2\.sh.*app-n1-host2 may rejoin'
 }
 
-# bats test_tags=exhaustive
 @test "a subscription is not moved while the query of its exact position fails" {
   with_replica "${three}" host-2 host-1
   lose_quorum
   recovered host-1 'Log in to host-2' "${fenced[@]}"
   set_state host/host-1/no-slots yes
+  set_state host/host-3/has-applied yes # without such a commit, there is no position to ask for
   fault 'docker exec *SELECT spock.get_lsn_from_commit_ts((?plan_recovery_*' fail '2 server closed the connection'
   fault 'docker exec *SET plan.position*' run ': >"${WORLD}/moved"'
   prepare_machine 06-reattach-on-host-3.sh

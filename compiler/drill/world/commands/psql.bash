@@ -4,6 +4,7 @@
 # These states of a host damage its instance:
 #   mute-postgres   yes: it does not answer
 #   no-slots        yes: its replication slots are gone
+# With has-applied yes, its instance has recently applied a commit of each other node.
 
 is_mutation() { false; }
 
@@ -146,6 +147,7 @@ print_progress() {
   for ((number = 1; number <= ${#HOSTS[@]}; number++)); do
     nodes+=", \"n${number}\": {\"slot\": \"slot\", \"lsn\": ${LSN}, \"received_until\": \"0\","
     nodes+=' "received_at_least": "0",'
+    if is "host/${TARGET}/has-applied" yes; then nodes+=' "last_applied": "0",'; fi
     nodes+=' "committed_at": "2026-11-03T02:00:00+00:00"}'
   done
   printf '{%s}\n' "${nodes#, }"
