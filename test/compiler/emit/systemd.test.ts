@@ -22,6 +22,8 @@ function compile(states: readonly string[], recovery: object = {}) {
   return [...emitBundle(buildPlans(parsed.inventory), text, loadTemplates())];
 }
 
+/** The review names the default of each setting. */
+const defaultOrchestrator = /instead of (?:`"swarm"`|<code>&quot;swarm&quot;<\/code>)/gu;
 const twoLost = ['alive', 'returning', 'replaced', 'alive', 'gone'];
 const snapshot = { source: 'saved', path: '/root/snapshot.db' };
 
@@ -33,9 +35,8 @@ test.each([
   // The manual is the same for both orchestrators.
   const files = compile(states, recovery).filter(({ path }) => !/(^|\/)manual\//u.test(path));
   const mentions = files.flatMap(({ path, text }) =>
-    [path, ...text.split('\n')]
+    [path, ...text.replaceAll(defaultOrchestrator, '').split('\n')]
       .filter((line) => /docker|swarm|(?<!azure_)container|stack file/iu.test(line))
-      .filter((line) => !/orchestrator.* instead of /u.test(line)) // the review names each default
       .map((line) => `${path}: ${line.trim()}`),
   );
   expect(files.length).toBeGreaterThan(20);
