@@ -1467,7 +1467,8 @@ check_quietly() {
   local output verdict label='ERROR' status=0
   if can_skip_dry_run "${role}"; then return 3; fi
   output=$(start_script "${script}" "${flags}" </dev/null 2>&1) || status=$?
-  if ! is_one_of "${status}" 0 3 && ! is_reported "${status}" && [[ "${output}" != *'  ERROR: '* ]]; then
+  # handle_failure reports the signals.
+  if ! is_one_of "${status}" 0 3 130 137 143 && ! is_reported "${status}" && [[ "${output}" != *'  ERROR: '* ]]; then
     die 75 "could not check ${script} (status ${status}), so the next step is not known" 'run this script again'
   fi
   verdict=$(read_summary Databases) || abort

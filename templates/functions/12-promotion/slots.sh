@@ -11,7 +11,7 @@
 #   peers         {PEER: {has_slot, position, last_commit, received_until}} as of the promotion: see sql_list_peers.
 #                 When a peer gets its slot back, sent_until says up to when it has this node's commits
 
-# Prints {obstacle, progress, peers} of an instance, or fails unless it has answered all three.
+# Ends any process that holds a replica's slot. Then prints {obstacle, progress, peers}, or fails without all three.
 observe_slots() {
   local database="$1" name="$2" instance="$3"
   local obstacle_sql progress_sql peers_sql
