@@ -21,11 +21,39 @@ stack_file="${WORLD}/disk/node-1/root/control-plane.yaml"
 }
 
 # bats test_tags=exhaustive
-@test "recover.sh names the corrected stack file once, in its summary" {
+@test "recover.sh names the corrected stack file and its deploy command once, in its summary" {
   world_after "${finish}"
   recovered node-1 'The recovery is finished'
-  assert_line --index -2 --regexp 'Reminder: .*/root/control-plane.yaml.corrected'
-  assert_equal "$(grep -c 'yaml.corrected' <<<"${output}")" 1
+  assert_line --index -3 --regexp 'Reminder: .*Replace every copy of it with /root/control-plane.yaml.corrected'
+  assert_line --index -2 --regexp 'Reminder: .*Run on node-1: docker stack deploy .*yaml.corrected'
+  assert_equal "$(grep -c 'yaml.corrected' <<<"${output}")" 2
+}
+
+# report_deploy IMAGE prints the deploy command for a stack file in which host-2 has that image.
+report_deploy() {
+  printf 'services:\n  host-2:\n    image: %s\n' "$1" >"${WORLD}/disk/host-1/root/my stack.yaml"
+  run_function "${verify}" "report_deploy_command '/root/my stack.yaml'"
+  assert_ended 0
+}
+
+@test "the deploy command can be pasted, and an image that it would change is named first" {
+  local running='cp:v1@sha256:1d'
+  WORLD_INTACT=yes build_world "${three}"
+  set_state image "${running}"
+  set_state service/control-plane_host-2/labels com.docker.stack.image=cp:v1
+  report_deploy cp:v1
+  assert_line --regexp 'Run on host-1: docker stack deploy --resolve-image never --compose-file /root/my\\ stack.yaml control-plane$'
+  refute_output --partial 'before the next deploy'
+  report_deploy cp:v2
+  assert_line --partial "check the image of host-2: it runs ${running}, but /root/my stack.yaml has cp:v2"
+  set_state service/control-plane_host-2/labels com.docker.stack.image=cp:v0 # upgraded with docker service update
+  report_deploy cp:v1
+  assert_line --regexp "image on host-2 .* Run there: docker tag ${running} cp:v1$"
+  report_deploy "cp:\${VERSION}"
+  assert_line --partial 'with the variables that the file uses exported: docker stack deploy'
+  refute_output --partial 'before the next deploy'
+  run_function "${verify}" 'report_deploy_command /root/missing.yaml'
+  assert_line --partial 'Run on a Swarm manager: docker stack deploy --resolve-image never --compose-file YOUR_STACK_FILE'
 }
 
 # bats test_tags=exhaustive

@@ -6,7 +6,7 @@ require_deployable_stack() {
   path=$(get_stack_file)
   fix="save a corrected stack file as ${path}, then run this script again"
   if is_new_machine_view; then fix="correct ${path}, take a backup, then run this script again"; fi
-  if has_match -E '^([^#$]|[$][$]|[$]\{\w+:?[-+])*[$](\{\w+(\}|:?[?])|[A-Za-z_])' -- "${file}"; then
+  if has_stack_variables "${file}"; then
     die 78 'the stack file uses environment variables, which this script does not inherit' "${fix}"
   fi
   stack=$(read_stack_file "${file}")

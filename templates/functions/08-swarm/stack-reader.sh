@@ -72,6 +72,12 @@ read_stack_file() {
   ' "${file}"
 }
 
+# Succeeds if a stack file uses an environment variable that has no default.
+has_stack_variables() {
+  local file="$1"
+  has_match -E '^([^#$]|[$][$]|[$]\{\w+:?[-+])*[$](\{\w+(\}|:?[?])|[A-Za-z_])' -- "${file}"
+}
+
 # The functions below take the output of read_stack_file.
 
 # Prints the values at the paths that match an extended regular expression.
@@ -82,11 +88,10 @@ get_stack_values() {
 
 get_own_stack_path() { echo "/services/${SERVICE#"${STACK}_"}"; }
 
+# Prints the image of a service, by default this host's.
 get_stack_image() {
-  local stack="$1"
-  local service
-  service=$(get_own_stack_path)
-  get_stack_values "${stack}" "${service}/image" | tail -n 1
+  local stack="$1" service="${2:-${SERVICE}}"
+  get_stack_values "${stack}" "/services/${service#"${STACK}_"}/image" | tail -n 1
 }
 
 # Reads paths, and prints them as absolute ones. Relative paths start at the directory of the deployed stack file.

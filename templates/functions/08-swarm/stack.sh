@@ -157,22 +157,63 @@ write_corrected_stack() {
 }
 
 report_stack_file() {
-  local file name node host removed=''
+  local file name node host is_outdated='no' removed=''
+  local -a pin_files=("${RUN_DIR}/pins")
   file=$(get_stack_file)
   if [[ -n "${CORRECTED_STACK}" ]]; then
     remind "${file} has replaced nodes or former addresses, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
-    file+='.corrected'
+    file+='.corrected' is_outdated='yes'
   fi
-  if [[ ! -f "${file}" ]]; then file='/dev/null'; fi
+  if [[ -f "${file}" ]]; then pin_files+=("${file}"); fi
   while read -r name node; do
-    if has_marker pins && ! has_match -F -- "${node}" "${RUN_DIR}/pins" "${file}"; then
-      remind "before the next docker stack deploy, pin service ${name} to node.id==${node} in your stack file, or it will stop"
+    if has_marker pins && ! has_match -F -- "${node}" "${pin_files[@]}"; then
+      remind "before the next deploy, pin service ${name} to node.id==${node} in your stack file, or it will stop"
+      is_outdated='yes'
     fi
   done <<<"${PINS}"
+  if [[ "${is_outdated}" == 'yes' ]]; then report_deploy_command "${file}"; fi
   for host in "${HOSTS[@]}"; do
     if ! is_registered "${host}"; then removed+="${removed:+ or }${host}"; fi
   done
   if [[ -n "${removed}" ]]; then
     warn "if ${removed} does not join again, delete its service from your stack file: a deploy would let it start with its old data"
   fi
+}
+
+# By default, a deploy asks the registry for each image again. If no registry answers, the services lose their digests,
+# and if a stand-in answers, they get other digests. Either way, the old hosts have no image of that name, and their
+# Control Planes stop. With "--resolve-image never", each service keeps the image that it is running.
+report_deploy_command() {
+  local file="$1"
+  local command place="on ${HOST}"
+  if [[ -f "${file}" ]]; then
+    report_image_changes "${file}"
+    if has_stack_variables "${file}"; then place+=', with the variables that the file uses exported'; fi
+  else
+    file='YOUR_STACK_FILE' place='on a Swarm manager'
+  fi
+  printf -v command 'docker stack deploy --resolve-image never --compose-file %q %q' "${file}" "${STACK}"
+  remind "to deploy the stack, keep the option that leaves each host its image. Run ${place}: ${command}"
+}
+
+# A deploy keeps a service's image only if the file names the same image as at the last deploy, which a label records.
+report_image_changes() {
+  local file="$1"
+  local stack deployed host images running previous next
+  stack=$(read_stack_file "${file}")
+  deployed=$(get_deployed_hosts "${HOSTS[@]}")
+  for host in ${deployed}; do
+    next=$(get_stack_image "${stack}" "${SERVICE_OF["${host}"]}")
+    if [[ -z "${next}" || "${next}" == *'$'* ]]; then continue; fi # only the operator's shell has the variable
+    images=$(get_service_spec "${SERVICE_OF["${host}"]}" \
+      '"\(.TaskTemplate.ContainerSpec.Image) \(.Labels["com.docker.stack.image"])"')
+    read -r running previous <<<"${images}"
+    if is_one_of "${next}" "${running}" "${previous}"; then
+      continue
+    elif is_one_of "${running%@*}" "${next}" "${next}:latest" && has_tag "${running}"; then
+      remind "before the next deploy, give the image on ${host} the name that the stack file uses. Run there: docker tag ${running} ${next}"
+    else
+      remind "before the next deploy, check the image of ${host}: it runs ${running}, but ${file} has ${next}. Correct the file, or pull or load that image there"
+    fi
+  done
 }

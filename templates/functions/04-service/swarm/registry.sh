@@ -21,6 +21,12 @@ get_service_image() {
   get_service_spec "${service}" .TaskTemplate.ContainerSpec.Image
 }
 
+# Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
+has_tag() {
+  local name="${1%@*}"
+  [[ "${name##*/}" == *:* ]]
+}
+
 # `docker stack deploy` pins a service to a digest, but `docker load` restores only tags.
 drop_digest() {
   local service="$1" image="$2"
