@@ -1,8 +1,9 @@
-// The two digests of an inventory. Both are kept outside plan, in reports and on hosts, so an unchanged
+// The digests of an inventory. They are kept outside plan, in reports and on hosts, so an unchanged
 // inventory must keep them in every release: leave a new setting out unless it is set.
 
 import type { Inventory } from '../inventory/schema.ts';
 import { digestJson } from './digest.ts';
+import type { Plan } from './ir.ts';
 
 /** Identifies the inventory in plans and triage reports. Swarm was once the only orchestrator. */
 export function digestInventory(inventory: Inventory): string {
@@ -17,6 +18,15 @@ export function digestInventory(inventory: Inventory): string {
  */
 export function digestRun(inventory: Inventory): string {
   return digestJson({ ...omitChangeable(inventory), format: 'plan/5' });
+}
+
+/** The same for plans that differ only in their deadlines, which may continue each other's recoveries. */
+export function digestFamily({ cluster, recovery }: Plan): string {
+  const hosts = cluster.hosts.map((host) => ({ ...host, notes: null }));
+  return digestJson({
+    cluster: { ...cluster, hosts, notes: null, before: null },
+    recovery: { ...recovery, because: null, deadlines: null },
+  }).slice(0, 8);
 }
 
 /** Notes and backup settings may change during a recovery. */

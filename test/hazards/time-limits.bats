@@ -62,3 +62,54 @@ stops_on_signal() {
   assert_line --regexp 'Waiting for it .*: no answer$'
   assert_line --regexp 'Waiting for it .*: a\] \$\(b\) \*$'
 }
+
+@test "a timeout names the option that lets a slow etcd start, and recover.sh passes that on" {
+  world_before "${rewrite}"
+  fault 'etcdctl *get plan-recovery' slow 70
+  recover host-1 --yes "${fenced[@]}"
+  assert_refuses 75 'timed out after 60 s'
+  assert_fix 'again with --wait-factor 4'
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --wait-factor 4
+}
+
+@test "--wait-factor stretches waits, requests and programs, and a second timeout advises a larger one" {
+  world_before "${start}"
+  fault 'curl *192.168.104.1:3000/v1/hosts' hang
+  fails 75 'timed out after 720 s' "${start}" --wait-factor 4
+  assert_fix '--wait-factor 16'
+  clear_faults
+  fault 'curl *192.168.104.1:3000/v1/hosts' slow 40
+  fault 'docker service update *' slow 100
+  applied "${start}" --wait-factor 16
+}
+
+@test "a program that runs out of time gets the same advice" {
+  build_world "${three}"
+  fault 'etcdutl snapshot restore *' slow 5000
+  fails 1 'command failed with status 124' "${prepare}" "${fenced[@]}"
+  assert_fix '--wait-factor 4'
+  applied "${prepare}" "${fenced[@]}" --wait-factor 4
+}
+
+@test "--wait-factor takes a positive whole number" {
+  build_world "${three}"
+  refused_with 64 'invalid value for --wait-factor' "${prepare}" --wait-factor 0
+  refused_with 64 'invalid value for --wait-factor' "${prepare}" --wait-factor 1.5
+}
+
+@test "bundles that differ only in a deadline continue each other's recovery, on every host" {
+  compile_variant patient "${three}" '.recovery.deadlines.etcd = 600'
+  world_before "${rewrite}"
+  bundle=patient recovered host-1 'Log in to host-2' "${fenced[@]}"
+  bundle=patient recovered host-2 'Log in to host-3'
+  recovered host-3 'Log in to host-1'
+  bundle=patient recovered host-1 'The recovery is finished'
+  assert [ -d "$(run_dir host-1)" ] # there is only one
+}
+
+@test "a bundle that differs in more than a deadline does not" {
+  compile_variant other "${three}" '.recovery.tokenWindow = 30'
+  world_before "${rewrite}"
+  bundle=other recover host-1 --yes "${fenced[@]}"
+  assert_refuses 78 'belongs to an unfinished recovery'
+}

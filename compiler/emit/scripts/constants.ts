@@ -3,6 +3,7 @@
 import { posix } from 'node:path';
 import type { Host } from '../../cluster/hosts.ts';
 import { apiTls, apiUrl, clientUrl, peerUrl, runName, swarmAddress } from '../../plan/addresses.ts';
+import { digestFamily } from '../../plan/identity.ts';
 import type { Plan, Script } from '../../plan/ir.ts';
 import { getPartTitle, partOfRole } from '../../plan/parts.ts';
 import { hasDisk } from '../../plan/scripts.ts';
@@ -29,6 +30,7 @@ export function getPlanConstants(plan: Plan): Constants {
   return {
     CLUSTER: cluster.name,
     PLAN: runName(plan),
+    PLAN_FAMILY: digestFamily(plan),
     RECOVERY_HOST: recoveryHost.id,
     RECOVERY_API: apiUrl(api, recoveryHost),
     RECOVERY_ETCD: clientUrl(recoveryHost),
@@ -105,9 +107,12 @@ export function declareConstants(constants: Constants, used: ReadonlySet<string>
     .join('\n');
 }
 
-/** move_host rewrites the addresses of a host that has moved, and an option can change what cannot be undone. */
+/**
+ * move_host rewrites the addresses of a host that has moved, adopt_related_plan changes PLAN, and an option can change
+ * what cannot be undone.
+ */
 function getKeyword(name: string): string {
-  return /^(?:ADDRESS(?:ES_OF)?|NEXT|IRREVERSIBLE|\w+_URL(?:_OF)?|RECOVERY_(?:API|ETCD|MANAGER))$/u.test(
+  return /^(?:ADDRESS(?:ES_OF)?|PLAN|NEXT|IRREVERSIBLE|\w+_URL(?:_OF)?|RECOVERY_(?:API|ETCD|MANAGER))$/u.test(
     name,
   )
     ? 'declare'

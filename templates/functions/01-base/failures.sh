@@ -18,7 +18,7 @@ is_reported() {
 # Exits, and says what could not be read and what is left undone.
 report_failed_read() {
   local status="$1" line="$2"
-  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}"
+  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
   local -a code etcd_failure=()
   if is_reported "${status}"; then exit "${status}"; fi
   if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
@@ -26,14 +26,15 @@ report_failed_read() {
     mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"
   fi
   if is_listed "${line}" "${etcd_failure[0]:-}"; then
-    die 75 "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
+    die_timed_out "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
   fi
   mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
   if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
   if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
+  if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
   add_to_summary "Unread: ${subject}"
   die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
-    "run this script again, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
 }
 
 # For a script without the runtime. See `die` for status 70.
@@ -93,7 +94,7 @@ fail_with() {
 
 # Fails if another process has held the lock of a descriptor for that many seconds.
 take_lock() {
-  local seconds="$1" descriptor="$2"
+  local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
   flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
   has_status 3 || abort
   return 1

@@ -82,7 +82,7 @@ name_if_listening() {
 http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
-    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "$((seconds * ${WAIT_FACTOR:-1}))" "${@:2}"
 }
 
 # Succeeds if the last request has failed because of the other side, and not because curl could not run or was killed.

@@ -17,6 +17,7 @@ parse_options() {
       shift 2
     fi
   done
+  WAIT_FACTOR="${OPTIONS['--wait-factor']:-1}"
 }
 
 set_option() {
@@ -34,6 +35,7 @@ set_option() {
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac

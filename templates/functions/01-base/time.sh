@@ -1,3 +1,6 @@
+# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce a
+# limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
+
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
   local seconds
@@ -7,7 +10,7 @@ get_uptime() {
 
 # Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
 with_timeout() {
-  local seconds="$1"
+  local seconds=$(($1 * ${WAIT_FACTOR:-1}))
   local status=0
   timeout -k 3 "${seconds}" "${@:2}" <&0 &
   # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
@@ -27,7 +30,7 @@ retry_once() {
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
 # Leaves the last state in LAST_STATE. A probe that fails has none.
 poll_until() {
-  local limit="$1" subject="$2" expected="$3"
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" expected="$3"
   local started elapsed next_report=5
   local -A in_words=([false]='not yet' [no]='not yet' [silent]='no answer')
   started=$(get_uptime) || abort
@@ -47,8 +50,28 @@ poll_until() {
 # Like poll_until, but exits when the time is up. The way out is for a wait that would never end.
 wait_for() {
   local limit="$1" subject="$2" way_out="$3"
-  poll_until "${limit}" "${subject}" "${@:4}" || die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
-    "run this script again to keep waiting. If it times out again, ${way_out}"
+  poll_until "${limit}" "${subject}" "${@:4}" || die_waiting "${limit}" "${subject}" "${way_out}"
+}
+
+# Reports a wait that may only have needed more time.
+die_waiting() {
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
+    "run this script again with --wait-factor $((4 * ${WAIT_FACTOR:-1})), to wait longer. If it times out again, ${way_out}"
+}
+
+# Reports a timeout that has a likelier cause than a slow machine, so the fix for that cause comes first.
+die_timed_out() {
+  local problem="$1" fix="$2"
+  die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
+}
+
+# Prints the uptime at which a wait of that many seconds ends.
+get_deadline() {
+  local seconds="$1"
+  local now
+  now=$(get_uptime) || return
+  echo "$((now + seconds * ${WAIT_FACTOR:-1}))"
 }
 
 # Prints how long ago a Unix time was, such as "3 h 12 min".

@@ -51,7 +51,7 @@ read_host_entries() {
 
 load_host_entries() {
   if ! read_host_entries; then
-    die 75 "could not read the hosts from the API at ${RECOVERY_API}" \
+    die_timed_out "could not read the hosts from the API at ${RECOVERY_API}" \
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
@@ -78,7 +78,7 @@ wait_for_healthy_hosts() {
   local now
   now=$(date +%s)
   if ! poll_until "${DEADLINE_FRESH}" 'healthy hosts' healthy probe_hosts "${now}" "$@"; then
-    die 75 "timed out after ${DEADLINE_FRESH} s waiting for healthy hosts: ${LAST_STATE}" \
+    die_timed_out "timed out after $((DEADLINE_FRESH * WAIT_FACTOR)) s waiting for healthy hosts: ${LAST_STATE}" \
       'check that the host is up and its clock is right, run bash recover.sh there, then run this script again'
   fi
 }

@@ -3,9 +3,8 @@ etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 # Leaves a failed request, after the lines that have led to it, for report_failed_read.
 etcdctl_within() {
   local seconds="$1"
-  local status=0
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}" \
-    || status=$?
+  local status=0 limit="$((seconds * ${WAIT_FACTOR:-1}))s"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
   if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
     printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
   fi
@@ -109,7 +108,7 @@ get_key_root() {
 
 # Sets KEY_ROOT, which saves a login for each later read.
 load_key_root() {
-  KEY_ROOT=$(retry_once get_key_root) || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
+  KEY_ROOT=$(retry_once get_key_root) || die_timed_out "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
 }
 
 # Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.

@@ -31,6 +31,7 @@ get_surviving_servers() {
 load_preflight_record() {
   local key value
   declare -gA PREFLIGHT=()
+  adopt_related_plan
   if [[ -s plan-recovery/seal ]]; then
     while read -r key value; do PREFLIGHT["${key}"]="${value}"; done <plan-recovery/seal
     if [[ "${PREFLIGHT[plan]:-}" != "${PLAN}" ]]; then
@@ -108,7 +109,7 @@ require_no_rival_recovery() {
   for host in ${PREFLIGHT[survivors]}; do
     if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
       'running|stopped' probe_survivor "${host}"; then
-      die 75 "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
+      die_timed_out "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
         "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
     fi
   done

@@ -21,9 +21,34 @@ exit_if_done() {
   if has_marker "${SELF##*/}.done"; then exit_already_done; fi
 }
 
+# Succeeds if this bundle may continue the recovery with this ID. Bundles that differ only in their deadlines have
+# different values of PLAN, but the same PLAN_FAMILY, with which the suffix of every new ID begins.
+is_own_recovery() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+# Prints a new ID for the recovery in RUN_DIR. PLAN-N alone can repeat on a rebuilt machine.
+generate_recovery_id() {
+  local random
+  random=$(openssl rand -hex 6)
+  echo "${RUN_DIR##*/}.${PLAN_FAMILY}${random}"
+}
+
+# If a bundle with other deadlines has begun the current recovery on this host, takes over its PLAN.
+adopt_related_plan() {
+  local directory
+  directory=$(get_current_run plan-recovery)
+  if [[ "${directory}" =~ -[0-9]+$ ]] && is_own_recovery "$(<"${directory}/id")"; then
+    directory="${directory##*/}"
+    PLAN="${directory%-*}"
+  fi
+}
+
 # Sets RUN_DIR to this plan's latest recovery on this host, or to its first.
 select_latest_run() {
   local directory latest=1
+  adopt_related_plan
   for directory in "plan-recovery/${PLAN}"-*; do
     if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
       latest="${BASH_REMATCH[0]}"
@@ -34,6 +59,7 @@ select_latest_run() {
 
 # Sets RUN_DIR to the recovery that began last on this host or, if that has another plan, to this plan's latest.
 select_current_run() {
+  adopt_related_plan
   RUN_DIR=$(get_current_run plan-recovery)
   if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_run; fi
 }
@@ -130,15 +156,9 @@ is_unfinished_run() {
   fi
 }
 
-# Begins a recovery under a new ID, unless it has begun. PLAN-N alone can repeat on a rebuilt machine.
+# Begins a recovery under a new ID, unless it has begun.
 begin_own_run() {
-  local suffix
-  if has_marker id; then
-    RECOVERY_ID=$(<"${RUN_DIR}/id")
-  else
-    suffix=$(openssl rand -hex 6)
-    RECOVERY_ID="${RUN_DIR##*/}.${suffix}"
-  fi
+  if has_marker id; then RECOVERY_ID=$(<"${RUN_DIR}/id"); else RECOVERY_ID=$(generate_recovery_id); fi
   begin_run
 }
 
@@ -184,7 +204,7 @@ require_restored_cluster() {
     require_accepted_login "$(<"${SCRATCH}/error")"
     die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
   fi
-  if [[ ! "${RECOVERY_ID}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]]; then
+  if ! is_own_recovery "${RECOVERY_ID}"; then
     die 78 "the cluster at ${RECOVERY_ETCD} was not restored by this plan" \
       "${finish}. If quorum was never lost, just start the hosts that are down"
   fi

@@ -77,7 +77,7 @@ require_ready_node() {
   local host="$1"
   if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" \
     ready probe_service_node "${SERVICE_OF["${host}"]}"; then
-    die 75 "the Swarm node of ${host} is ${LAST_STATE}" \
+    die_timed_out "the Swarm node of ${host} is ${LAST_STATE}" \
       "on ${host}: systemctl restart docker; then run this script again"
   fi
 }

@@ -239,7 +239,8 @@ revive_swarm() {
     is_revived='no'
   fi
   poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader \
-    || die 75 "timed out after ${DEADLINE_SWARM} s waiting for a Swarm leader" "make sure that ${docker_root} has room, \
+    || die_timed_out "timed out after $((DEADLINE_SWARM * WAIT_FACTOR)) s waiting for a Swarm leader" \
+      "make sure that ${docker_root} has room, \
 systemctl restart docker, then run this script again. The last resort is a new Swarm: docker swarm leave --force"
   load_docker_info
   # When: the Swarm has other nodes that may have survived
@@ -264,7 +265,7 @@ close_manager_connections() {
 # host's network and works, but the databases on this host are cut off from all others.
 require_overlay_networking() {
   if ! poll_until "${DEADLINE_ETCD}" "Docker's overlay networking" 'up|unsupported' probe_overlay_networking; then
-    die 75 "Docker's overlay networking is down, and the databases need it: nothing listens on port 7946" \
+    die_timed_out "Docker's overlay networking is down, and the databases need it: nothing listens on port 7946" \
       'systemctl restart docker, wait a minute, then run this script again'
   elif [[ "${LAST_STATE}" == 'unsupported' ]]; then
     warn "could not check Docker's overlay networking. If nothing listens on port 7946, restart Docker"

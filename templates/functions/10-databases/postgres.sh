@@ -40,7 +40,7 @@ ask_instance() {
 
 die_unanswered() {
   local instance="$1" undone="$2"
-  die 75 "could not query ${instance}, so ${undone}" 'plan-recovery/log says why. Run this script again'
+  die_timed_out "could not query ${instance}, so ${undone}" 'plan-recovery/log says why. Run this script again'
 }
 
 # Waits until a subscriber has applied all that a provider has committed so far, or fails. `from` and `to` are their primaries.

@@ -13,7 +13,7 @@ run_api_task() {
   case "${method} ${status}" in
     *' 200') ;;
     'DELETE 404') return 0 ;;
-    *' none') die 75 "no response to ${method} ${path}" 'run this script again' ;;
+    *' none') die_timed_out "no response to ${method} ${path}" 'run this script again' ;;
     *' 409')
       die 75 "${method} ${path} conflicts with an operation in progress: $(<"${response_file}")" \
         'run this script again when it has finished. If it is waiting for a lost host, add --cancel-task DATABASE'
@@ -33,7 +33,7 @@ wait_for_task() {
   local period remedy="cancel it with GET ${path}/cancel"
   if [[ -n "${database}" ]] && ! is_cancelling "${database}"; then remedy="add --cancel-task ${database}"; fi
   if ! follow_task "${subject}" "${path}" "${database}" "${watcher}"; then
-    die 75 "timed out waiting for ${subject}: ${LAST_STATE}" \
+    die_timed_out "timed out waiting for ${subject}: ${LAST_STATE}" \
       "run this script again to keep waiting. If it times out again, and GET ${path}/log shows that it is stuck, ${remedy}"
   fi
   period=$(jq -r '"from \(.created_at) to \(.completed_at)"' "${SCRATCH}/task.json")
@@ -44,12 +44,12 @@ wait_for_task() {
 # progress, so it also fails after a day.
 follow_task() {
   local subject="$1" path="$2" database="$3" watcher="$4"
-  local started elapsed status sample progress='' progressed=0 next_report=5
+  local started elapsed status sample progress='' progressed=0 next_report=5 limit=$((DEADLINE_TASK * WAIT_FACTOR))
   local -a earlier_samples=()
   started=$(get_uptime) || abort
   until status=$(probe_task "${path}" "${SCRATCH}/task.json") && [[ "${status}" == 'finished' ]]; do
     elapsed=$(($(get_uptime) - started)) || abort
-    if ((elapsed >= next_report || elapsed - progressed >= DEADLINE_TASK)); then
+    if ((elapsed >= next_report || elapsed - progressed >= limit)); then
       if sample=$(get_task_progress "${path}" "${database}"); then progress="${sample}"; fi
       # An amount is left out whenever its query fails, so a mere change is no progress.
       if ! is_one_of "${progress}" '' "${earlier_samples[@]}"; then
@@ -64,7 +64,7 @@ follow_task() {
         # Rarely: the Control Plane has stopped working on a task
         if has_workflow_ended "${path}"; then cancel_abandoned_task "${path}" || warn "could not cancel ${subject}"; fi
       fi
-      if ((elapsed - progressed >= DEADLINE_TASK || elapsed >= DEADLINE_TASK + 86400)); then return 1; fi
+      if ((elapsed - progressed >= limit || elapsed >= limit + 86400 * WAIT_FACTOR)); then return 1; fi
       info "Waiting for ${subject} (${elapsed} s): ${LAST_STATE}"
       # When: a node is copied from an idle database
       end_wait_for_commit "${database}" || abort

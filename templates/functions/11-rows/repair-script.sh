@@ -47,7 +47,7 @@ run_repair_script() {
   local given
   local -a options=()
   if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
-  given=$(list_given_options --address --moved --incident --verbose --approve --source-of-truth \
+  given=$(list_given_options --address --moved --incident --verbose --wait-factor --approve --source-of-truth \
     --compare --compare-for --no-repair --rebuild --ask) || abort
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   run_child_script "repair.${database}" "${script}" --database "${database}" "${arguments[@]}" "${options[@]}"

@@ -24,7 +24,7 @@ run_promote_script() {
   local given
   local -a options=()
   if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
-  given=$(list_given_options --address --moved --incident --verbose --also)
+  given=$(list_given_options --address --moved --incident --verbose --wait-factor --also)
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script promote "${script}" "${arguments[@]}" "${options[@]}" || status=$?

@@ -23,7 +23,7 @@ lift_promotion_holds() {
 lift_holds() {
   local scopes="$1"
   local scope verdict fields outcome may_settle waiting deadline next_report
-  deadline=$(($(get_uptime) + DEADLINE_FRESH))
+  deadline=$(get_deadline "${DEADLINE_FRESH}")
   next_report=$(($(get_uptime) + 5))
   while true; do
     waiting=''

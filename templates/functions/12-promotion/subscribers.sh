@@ -57,7 +57,7 @@ plan_subscriptions() {
   fields=$(jq -r '"\([.instances[]?.id] | join(" "));\(.spec.database_name)"' <<<"${description}") || return
   IFS=';' read -r instances name <<<"${fields}"
   sql=$(sql_node_profile) || return
-  deadline=$(($(get_uptime) + DEADLINE_FRESH)) || return
+  deadline=$(get_deadline "${DEADLINE_FRESH}") || return
   while true; do
     profiles=$(ask_instances 30 "${database}" "${name}" "${instances}" profile "${sql}") || return
     plan=$(jq_plan_subscriptions -nr --arg host "${HOST}" <<<"${records} ${description} ${profiles}") || return

@@ -8,7 +8,7 @@ require_cluster_with_quorum() {
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
   published=$(get_published_recovery_id) \
     || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again in a minute'
-  if [[ "${published}" == "${PLAN}"-* ]]; then
+  if is_own_recovery "${published}"; then
     require_restored_cluster
     return
   fi
@@ -43,11 +43,11 @@ require_undivided_cluster() {
 }
 
 announce_replacement() {
-  local suffix
-  suffix=$(openssl rand -hex 6)
+  local recovery_id
+  recovery_id=$(generate_recovery_id)
   run mkdir -p -- "${RUN_DIR}"
   set_marker quorum-intact # There is nothing to roll back, and a later quorum loss begins a recovery of its own.
   record_database_state
   # Change: etcdctl put plan-recovery ...
-  run etcdctl_timed put plan-recovery "${RUN_DIR##*/}.${suffix}"
+  run etcdctl_timed put plan-recovery "${recovery_id}"
 }

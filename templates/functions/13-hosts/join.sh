@@ -46,7 +46,7 @@ join_cluster() {
     --data-binary "@${SCRATCH}/join-token" "${api_url}/v1/cluster/join" || is_peer_failure || abort
   http_status=$(tail -n 1 -- "${SCRATCH}/output")
   if [[ "${http_status}" != 204 ]]; then
-    die 75 "the join failed: $(<"${SCRATCH}/output")" \
+    die_timed_out "the join failed: $(<"${SCRATCH}/output")" \
       "make sure that every voting member is up, and run this script again. If a member or peer URL already exists, ${REJOIN_ADVICE}"
   fi
 }

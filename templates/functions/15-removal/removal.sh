@@ -11,7 +11,7 @@ require_hosts_down() {
     if ! is_listed "${host}" "${closed}"; then
       if ! poll_until "${DEADLINE_FRESH}" "the ports of ${host} to close" 'closed|serving|uninitialized' \
         probe_lost_host "${host}"; then
-        die 75 "${host} is still listening on ${LAST_STATE}" "${fix}"
+        die_timed_out "${host} is still listening on ${LAST_STATE}" "${fix}"
       elif [[ "${LAST_STATE}" == 'serving' ]]; then
         die 78 "${host} is running and serves a cluster" "${fix}"
       fi
@@ -202,7 +202,7 @@ wait_for_primaries() {
   if ! poll_until "${DEADLINE_API}" "the remaining nodes of ${database} (--cancel-task ${database} skips this)" ready \
     probe_primaries "${database}" "${directory}/removal.json"; then
     hosts=$(get_removed_hosts "${database}")
-    die 75 "timed out after ${DEADLINE_API} s waiting for the remaining nodes of ${database}: ${LAST_STATE}" \
+    die_timed_out "timed out after $((DEADLINE_API * WAIT_FACTOR)) s waiting for the remaining nodes of ${database}: ${LAST_STATE}" \
       "if a primary still runs on ${hosts}, power its host off, so that its replica takes over. Then run this script again"
   fi
 }

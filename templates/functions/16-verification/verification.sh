@@ -51,7 +51,7 @@ settle_databases() {
     if [[ -n "${early_reports}" ]]; then echo "${early_reports}"; fi
     if [[ -z "${pending}" ]]; then return 0; fi
   fi
-  deadline=$(($(get_uptime) + limit))
+  deadline=$(get_deadline "${limit}")
   while true; do
     reports=$(inspect_databases "${pending}" "${purpose}" "${records}" "${reports}")
     pending=$(jq -r 'select(.is_settled | not).id' <<<"${reports}")

@@ -133,11 +133,11 @@ copy_own_sets() {
 wait_for_table_copies() {
   local database="$1" node="$2"
   local subject="the tables of ${node} in ${database}" deadline progress=''
-  deadline=$(($(get_uptime) + 86400))
+  deadline=$(get_deadline 86400)
   until poll_until "${DEADLINE_TASK}" "${subject}" ready probe_table_copies "${database}" "${node}"; do
     if [[ "${LAST_STATE}" == "${progress}" ]] || ! is_before "${deadline}"; then
       LAST_STATE+=$(describe_open_transactions "${database}")
-      die 75 "timed out waiting for ${subject}: ${LAST_STATE}" "run this script again to keep waiting. If it times out \
+      die_timed_out "timed out waiting for ${subject}: ${LAST_STATE}" "run this script again to keep waiting. If it times out \
 again, the Postgres log of ${node} says why. To open it as it is, add --skip-verification ${database}"
     fi
     progress="${LAST_STATE}"

@@ -31,7 +31,7 @@ wait_for_baselines() { wait "${BASELINE_JOB}" || warn 'could not record every da
 # With too many databases for its time limit, each backup takes others.
 record_baselines() {
   local databases database deadline
-  deadline=$(($(get_uptime) + DEADLINE_FRESH))
+  deadline=$(get_deadline "${DEADLINE_FRESH}")
   if ! databases=$(list_databases_to_record | sort -R); then
     warn "could not list the databases, so this backup has their replication sets and sequences as of the last one"
     return 0

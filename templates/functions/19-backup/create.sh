@@ -4,7 +4,7 @@
 require_live_etcd() {
   export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
   if ! poll_until 5 'an etcd leader' yes probe_leader "${ETCDCTL_ENDPOINTS}"; then
-    die 75 "etcd at ${ETCDCTL_ENDPOINTS} has no leader, or does not answer" \
+    die_timed_out "etcd at ${ETCDCTL_ENDPOINTS} has no leader, or does not answer" \
       'run triage.sh; once the cluster is healthy, run this script again'
   fi
 }
@@ -77,8 +77,8 @@ create_backup() {
 
   # The short dial timeout also limits the login, so that losing quorum now does not keep a recovery waiting.
   # Change: etcdctl snapshot save <file> (for a new archive in plan-recovery/snapshots)
-  run with_timeout "${DEADLINE_TRANSFER}" 'etcdctl' --dial-timeout "${DEADLINE_ETCD}s" \
-    --command-timeout "${DEADLINE_TRANSFER}s" snapshot save "${STAGING_DIR}/snapshot.db"
+  run with_timeout "${DEADLINE_TRANSFER}" 'etcdctl' --dial-timeout "$((DEADLINE_ETCD * WAIT_FACTOR))s" \
+    --command-timeout "$((DEADLINE_TRANSFER * WAIT_FACTOR))s" snapshot save "${STAGING_DIR}/snapshot.db"
   has_valid_trailer "${STAGING_DIR}/snapshot.db" || exit 3 &
   trailer_check="$!"
   write_manifest "${SCRATCH}/contents" "${STAGING_DIR}/snapshot.db"

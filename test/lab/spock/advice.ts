@@ -7,6 +7,7 @@ import {
   type Rule,
   recoverOn,
   type Step,
+  setOption,
 } from '../../../compiler/drill/operator/operator.ts';
 import {
   fetchToken,
@@ -186,6 +187,8 @@ function retry({ databases }: Incident): Rule {
   return ({ step, status, output, retries }) => {
     if (findStatements(output, databases).length > 0) return [step];
     if (output.includes('run this script again to keep waiting')) return 'retry';
+    const factor = /again with --wait-factor (\d+)/u.exec(output)?.[1];
+    if (factor !== undefined && Number(factor) <= 16) return [setOption(step, '--wait-factor', factor)];
     const isTemporary = status === 75 || output.includes('run this script again to retry');
     return isTemporary && retries < 2 ? 'retry' : undefined;
   };

@@ -7,16 +7,18 @@ docker_retry() {
   # A service is pinned to a manager that has just joined. From another region, that can block changes for minutes.
   if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
   spec_before=$(get_spec_before_update "$@") || return
-  deadline=$(($(get_uptime) + limit)) || return
+  deadline=$(get_deadline "${limit}") || return
   until { output=$(docker_once "$@"); } 2>"${error_file}"; do
     error=$(tail -n 1 -- "${error_file}") || return
     now=$(get_uptime) || return
-    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error:-no answer}" \
+    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
+    elif ((now >= deadline)); then
+      die_timed_out "docker $* failed: ${error:-no answer}" \
         'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
     fi
     if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to ${limit} s: ${error:-no answer}"
+      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
     fi
     reported='yes'
     sleep 3
@@ -97,7 +99,7 @@ probe_swarm_leader() {
 # Requires that the Swarm has a leader.
 require_swarm_leader() {
   if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
-    die 75 'the Swarm has no leader, or Docker does not answer' \
+    die_timed_out 'the Swarm has no leader, or Docker does not answer' \
       'start its other managers or, if they are lost, run: docker swarm init --force-new-cluster; then run this script again'
   fi
 }

@@ -56,7 +56,7 @@ start_client_service() {
     if ! is_machine_answering "${API_URL_OF["${host}"]}"; then info "${host} does not answer. If it is off, power it on now"; fi
     if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" 'ready.*' probe_client_node "${host}"; then
       offer=$(offer_removal "${host}" ". Only if it is lost for good: bash recover.sh --replace ${host}")
-      die 75 "${host} is not a ready node of this Swarm" \
+      die_timed_out "${host} is not a ready node of this Swarm" \
         "start it and run bash recover.sh there, then run this script again${offer}"
     fi
     # Rarely: the client host is a new Swarm node

@@ -80,7 +80,7 @@ has_data_dir_among() {
 require_service_stopped() {
   local replicas state
   if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
-    die 75 'the Swarm has no leader, or Docker does not answer' \
+    die_timed_out 'the Swarm has no leader, or Docker does not answer' \
       "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
   fi
   replicas=$(get_service_spec "${SERVICE}" .Mode.Replicated.Replicas)
@@ -141,7 +141,7 @@ start_returning_service() {
   poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized|swarm error' probe_returning_service || true
   if ! is_one_of "${LAST_STATE}" serving uninitialized 'swarm error'; then require_no_service_error "${SERVICE}"; fi
   if is_one_of "${LAST_STATE}" 'swarm error' 'no container'; then
-    die 75 "Docker does not start ${SERVICE}: ${LAST_STATE}" \
+    die_timed_out "Docker does not start ${SERVICE}: ${LAST_STATE}" \
       'systemctl restart docker, wait a minute, then run this script again'
   fi
 }

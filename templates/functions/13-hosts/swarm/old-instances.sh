@@ -9,7 +9,7 @@ list_instance_directories() {
 stop_old_instance() {
   local instance="$1"
   if ! poll_until "${DEADLINE_STOP}" "instance ${instance} to stop" stopped probe_instance_container "${instance}"; then
-    die 75 "instance ${instance} is ${LAST_STATE} here, although it has been dropped" \
+    die_timed_out "instance ${instance} is ${LAST_STATE} here, although it has been dropped" \
       "save its data if you need it. On a manager: docker service ls -qf label=pgedge.instance.id=${instance} | xargs -r docker service rm; then run this script again"
   fi
 }
