@@ -94,6 +94,7 @@ export function answerQuery(
     '-wFc': () => 'dump',
     'ALTER SYSTEM': () => true,
     pg_reload_conf: () => true,
+    'sync -f': () => true,
     'df -Pk': () => ({ size: position, free: 2 ** 30, wal_rate: 1000, ...answers.disk }),
     etcd_hosts: () => ({ etcd_hosts: etcdHosts, ready_slots: ['spk'], ...answers.readiness }),
     pg_prepared_xacts: () => [],

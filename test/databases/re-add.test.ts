@@ -96,6 +96,8 @@ test('a new node stays closed until it is verified, and its services wait for th
     services: [{ service_id: 'rest', host_ids: ['host-2'] }],
   });
   expect(() => read('plan-recovery/closed/db1')).toThrow('ENOENT');
+  const flushes = cluster.commands.filter((command) => command.includes('sync -f'));
+  expect(flushes).toHaveLength(2 * cluster.database.instances.length); // after each update
   expectExit(await reAdd(), 0, 'Already done');
   expect(cluster.changes).toEqual([update, opening]);
 });

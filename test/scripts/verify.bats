@@ -126,6 +126,29 @@ load case
   assert_line --regexp 'app +NOT VERIFIED'
 }
 
+@test "an instance whose name does not resolve is broken, and the printed command mends it" {
+  local remedy
+  world_after "${verify}"
+  set_state host/host-2/unresolved yes
+  refused 75 'these databases are not healthy: app' "${verify}"
+  refute_output --partial '--skip-verification'
+  remedy=$(sed -n 's/.*its name does not resolve.*: run "\(.*\)"$/\1/p' <<<"${output}")
+  on_machine host-1 -c "export DOCKER_HOST=unix:///run/docker.sock DOCKER_CONFIG=/nonexistent; ${remedy}"
+  recovered host-1 'The recovery is finished'
+}
+
+@test "a database that cannot be verified does not keep new servers from joining" {
+  build_world "${three}"
+  fault '*psql *etcd_hosts*' fail '2 psql: error: connection timed out'
+  recover host-1 --yes "${fenced[@]}" --replace host-2,host-3
+  assert_refuses 75 'these databases could not be verified: app'
+  assert_regex "${lines[-1]}" 'Log in to host-2'
+  recover host-1 --status
+  assert_regex "${lines[-1]}" 'Log in to host-2'
+  replace_machine host-2
+  recovered host-2 'Log in to host-3' --swarm-token-file /root/manager-token
+}
+
 @test "the verify script refuses while a removed host serves, or may serve, the old cluster" {
   world_with_two_voters
   set_control_plane host-3 intact

@@ -15,7 +15,7 @@ create_suite() {
 # bin/ becomes /usr/bin of every machine, so a script that runs any other command fails. The fakes use tools/.
 install_commands() {
   local command paths
-  local -a simulated=(curl docker dpkg-query etcd etcdctl etcdutl hostname ip pg_waldump psql rclone rsync ss systemctl)
+  local -a simulated=(chattr curl docker dpkg-query etcd etcdctl etcdutl hostname ip pg_waldump psql rclone rsync ss systemctl)
   local -a wrapped=(chcon chmod chown cp date df find flock getent install ln mkdir mv openssl rm rmdir sha256sum sleep tee
     timeout touch)
   local -a real=(awk base64 basename bash cat cmp comm cut diff dirname du env findmnt grep gzip head

@@ -84,3 +84,11 @@ rewrite_file() {
   run mv -T -- "${path}.new" "${path}"
   run sync -f -- "${path}"
 }
+
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. A host that has been cleared for
+# a join has only the placeholder {}.
+has_generated_config() {
+  local directory="$1"
+  local file="${directory}/generated.config.json"
+  [[ -e "${file}" ]] && ! has_match -axF '{}' -- "${file}"
+}

@@ -9,13 +9,33 @@ require_own_host() {
 # with them.
 require_credentials() {
   local directory="$1" fix="$2"
-  if ! load_credentials "${directory}"; then
+  local damage
+  damage=$(describe_damaged_credentials "${directory}")
+  if [[ -n "${damage}" ]]; then
+    die 78 "${damage}" "${fix}"
+  elif ! load_credentials "${directory}"; then
     die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
   fi
   if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
     die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
       "run this script on ${HOST}, with its own data directory"
   fi
+}
+
+# Says which credential files in a data directory are empty or cut off, or prints nothing. The Control Plane does not sync
+# these files, so that is what a power cut leaves if it comes soon after a join.
+describe_damaged_credentials() {
+  local directory="$1"
+  local file damaged=''
+  if ! has_generated_config "${directory}"; then return 0; fi
+  if ! is_true -Rs '[fromjson? | objects] != []' "${directory}/generated.config.json"; then
+    damaged='generated.config.json'
+  fi
+  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
+    if [[ -e "${file}" ]] && ! has_match -a -- '^-----END .*-----' "${file}"; then damaged+="${damaged:+, }${file##*/}"; fi
+  done
+  if [[ -z "${damaged}" ]]; then return 0; fi
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
 }
 
 # The password goes into the environment, because any user can read a command line.

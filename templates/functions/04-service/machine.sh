@@ -21,7 +21,7 @@ require_host_address() {
 # A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
 require_machine_id() {
   local actual='missing' recorded='none'
-  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
   if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
   if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
   if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then

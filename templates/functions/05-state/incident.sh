@@ -1,5 +1,6 @@
 # The key plan-recovery/incident tells every host what it cannot observe. It authorizes nothing.
 #   open HOST=FATE...   the recovery is unfinished, and the operator has confirmed `replace` or `retire` for these hosts
+#   checked             the hosts have passed verification, but the databases have not yet
 #   verified HOST...    the cluster has passed verification with these hosts
 # Until phase 4, the fates are in RUN_DIR/fates.
 

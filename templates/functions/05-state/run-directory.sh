@@ -149,8 +149,9 @@ is_unfinished_run() {
   state=$(get_recovery_state "${directory}") || abort
   if [[ "${state}" == 'cleared' ]]; then
     # Earlier releases did not record that a host had rejoined.
-    [[ ! -d etcd/member/wal ]] \
-      || { [[ -s generated.config.json ]] && is_true '.etcd_mode == "client"' generated.config.json; }
+    [[ ! -d etcd/member/wal ]] || {
+      [[ -s generated.config.json ]] && is_true -Rs '[fromjson? | .etcd_mode?] == ["client"]' generated.config.json
+    }
   else
     is_one_of "${state}" restored rolling-back
   fi

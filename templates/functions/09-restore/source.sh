@@ -43,7 +43,7 @@ select_source() {
   elif [[ -n "${planned_file}" ]] && ! has_been_restored; then
     SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
     require_checksum "${planned_file}" "${planned_sha256}"
-  elif [[ ! -e generated.config.json ]]; then
+  elif ! has_generated_config .; then
     require_no_running_server
     die_with_backups "${DATA_DIR} holds no Control Plane data"
   fi
@@ -126,7 +126,7 @@ load_backup() {
   if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
     CREDENTIALS_DIR="${directory}"
     use_archive_files "${directory}"
-  elif [[ ! -e generated.config.json ]]; then
+  elif ! has_generated_config .; then
     die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
       "use a backup archive of ${HOST}${backup_host:+, or restore this one as ${backup_host}}"
   fi
@@ -325,7 +325,7 @@ remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/half" 
 install_credentials() {
   local name archived installed
   record_machine_id
-  if [[ ! -e generated.config.json && ! -d etcd/member ]]; then set_marker new-machine; fi
+  if ! has_generated_config . && [[ ! -d etcd/member ]]; then set_marker new-machine; fi
   for name in certificates generated.config.json; do
     archived=$(cd -- "${CREDENTIALS_DIR}" && get_checksums "${name}")
     installed=''

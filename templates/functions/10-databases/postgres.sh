@@ -80,3 +80,27 @@ describe_open_transactions() {
   ask_instances 30 "${database}" postgres "${instances}" open "${sql}" | jq -r '[to_entries[]
     | "\(.value.open[]?) on \(.key)"] | select(. != []) | ". A copy cannot begin until you end \(join(", and "))"'
 }
+
+# The Control Plane never syncs an instance's certificates, its patroni.yaml or pgBackRest's configuration, and Patroni
+# cannot start if a power cut empties them. Only Postgres can run a command on every host, so each instance flushes its
+# own disk. Prints the instances that have not done so.
+flush_instance_files() {
+  local database="$1"
+  local instances sql
+  instances=$(get_database "${database}" | jq -r '.instances[]? | select(.state != "stopped").id') || return
+  sql=$(sql_flush_files) || return
+  # Change: psql COPY ... TO PROGRAM ... (runs sync on each instance, after the Control Plane has written its files)
+  ask_instances "${DEADLINE_API}" "${database}" postgres "${instances}" flushed "${sql}" \
+    | jq -r '[to_entries[] | select(.value.flushed | not).key] | join(", ")'
+}
+
+# Flushes the files that a completed task has written. An instance that does not answer is reported by the verification.
+flush_after_task() {
+  local database="$1"
+  local unflushed
+  if ! is_true '.status == "completed"' "${SCRATCH}/task.json"; then return 0; fi
+  unflushed=$(flush_instance_files "${database}") || die_unreadable "${database}"
+  if [[ -n "${unflushed}" ]]; then
+    warn "could not flush the new configuration of ${unflushed} to disk. Run sync on the hosts of those instances"
+  fi
+}

@@ -1,6 +1,7 @@
 -- What a node has received from each provider, as {PROVIDER: {...}}:
 --   slot           its slot on the provider
 --   is_listening   its worker has been running for a while, and is waiting for data
+--   is_down        Spock reports the subscription as down
 --   lsn            the position in the provider's WAL at which its subscription would resume. WAL replay does not move
 --                  it, so on a replica and after a crash it is too low until the next change arrives
 --   replayed_lsn   the highest position that WAL replay has seen, even of a node that has since been replaced
@@ -18,6 +19,8 @@ SELECT jsonb_object_agg(n.node_name, jsonb_build_object(
   'slot', s.sub_slot_name, 'lsn', coalesce(o.remote_lsn, '0/0') - '0/0',
   'is_listening', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = format('spock apply %s:%s', datid, s.sub_id)
     AND wait_event_type = 'Extension' AND backend_start < now() - interval '30 s'),
+  'is_down', CASE WHEN NOT pg_is_in_recovery() THEN
+    EXISTS (SELECT FROM spock.sub_show_status() WHERE subscription_name = s.sub_name AND status = 'down') END,
   'is_stopped_by_exception', NOT s.sub_enabled AND current_setting('spock.exception_behaviour', true) = 'sub_disable'
     AND EXISTS (SELECT FROM spock.exception_log WHERE operation = 'SUB_DISABLE' AND strpos(error_message, s.sub_name) > 0),
   'replayed_lsn', (SELECT remote_lsn - '0/0' FROM pg_replication_origin_status WHERE local_id = n.node_id),

@@ -66,6 +66,8 @@ follow_task() {
       fi
       if ((elapsed - progressed >= limit || elapsed >= limit + 86400 * WAIT_FACTOR)); then return 1; fi
       info "Waiting for ${subject} (${elapsed} s): ${LAST_STATE}"
+      # When: a node is copied
+      flush_new_nodes "${database}" || abort
       # When: a node is copied from an idle database
       end_wait_for_commit "${database}" || abort
       # When: a replica is copied
@@ -153,6 +155,16 @@ describe_restore_progress() {
   instance=$(get_database "${database}" | jq -er '.instances[0].id') || return 0
   size=$(timeout 30 du -s --block-size=MB -- "instances/${instance}" 2>/dev/null) || true # files come and go
   if [[ -n "${size}" ]]; then echo "${size%%MB*} MB restored"; fi
+}
+
+# A copy can take hours, so the files of each new node are flushed as soon as its Postgres answers.
+flush_new_nodes() {
+  local database="$1"
+  local nodes flushed_file="${SCRATCH}/flushed-nodes.${database}"
+  nodes=$(jq -r 'map(.node) | join(" ")' "${SCRATCH}/copies.json") || return
+  if [[ -z "${nodes}" ]] || [[ -e "${flushed_file}" && "$(<"${flushed_file}")" == "${nodes}" ]]; then return 0; fi
+  flush_instance_files "${database}" >/dev/null || return 0 # the end of the task flushes them again
+  echo "${nodes}" >"${flushed_file}"
 }
 
 # While it copies a node, the Control Plane twice waits for a commit on each other node.

@@ -63,7 +63,7 @@ list_hosts_without_instances() {
   local survivors host listening
   local -a client_urls=()
   survivors=$(get_surviving_servers)
-  if [[ -e generated.config.json ]] && ! has_marker new-machine; then survivors+=" ${HOST}"; fi
+  if has_generated_config . && ! has_marker new-machine; then survivors+=" ${HOST}"; fi
   for host in "${CLIENTS[@]}"; do client_urls+=("${API_URL_OF["${host}"]}"); done
   listening=$(get_listening 1.3 "${client_urls[@]}")
   for host in "${HOSTS[@]}"; do

@@ -29,6 +29,7 @@ clear_host() {
   record_machine_id
   set_marker cleared
   set_aside "$@"
+  make_credentials_synchronous
 }
 
 # The join token is passed on unchanged, because its format differs between releases.
@@ -53,6 +54,7 @@ join_cluster() {
 
 verify_rejoined_server() {
   local count
+  flush_credentials
   wait_for "${DEADLINE_JOIN}" "${HOST} to become a voting member" \
     "check the log of ${SERVICE}, and that every server can reach ${PEER_URL}" voter probe_membership "${HOST}"
   wait_for_healthy_hosts "${HOST}"

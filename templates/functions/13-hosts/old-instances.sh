@@ -30,7 +30,7 @@ announce_old_instances() {
 # For a host that joins as a new one, and so has no instance.
 announce_cleared_host() {
   local directories
-  if [[ -e generated.config.json ]]; then announce_consequence "${HOST}" 'has old Control Plane data, which is set aside'; fi
+  if has_generated_config .; then announce_consequence "${HOST}" 'has old Control Plane data, which is set aside'; fi
   directories=$(list_instance_directories)
   announce_old_instances "${directories}"
   announce_consequence databases "are not interrupted. Copying their instances to ${HOST} is a later step"

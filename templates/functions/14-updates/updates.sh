@@ -29,6 +29,7 @@ attempt_update() {
   fi
   wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}" "${database}" "${watcher}"
   forget_instance_access "${database}"
+  flush_after_task "${database}"
   # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
 }

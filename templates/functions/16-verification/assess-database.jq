@@ -15,7 +15,8 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
   | [subscription_rules($db; $provider)]] as $subscriptions
 | [obstacle_rules // (database_rules,
     (.instances[] | if .state then instance_rules($db) else silent_instance_rules($db) end),
-    (.nodes[] | node_rules($db)), $streams[][], $subscriptions[][], ($primaries[] | primary_rules($db)),
+    (.nodes[] | node_rules($db)), $streams[][], $subscriptions[][],
+    ($primaries[] | primary_rules($db), silent_provider_rules($db; $primaries)),
     (.gaps[] | gap_rules))] as $health
 
 # A closed node only has to be healthy before it is opened.

@@ -4,7 +4,7 @@
 # inspect_databases.
 observe_database() {
   local database="$1" context="$2"
-  local description selection name baseline facts round answers='' bulk notes=''
+  local description selection name baseline facts round answers='' bulk notes='' silent
   if ! description=$(get_database "${database}"); then
     echo "{\"id\": \"${database}\", \"obstacle\": \"unreadable\"}"
     return
@@ -30,7 +30,8 @@ observe_database() {
   { read -r facts && read -r bulk; } <<<"${selection}"
   echo "${facts}"
   compare_nodes "${database}" "${bulk}" || return
-  if is_true 'any(.instances[]; .state | not)' <<<"${facts}"; then observe_silence "${database}"; fi
+  silent=$(jq -r '.instances[] | select(.state | not).id' <<<"${facts}") || return
+  if [[ -n "${silent}" ]]; then observe_silence "${database}" "${silent}"; fi
 }
 
 # Prints the answers to the questions that follow from the facts and the answers so far.
@@ -84,10 +85,12 @@ compare_nodes() {
   jq -Rsc --arg id "${id:0:8}" '{schema_differences: (. / "\n")[:-1], schema_id: $id}' <<<"${differences}"
 }
 
-# Prints what may explain why an instance has not answered.
+# Prints what may explain why these instances have not answered.
 observe_silence() {
-  local database="$1"
-  local stopped lost
+  local database="$1" instances="$2"
+  local stopped lost unresolved
   stopped=$(list_stopped_instances "${database}") && lost=$(list_lost_instances "${database}") || return
-  jq -nc --arg stopped "${stopped}" --arg lost "${lost}" '{stopped: ($stopped / "\n"), without_data: ($lost / "\n")}'
+  unresolved=$(list_unresolved_instances "${database}" "${instances}") || return
+  jq -nc --arg stopped "${stopped}" --arg without_data "${lost}" --arg unresolved "${unresolved}" \
+    '{$stopped, $without_data, $unresolved} | map_values(. / "\n")'
 }

@@ -42,6 +42,9 @@ def silent_instance_rules($db): first(
   rule("no-data"; "broken"; IN(.id; $db.without_data[]?); "\(.id) has no data on \(.host)";
     "mount its disk, or " + if any($db.instances[]; .state.is_primary)
       then "rebuild it with bash recover.sh --database \($db.id)" else "restore a database backup" end),
+  (.id as $id | rule("name-unresolved"; "broken"; IN($id; $db.unresolved[]?);
+    "Swarm runs \($id) on \(.host), but its name does not resolve, so no other node can replicate from it";
+    $db.run.restart | sub("INSTANCE"; $id))),
   rule("paused"; "broken"; $db.nodes[.node].is_paused;
     "\(.id) does not answer, and a paused Patroni does not start Postgres"; "run patronictl resume on \(.host)"),
   rule("no-answer"; "unknown"; .status | IN("available", "backing_up");
@@ -136,6 +139,13 @@ def subscription_rules($db; $provider):
       "\($it) is behind while \($from) has no synchronous standby"; "bring one back, or see no-primary.md"),
     rule("behind"; "broken"; $is_behind;
       "\($it) is down or behind"; "a test message has not arrived. Check the Postgres logs of \($to) and \($from)"));
+
+# A provider that does not answer cannot send a test message, but its subscribers know whether they are connected to it.
+def silent_provider_rules($db; $primaries): .node as $to
+  | .progress // {} | to_entries[] | .key as $from | select($db.nodes[$from] and (IN($from; $primaries[].node) | not))
+  | select(all($db.instances[] | select(.node == $from); IN(.id; $db.stopped[]?, $db.run.failed_before[])) | not)
+  | rule("provider-unreachable"; "broken"; .value.is_down;
+    "\($to) reports that replication from \($from) is down"; "check that \($from) runs, and that \($to) can reach it");
 
 # See jq_find_gaps. Waiting closes a gap only if a replicated statement was on its way.
 def gap_rules: rule("gap"; "broken"; true; .text; select(.sql) | run_on(.node; .sql))

@@ -168,6 +168,7 @@ wait_for_restore() {
   local resources
   wait_for_task "the restore of ${database}" "/v1/databases/${database}/tasks/${task}"
   forget_instance_access "${database}"
+  flush_after_task "${database}"
   RESTORE_FAILURE=$(jq -r 'select(.status != "completed") | .error // .status' "${SCRATCH}/task.json")
   if [[ -z "${RESTORE_FAILURE}" ]]; then return 0; fi
   if is_true '.status == "canceled"' "${SCRATCH}/task.json"; then

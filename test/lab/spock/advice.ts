@@ -135,7 +135,7 @@ function typeRemedies({ type }: Incident): Rule {
       await type(step.host, 'docker swarm leave --force');
       return [step];
     }
-    const restarts = [...output.matchAll(/is not connected to etcd: run "(.*?)"/gu)];
+    const restarts = [...output.matchAll(/(?:connected to etcd|replicate from it): run "(.*?)"/gu)];
     for (const [, restart = ''] of restarts) await type(step.host, restart);
     return restarts.length > 0 ? [step] : undefined;
   };

@@ -47,6 +47,7 @@ respond_for_postgres() {
       ;;
     'service update')
       if [[ "$*" =~ --force.*\ postgres-(.*)$ ]]; then
+        put "host/${BASH_REMATCH[1]}/unresolved" no
         control_patroni restart "${BASH_REMATCH[1]}"
         return
       fi
@@ -60,7 +61,7 @@ respond_for_postgres() {
         run_psql "$@" >"${STATE_DIR}/query-output"
       fi
       ;;
-    'service ps') printf 'Complete 1 second ago\n' ;;
+    'service ps') if [[ "${*: -1}" == postgres-* ]]; then echo 'Running 1 second ago'; else echo 'Complete 1 second ago'; fi ;;
     'service logs') cat -- "${STATE_DIR}/query-output" ;;
     'service rm')
       case "$3" in

@@ -3,6 +3,7 @@
 #
 # These states of a host damage its instance:
 #   mute-postgres   yes: it does not answer
+#   unresolved      yes: its name does not resolve
 #   no-slots        yes: its replication slots are gone
 # With has-applied yes, its instance has recently applied a commit of each other node.
 
@@ -21,7 +22,10 @@ respond() {
       if [[ "${host}" == "${TARGET}" ]]; then INSTANCE="${file}"; fi
     done
   fi
-  if ! is_postgres_up; then
+  if is "host/${TARGET}/unresolved" yes; then
+    printf 'psql: error: could not translate host name "%s" to address: Name or service not known\n' "${TARGET}" >&2
+    return 2
+  elif ! is_postgres_up; then
     printf 'psql: error: connection to server at "%s" failed: Connection refused\n' "${TARGET}" >&2
     return 2
   fi
@@ -51,6 +55,7 @@ answer_query() {
     *etcd_hosts*) print_readiness ;;
     *pg_prepared_xacts*) echo '[]' ;;
     *plan.sources*) echo true ;;
+    *'sync -f'*) echo true ;;
     *'df -Pk'*) echo '{"size":50331648,"free":1073741824,"wal_rate":1000}' ;;
     *awaited_standbys*) print_state ;;
     *jsonb_each_text*) compare_commits "${sql}" ;;

@@ -4,7 +4,7 @@
 is_mutation() {
   local argument
   if [[ "${COMMAND} ${1:-}" == 'ss --kill' ]]; then return 0; fi
-  [[ "${COMMAND}" =~ ^(mv|cp|ln|rm|rmdir|mkdir|chmod|chown|chcon|touch|rsync)$ ]] || return 1
+  [[ "${COMMAND}" =~ ^(mv|cp|ln|rm|rmdir|mkdir|chmod|chown|chattr|chcon|touch|rsync)$ ]] || return 1
   # What a script keeps in memory is not part of the world.
   if [[ "${*: -1}" == /dev/* && "${COMMAND}" != mv && "${COMMAND}" != rm ]]; then return 1; fi
   for argument in "$@"; do
@@ -15,6 +15,7 @@ is_mutation() {
 
 respond() {
   case "${COMMAND}" in
+    chattr) ;;
     df | dpkg-query) "fake_${COMMAND//-/_}" "$@" ;;
     rsync) fake_rsync "${@: -2}" ;;
     rclone) if [[ "$1" == copy ]]; then fake_rsync "${@: -2}"; else printf '{"Features":{"IsLocal":false}}\n'; fi ;;

@@ -11,7 +11,7 @@ start_control_plane() {
   put "host/${host}/api" down
   event 1 api-up "${host}"
   cancel_events "${host}" stale
-  if ! can_use_own_address "${host}"; then
+  if ! can_use_own_address "${host}" || has_empty_credentials; then
     put "host/${host}/cp" failing
   elif is "host/${host}/mode" client; then
     if [[ -n "${endpoint}" ]]; then start_client "${host}"; fi
@@ -20,6 +20,14 @@ start_control_plane() {
   elif [[ "${saved_mode}" == client ]] && is "host/${host}/forced-mode" server && ! is generation 0.6; then
     switch_to_server "${host}"
   fi
+}
+
+has_empty_credentials() {
+  local file
+  for file in "${DATA}"/{generated.config.json,certificates/*}; do
+    if [[ -f "${file}" && ! -s "${file}" ]]; then return 0; fi
+  done
+  return 1
 }
 
 # A Control Plane that has moved must be configured with its address. A member also needs it in its certificate.

@@ -76,3 +76,18 @@ dump_instance() {
   with_timeout 86400 'docker' exec "${container}" env "PGDATABASE=${database_name}" \
     pg_dump -wFc -d "${connection}" >"${file}"
 }
+
+# Prints those of the instances that Swarm is running, but whose names do not resolve in the database's network. Swarm can
+# fail to publish the name of a container that starts while the Swarm has no leader. psql has no exit status for this.
+list_unresolved_instances() {
+  local database="$1" instances="$2"
+  local instance error service state
+  for instance in ${instances}; do
+    if error=$(query_within 30 "${database}" "${instance}" postgres 2>&1 </dev/null); then continue; fi
+    if [[ "${error}" != *'could not translate host name'* ]]; then continue; fi
+    service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
+    if [[ -z "${service}" ]]; then continue; fi
+    state=$(probe_service_task "${service}") || return
+    if [[ "${state}" == 'Running' ]]; then echo "${instance}"; fi
+  done
+}

@@ -73,3 +73,6 @@ write_certificates() {
   [[ "${key}" != 'null' ]] && base64 -d <<<"${ca}" >"${prefix}.ca_cert" \
     && base64 -d <<<"${certificate}" >"${prefix}.superuser_cert" && base64 -d <<<"${key}" >"${prefix}.superuser_key"
 }
+
+# An instance is reached at its host's address, so it has no name of its own that could be missing.
+list_unresolved_instances() { :; }
