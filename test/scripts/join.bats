@@ -119,13 +119,59 @@ load case
   assert_not_ran '.*--image .*host-3'
 }
 
-@test "a new client host gets the tag if no registry has the digest" {
-  local clients='guide-rejoin/09-start-clients-on-host-1.sh'
+@test "a new server never trades a digest for a tag that names no version" {
+  local image
+  world_after "${start}"
+  recovered host-1 'Log in to host-2' --replace host-2,host-3
+  replace_machine host-2
+  set_state host/host-2/no-image digest
+  set_state registry no
+  for image in hub:5000/cp@sha256:1d hub:5000/cp:latest@sha256:1d; do
+    set_state image "${image}"
+    recover host-2 --yes --swarm-token-file /root/manager-token
+    assert_refuses 75 'only its digest says which version it is'
+    assert_fix '--image NAME:VERSION control-plane_host-2'
+    assert_not_ran '.*--image '
+  done
+  set_state registry yes
+  set_state host/host-2/no-image yes
+  recovered host-2 'Log in to host-3' --swarm-token-file /root/manager-token
+  assert_order 'docker pull hub:5000/cp:latest@sha256:1d' 'docker tag hub:5000/cp:latest@sha256:1d hub:5000/cp:latest'
+}
+
+clients='guide-rejoin/09-start-clients-on-host-1.sh'
+
+@test "an old client host that is a new Swarm node keeps the digest that it has" {
   world_before "${clients}"
   set_state image "$(get_state image)@sha256:1d"
   set_state registry no
   in_world leave_swarm host-4
   in_world add_node host-4 worker
   applied "${clients}"
-  assert_ran 'docker service update .*--image [^@ ]* control-plane_host-4'
+  assert_output --partial 'starts only if host-4 has that digest'
+  assert_not_ran '.*--image '
+}
+
+# move_new_client IMAGE moves the service of host-4, which the cluster no longer knows, to a new node.
+move_new_client() {
+  set_state image "$1"
+  clear_journal
+  run_function "${clients}" 'REGISTERED_HOSTS=host-1; move_client_service control-plane_host-4 nd1xhost4 host-4'
+  assert_ended 0
+}
+
+@test "a new client host gets the tag only if that names a version, and no registry answers" {
+  local image
+  world_before "${clients}"
+  set_state registry no
+  for image in hub:5000/cp@sha256:1d cp:latest@sha256:1d; do
+    move_new_client "${image}"
+    assert_not_ran '.*--image '
+  done
+  fault 'curl *distribution*' answer 401
+  move_new_client cp:v0.9.0@sha256:1d
+  assert_not_ran '.*--image '
+  clear_faults
+  move_new_client cp:v0.9.0@sha256:1d
+  assert_ran 'docker service update .*--image cp:v0.9.0 control-plane_host-4'
 }

@@ -11,7 +11,7 @@ rehearse="${three}/before/rehearse-on-host-1.sh"
   applied "${rehearse}"
   assert_file_contains "$(here plan-recovery/rehearsal)" 'result passed'
   data_tree host-1 | diff "${BATS_TEST_TMPDIR}/tree" -
-  assert_not_ran '^M host-1: docker'
+  assert_not_ran '^M host-1 docker'
 }
 
 @test "a backup from before the last recovery fails the rehearsal" {

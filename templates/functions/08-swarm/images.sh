@@ -5,6 +5,62 @@ has_image() {
   is_successful docker_once image inspect "${image}"
 }
 
+# Prints the image of this host's latest Control Plane container, or nothing if there is none. A worker can ask this too.
+probe_own_image() {
+  local id
+  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
+  if [[ -n "${id}" ]]; then docker_once inspect "${id}" | jq -nr 'input[0].Config.Image // empty'; fi
+}
+
+# Swarm pulls NAME:TAG@DIGEST, and Docker then knows that image by its digest alone. A service that is deployed without
+# a registry asks for NAME:TAG, and would not start here. A failure is only a warning, because most hosts have a registry.
+tag_own_image() {
+  local image
+  if image=$(retry_once probe_own_image); then
+    tag_image "${image}"
+  else
+    warn "could not check that the image of ${SERVICE} has its tag, which it needs without a registry: see no-registry.md"
+  fi
+}
+
+# A tag that names another image is left alone, because the operator may have pulled it for an upgrade.
+tag_image() {
+  local image="$1" tag="${1%@*}"
+  local pinned_id tagged_id
+  if [[ "${image}" != *@* ]] || ! has_tag "${image}" || ! has_image "${image}"; then return 0; fi
+  if ! has_image "${tag}"; then
+    # Rarely: the image here has a digest, but no tag
+    # Change: docker tag <image> <its tag>
+    if docker_once tag "${image}" "${tag}"; then
+      info "Tagged the image of ${SERVICE} as ${tag}, so that it also starts without a registry"
+    else
+      warn "could not tag the image of ${SERVICE}. Run: docker tag ${image} ${tag}"
+    fi
+    return
+  fi
+  pinned_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${image}")
+  tagged_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${tag}")
+  if [[ "${pinned_id}" != "${tagged_id}" ]]; then
+    warn "${tag} on this machine is not the image that ${SERVICE} runs, so a deploy could change its version. \
+Unless you are upgrading, run: docker tag ${image} ${tag}"
+  fi
+}
+
+# Prints the name under which this machine has the image of a stack file, or nothing. That can be the digest with which
+# the Control Plane last ran, or which the backup has recorded.
+find_local_image() {
+  local image="$1"
+  local own recorded candidate
+  if has_image "${image}"; then echo "${image}" && return; fi
+  own=$(retry_once probe_own_image)
+  recorded=$(get_recorded .image)
+  for candidate in ${own} ${recorded}; do
+    if has_tag "${candidate}" && is_one_of "${candidate%@*}" "${image}" "${image}:latest" && has_image "${candidate}"; then
+      echo "${candidate}" && return
+    fi
+  done
+}
+
 # Succeeds if the running Docker starts a task without asking the registry.
 has_offline_starts() {
   local pid
@@ -19,7 +75,7 @@ list_database_images() {
 # A new client host cannot read the services, so this is said on the recovery host.
 report_needed_images() {
   local images
-  images=$({ get_service_image "${SERVICE}" && list_database_images; } | sed 's/@.*//' | paste -sd ' ')
+  images=$({ get_service_image "${SERVICE}" && list_database_images; } | sed -E 's/(:[^:/@]*[0-9][^:/@]*)@.*/\1/' | paste -sd ' ')
   remind "first pull or load these images on a new machine: ${images}. Offline, it needs more: see no-registry.md"
 }
 
@@ -30,6 +86,7 @@ fetch_images() {
   image=$(get_service_image "${SERVICE}")
   # When: the image is not on this machine
   if ! has_image "${image}"; then fetch_own_image "${image}"; fi
+  tag_image "${image}"
   images=$(list_database_images)
   for image in ${images}; do
     if ! is_in_registry "${image}" 5; then
@@ -45,6 +102,9 @@ fetch_own_image() {
   if is_in_registry "${image}"; then
     # Change: docker pull <image>
     run with_timeout "${DEADLINE_TRANSFER}" 'docker' pull "${image}"
+  elif [[ "${image}" == *@* ]] && ! has_version_tag "${image}"; then
+    die 75 "the image ${image} is not on this machine, no registry serves it without a login, and only its digest says which version it is" \
+      "run docker login and docker pull ${image}. Without a registry, use docker load, $(describe_version_tagging "${SERVICE}"); then run this script again"
   elif has_image "${image%@*}"; then
     # Rarely: no registry serves the digest
     drop_digest "${SERVICE}" "${image}"

@@ -113,6 +113,7 @@ join_swarm() {
     SWARM_MANAGER="${RECOVERY_MANAGER%:*}:$(get_swarm_setting '.managerPort // 2377')"
   fi
   build_join_request >"${SCRATCH}/swarm-join"
+  tag_own_image # leaving a Swarm removes the container that names the image
   # Rarely: this machine is in another Swarm, or has moved
   if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
     resign_as_manager

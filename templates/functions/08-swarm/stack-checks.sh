@@ -94,7 +94,7 @@ require_planned_environment() {
 
 require_stack_image() {
   local stack="$1"
-  local image running tag
+  local image running tag local_image
   image=$(get_stack_image "${stack}")
   if [[ -z "${image}" ]]; then return; fi
   running=$(get_recorded .image)
@@ -106,10 +106,14 @@ require_stack_image() {
     fi
   fi
 
-  if { ! is_new_machine_view && has_image "${image}"; } || is_in_registry "${image}"; then
+  local_image=$(find_local_image "${image}")
+  if { ! is_new_machine_view && [[ -n "${local_image}" ]]; } || is_in_registry "${image}"; then
     return
-  elif has_image "${image}"; then
+  elif [[ -n "${local_image}" ]]; then
     warn "a new machine also needs the image ${image}, which no registry serves here without a login. Keep a copy with your backups: docker save -o image.tar ${image}"
+  elif [[ "${image}" == *@* ]]; then
+    die 69 "the image ${image} is not on this machine, and no registry serves it without a login" \
+      "run docker login and docker pull ${image}. Without a registry, use docker load, which may not restore the digest: name the same version by its tag in the stack file. Then run this script again"
   else
     die 69 "the image ${image} is not on this machine, and no registry serves it without a login" \
       "run docker load -i FILE, or docker login and docker pull ${image}; then run this script again"

@@ -65,11 +65,15 @@ create_swarm() {
 
 # Swarm would pull it only in phase 4, while the databases are down.
 pull_missing_image() {
-  local stack image
+  local stack image local_image
   stack=$(read_stack_file "${STACK_SOURCE}")
   image=$(get_stack_image "${stack}")
-  # When: the image is not on this machine
-  if [[ -n "${image}" ]] && ! has_image "${image}"; then
+  if [[ -z "${image}" ]]; then return; fi
+  local_image=$(find_local_image "${image}")
+  if [[ -n "${local_image}" ]]; then
+    tag_image "${local_image}"
+  else
+    # When: the image is not on this machine
     # Change: docker pull <image>
     run with_timeout "${DEADLINE_TRANSFER}" 'docker' pull "${image}"
   fi

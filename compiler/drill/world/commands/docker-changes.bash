@@ -11,8 +11,13 @@ change_swarm() {
       ;;
     'pull '*)
       is registry yes || daemon_error "manifest for ${target} not found"
-      put "host/${WORLD_HOST}/no-image" no
+      if [[ "${target}" == *@* ]] && is "host/${WORLD_HOST}/no-image" yes; then
+        put "host/${WORLD_HOST}/no-image" tag
+      else
+        put "host/${WORLD_HOST}/no-image" no
+      fi
       ;;
+    'tag '*) inspect_image "$2" >/dev/null && put "host/${WORLD_HOST}/no-image" no ;;
     'swarm init') init_swarm "${@:3}" ;;
     'swarm update')
       require_manager

@@ -3,7 +3,7 @@
 
 is_mutation() {
   if [[ "$*" == *plan-recovery-query* ]]; then return 1; fi
-  [[ "$1" == kill || "$1" == stop || "$1" == pull || "$1" == run || "$*" == *'pg_ctl stop'* || "${2:-}" =~ ^(update|scale|init|leave|demote|promote|rm|deploy)$ ]]
+  [[ "$1" == kill || "$1" == stop || "$1" == pull || "$1" == tag || "$1" == run || "$*" == *'pg_ctl stop'* || "${2:-}" =~ ^(update|scale|init|leave|demote|promote|rm|deploy)$ ]]
 }
 
 daemon_error() {
@@ -39,12 +39,7 @@ respond() {
     info) print_info ;;
     ps) list_containers ;;
     'inspect '*) inspect object "${WORDS[@]:1}" ;;
-    'image inspect')
-      if is "host/${WORLD_HOST}/no-image" yes || { [[ "${WORDS[2]}" == *@* ]] && is "host/${WORLD_HOST}/no-image" digest; }; then
-        daemon_error "No such image: ${WORDS[2]}"
-      fi
-      echo sha256:1d
-      ;;
+    'image inspect') inspect_image "${WORDS[2]}" ;;
     'secret inspect' | 'config inspect' | 'network inspect') require_object "${WORDS[0]}" "${WORDS[2]}" ;;
     'network ls') (cd "${STATE_DIR}/network" && printf '%s\n' bridge host none *) ;;
     'swarm join-token') require_manager && printf 'SWMTKN-1-world%s-0s3cr3t\n' "${WORDS[2]:-manager}" ;;
@@ -135,6 +130,14 @@ print_info() {
     "${WORLD_HOST}" "${version}" /var/lib/docker "${node}" "${node:+${ADDRESS}}"
   printf '"LocalNodeState":"%s","ControlAvailable":%s,"Error":"%s","RemoteManagers":%s%s}}\n' \
     "${state}" "${control}" "${error}" "${managers:-null}" "${cluster}"
+}
+
+# host/HOST/no-image says what the host lacks: yes (the image), digest or tag. With moved-tag, the tag names another image.
+inspect_image() {
+  local name=tag
+  if [[ "$1" == *@* ]]; then name=digest; fi
+  if is "host/${WORLD_HOST}/no-image" yes "${name}"; then daemon_error "No such image: $1"; fi
+  if is "host/${WORLD_HOST}/no-image" "moved-${name}"; then echo sha256:2e; else echo sha256:1d; fi
 }
 
 list_containers() {

@@ -60,7 +60,7 @@ start_client_service() {
         "start it and run bash recover.sh there, then run this script again${offer}"
     fi
     # Rarely: the client host is a new Swarm node
-    if [[ "${LAST_STATE}" != 'ready' ]]; then move_client_service "${service}" "${LAST_STATE##* }"; fi
+    if [[ "${LAST_STATE}" != 'ready' ]]; then move_client_service "${service}" "${LAST_STATE##* }" "${host}"; fi
   fi
   # Rarely: the client host has moved
   if has_moved "${host}"; then set_service_address "${host}" "${service}"; fi
@@ -68,13 +68,22 @@ start_client_service() {
   run docker_retry service scale --detach "${service}=1"
 }
 
-# A manager cannot see which images the new node has. The pin comes last, because a rerun takes it for the end.
+# A manager cannot see which images the new node has. A host that is still registered has its old disk, and so the image
+# under the service's name for it. A new machine can have the digest only from a registry.
+# The pin comes last, because a rerun takes it for the end.
 move_client_service() {
-  local service="$1" node="$2"
+  local service="$1" node="$2" host="${3:-}"
   local image
   image=$(get_service_image "${service}")
-  # Rarely: no registry serves the digest
-  if [[ "${image}" == *@* ]] && ! is_in_registry "${image}" 5; then drop_digest "${service}" "${image}"; fi
+  if [[ "${image}" == *@* ]] && ! is_registry_answering "${image}"; then
+    if has_version_tag "${image}" && ! is_registered "${host}"; then
+      # Rarely: no registry serves the digest
+      drop_digest "${service}" "${image}"
+    else
+      warn "no registry serves ${image}, so ${service} starts only if ${host} has that digest. If the image there \
+is from docker load, $(describe_version_tagging "${service}")"
+    fi
+  fi
   pin_service "${service}" "${node}"
 }
 

@@ -27,10 +27,24 @@ has_tag() {
   [[ "${name##*/}" == *:* ]]
 }
 
-# `docker stack deploy` pins a service to a digest, but `docker load` restores only tags.
+# Succeeds if an image's tag names a version. Without a tag Docker means "latest", and a tag like that moves to each
+# new release, which would upgrade the data for good. Only the digest says which version such an image is.
+has_version_tag() {
+  local name="${1%@*}"
+  [[ "${name##*/}" == *:*[0-9]* ]]
+}
+
+# `docker stack deploy` pins a service to a digest, but `docker load` restores only tags. The image must have a version tag.
 drop_digest() {
   local service="$1" image="$2"
   info "No registry serves ${image}, so ${service} now uses the tag alone"
   # Change: docker service update --no-resolve-image --image <its tag> ${service}
   run docker_retry service update --detach --no-resolve-image --image "${image%@*}" "${service}"
+}
+
+# Prints how to use a loaded image that has lost its digest, and whose tag does not say which version it is.
+describe_version_tagging() {
+  local service="$1"
+  echo "make sure that the loaded image has the cluster's version, and tag it as NAME:VERSION. Then run on a manager: \
+docker service update --detach --no-resolve-image --image NAME:VERSION ${service}"
 }

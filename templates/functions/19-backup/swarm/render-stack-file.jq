@@ -6,9 +6,9 @@ def list($indent; $name): select(length > 0) | "\($indent)\($name):", (.[] | "\(
 def own_labels: (. // {}) | with_entries(select(.key | startswith("com.docker.stack.") | not));
 
 # The label has the image of the last deploy, and "docker service update" leaves it as it is. Docker appends a digest
-# to a tag, which an image from "docker load" would not match.
+# to a tag, which an image from "docker load" would not match. A tag without a version, such as latest, keeps its digest.
 def image: .Labels."com.docker.stack.image" as $deployed | .TaskTemplate.ContainerSpec.Image
-  | if . == $deployed then . else sub("(?<tag>:[^:/@]+)@.*"; .tag) end;
+  | if . == $deployed then . else sub("(?<tag>:[^:/@]*[0-9][^:/@]*)@.*"; .tag) end;
 
 # The gate of a service belongs to one recovery.
 def volume: select(.Target != "/plan-recovery")
