@@ -19,6 +19,27 @@ def server_finding($verdict):
     + if .etcd == "closed" and .api != "409" and .id != $host and $verdict.state == "lost" then
         {remedy: "if its data is intact, start it before you decide to recover"} else {} end;
 
+# A client host has no etcd member, so only its API shows whether its Control Plane runs. That API needs quorum.
+def client_finding($verdict):
+  (if .api == "200" then ["ok", "has a running Control Plane"]
+    elif .apiPort == "closed" then ["problem", "is up, but its Control Plane is not listening", service_advice]
+    elif .apiPort == "unreachable" then ["problem", "is unreachable"]
+    elif .api == "409" then ["problem", "has not joined the cluster", "run bash recover.sh there"]
+    elif .apiPort == null then ["unknown", "could not be probed within \($limit) s"]
+    elif $verdict.state == "lost" then ["note", "is listening, but cannot serve requests without quorum"]
+    elif .api == "timeout" then ["unknown", "accepts connections, but its API did not respond within \($limit) s"]
+    elif .api == "failed" then ["unknown", "is listening, but its API could not be queried"]
+    else ["problem", "is listening, but its API returns HTTP \(.api)", service_advice] end) as [$level, $state, $remedy]
+  | finding($level; "hosts"; "client host \(host_label) \($state)")
+    + if $verdict.state == "kept" then {$remedy} else {} end;
+
+# start_network_probes leaves out the client hosts after the first 100 addresses.
+def client_findings($verdict):
+  map(select(.mode == "client"))
+  | (.[] | select(.row < 100) | client_finding($verdict)),
+    (map(select(.row >= 100)) | select(. != [])
+      | finding("note"; "hosts"; "\(length) more client hosts were not probed") + {remedy: "see their status in GET /v1/hosts"});
+
 def clock_finding:
   select(.id != $host and .clockGap != null and .clockGap > 30)
   | finding("problem"; "clocks"; "the clocks of \($host) and \(.id) differ by \(.clockGap) s")
@@ -112,6 +133,7 @@ read_probes | read_facts | . as $facts | verdict as $verdict
     findings: [
       (.holds[] | hold_finding), (.closed_nodes[] | closed_node_finding), (.alarm | alarm_finding),
       (.hosts[] | select(.mode == "server") | server_finding($verdict), clock_finding), membership_finding,
+      (.hosts | client_findings($verdict)),
       (.port_conflicts[] | port_finding), service_finding, (.hanging_paths[] | hanging_path_finding),
       (.data | data_finding), tool_findings, (.recoveries[] | recovery_finding),
       (.crashes[] | crash_finding),

@@ -1,8 +1,8 @@
 # The orchestrator checks of triage.sh. A bundle carries only those of its own orchestrator.
 
-# Phase 1 can revive only a Swarm that this machine still manages, unlocked and with a valid certificate.
+# Phase 1 can revive only a Swarm that this machine still manages, unlocked and with a running manager.
 check_swarm() {
-  local state docker_root complaint
+  local state docker_root complaint is_expired='no'
   local start_over='if no other manager is left, run docker swarm leave --force; phase 1 then creates a new Swarm'
   if ! DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>"${SCRATCH}/docker-error"); then DOCKER_INFO='{}'; fi
   state=$(get_swarm_state)
@@ -15,12 +15,17 @@ check_swarm() {
   # If etcd has quorum, findings.jq gives its own advice, which needs the address.
   get_docker_info '"address \(.Swarm.NodeAddr | strings)"'
   docker_root=$(get_docker_info .DockerRootDir)
-  if has_expired "${docker_root}/swarm/certificates/swarm-node.crt"; then
+  if has_expired "${docker_root}/swarm/certificates/swarm-node.crt"; then is_expired='yes'; fi
+  if [[ "${is_expired}" == 'yes' ]] && ! is_one_of "${state}" manager leaderless recovering; then
     die 78 "this node's Swarm certificate has expired, so the Swarm cannot be revived here" "check the clock; ${start_over}"
   elif [[ "${state}" != 'locked' ]] && grep -qs ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
     echo 'evidence {"swarm": {"autolocked": true}}'
     die 78 'the Swarm is autolocked, so it cannot be revived' \
       "while it has a leader, run docker swarm update --autolock=false; ${start_over}"
+  elif [[ "${is_expired}" == 'yes' ]]; then
+    if [[ "${state}" != 'manager' ]]; then echo 'revivable true'; fi
+    die 78 "this node's Swarm certificate has expired. Do not restart Docker: its manager would not start again" \
+      'check the clock. If it is right and the Swarm has no leader, phase 1 revives the Swarm, which renews the certificate'
   fi
   if [[ "${state}" == 'worker' ]] && ! has_reachable_manager; then
     echo 'orphaned true'

@@ -11,3 +11,6 @@ def with_orchestrator_advice($facts; $verdict):
     .remedy = "start a manager, or run triage.sh on one that is up. If none is left, run docker swarm leave --force "
       + "on every host, which stops its containers, then bash recover.sh on one server: it creates a new Swarm"
   else . end;
+
+# Takes a host whose Control Plane is down. Swarm's error names a missing image, mount or node.
+def service_advice: "to see why, run on a Swarm manager: docker service ps --no-trunc \(.service)";

@@ -63,6 +63,13 @@ load case
   diff "${FIXTURES}/stack.expected" "${DATA}/plan-recovery/stack.yaml.old"
 }
 
+@test "the export keeps the digest of a tag that names no version" {
+  edit_json "${WORK}/swarm/services.json" '.[0].Spec.TaskTemplate.ContainerSpec.Image = "hub:5000/cp:latest@sha256:45"'
+  back_up
+  run tar -xOf "$(newest)" stack.yaml
+  assert_line '    image: "hub:5000/cp:latest@sha256:45"'
+}
+
 # bats test_tags=exhaustive
 @test "the container's configuration and TLS files are found through its mounts" {
   echo key >"${WORK}/site/my api.key"

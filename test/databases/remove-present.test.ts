@@ -201,6 +201,25 @@ test.each([
   expect(result.output.includes('upgrade database db1 to Spock 5.0.13')).toBe(isAdvised);
 });
 
+test.each([
+  [true, 2, true],
+  [false, 2, false],
+  [true, 1, false],
+])(
+  'if spock.failover_slots_database is missing (%s) on a node with %i instances, the rehearsal warns: %s',
+  async (isMissing, count, isWarned) => {
+    const { cluster, call } = await startHost();
+    for (const node of cluster.database.spec.nodes)
+      node.host_ids = ['host-1', 'host-2'].slice(0, count);
+    for (const { id } of cluster.database.instances)
+      cluster.postgres[id] = { readiness: { lacks_snapshots: isMissing } };
+    const result = await call('rehearse', 'LIVE_KEYS=/databases/db1; check_rebuilds');
+    expectExit(result, 0);
+    expect(result.output.includes('failover_slots_database is not set on')).toBe(isWarned);
+    expect(result.output).not.toContain('could not check spock');
+  },
+);
+
 test('Control Plane 1.0 rewrites a database that has lost nothing, so its etcd servers are recorded', async () => {
   const { cluster, call } = await startHost();
   cluster.overrides.set('GET /v1/version', [200, { version: 'v1.0.0' }]);

@@ -6,15 +6,28 @@ refute_drastic_advice() { refute_output --regexp 'swarm leave|restore a backup|-
 
 mount_read_only() { printf '%s %s bind,ro\n' "${WORLD}/disk/$1$2" "$2" >"${WORLD}/mounts"; }
 
+expire_swarm_certificate() {
+  openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1 -subj /CN=node -keyout /dev/null \
+    -out "${WORLD}/disk/$1/var/lib/docker/swarm/certificates/swarm-node.crt" 2>/dev/null
+  pass_time 200000
+}
+
 @test "a clock outside the validity of the Swarm certificate" {
   build_world "${three}"
   set_state host/host-1/swarm error
-  openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 1 -subj /CN=node -keyout /dev/null \
-    -out "${WORLD}/disk/host-1/var/lib/docker/swarm/certificates/swarm-node.crt" 2>/dev/null
-  pass_time 200000
+  expire_swarm_certificate host-1
   refused 78 'the clock says' "${prepare}"
   assert_fix 'set the clock'
   refute_drastic_advice
+}
+
+@test "an expired Swarm certificate on a manager that is still running is renewed by the revival" {
+  build_world "${three}"
+  expire_swarm_certificate host-1
+  applied "${prepare}" "${fenced[@]}"
+  assert_line --partial 'Do not restart Docker'
+  refute_output --partial 'systemctl restart docker'
+  assert_ran 'docker swarm init --force-new-cluster'
 }
 
 @test "a read-only Docker directory, on the recovery host and on a returning one" {
@@ -35,12 +48,44 @@ mount_read_only() { printf '%s %s bind,ro\n' "${WORLD}/disk/$1$2" "$2" >"${WORLD
   refute_drastic_advice
 }
 
-@test "another host name on Swarm" {
+# write_stack_file LINE... gives host-1's service these lines.
+write_stack_file() {
+  mkdir -p "$(here plan-recovery)"
+  { printf 'services:\n  host-1:\n' && printf '    %s\n' "$@"; } >"$(here plan-recovery/stack.yaml)"
+}
+
+@test "a container with a host name of its own is no reason to rename the machine" {
   build_world "${three}"
   set_state host/host-1/former-name db1
-  run_script "${prepare}" "${fenced[@]}"
-  assert_ended 3
-  assert_output --partial 'hostnamectl set-hostname db1'
+  allowed "${prepare}" "${fenced[@]}"
+  assert_line --partial 'harmless if the stack file sets hostname:'
+  refute_output --partial hostnamectl
+  write_stack_file 'hostname: db1' 'deploy: {placement: {constraints: [node.hostname==host-1]}}'
+  set_state service/control-plane_host-1/constraint node.hostname==HOST-1
+  applied "${prepare}" "${fenced[@]}"
+  refute_output --regexp 'hostnamectl|db1'
+}
+
+@test "a renamed survivor is refused before the revival if it has the stack file, and else before its service stops" {
+  build_world "${three}"
+  set_state host/host-1/former-name db1
+  set_state service/control-plane_host-1/constraint 'node.hostname == db1'
+  write_stack_file 'deploy: {placement: {constraints: [node.hostname == db1]}}'
+  refused 78 'is placed on the host name db1, but this machine is called host-1' "${prepare}"
+  assert_fix 'hostnamectl set-hostname db1'
+  rm -- "$(here plan-recovery/stack.yaml)"
+  fails 78 'is placed on the host name db1' "${prepare}" "${fenced[@]}"
+  assert_not_ran 'docker service scale'
+  refused 78 'is placed on the host name db1' "${prepare}" # the Swarm has a leader now
+  grep -o 'docker service update [^;]*' <<<"${output}" >"${WORLD}/tmp/fix"
+  run_function "${prepare}" "$(<"${WORLD}/tmp/fix")"
+  applied "${prepare}" "${fenced[@]}"
+}
+
+@test "a renamed returning server is refused before it leaves the old cluster" {
+  world_before "${reattach}"
+  set_state service/control-plane_host-2/constraint node.hostname==db2
+  refused 78 'is placed on the host name db2' "${reattach}"
 }
 
 @test "a limit on the shell's address space" {

@@ -67,6 +67,25 @@ done
   assert_output --partial '/data/other'
 }
 
+@test "a moved data directory is refused even if the container has been pruned" {
+  build_world "${three}"
+  set_state host/host-1/mounted /data/new-disk
+  stop_container host-1
+  fault 'docker ps --all*' answer ''
+  fails 78 "does not mount /${data}, only: /data/new-disk" "${prepare}" "${fenced[@]}"
+  assert_not_ran 'docker service scale'
+  refused 78 /data/new-disk "${prepare}" # with a leader, the service can be read in the preflight checks
+}
+
+@test "a data directory that has moved within a mounted parent is refused" {
+  local container='{"Mounts": [{"Source": "/data", "Destination": "/mnt"}], "Config": {"Env": ["PGEDGE_DATA_DIR=/mnt/NAME"]}}'
+  build_world "${three}"
+  run_function "${prepare}" "require_container_as_planned '${container/NAME/new}'"
+  assert_refuses 78 "keeps its data in /data/new, not in /${data}"
+  run_function "${prepare}" "require_container_as_planned '${container/NAME/pgedge/control-plane}'"
+  assert_ended 0
+}
+
 @test "a service on another API port is refused, because a healthy cluster would look lost" {
   build_world "${three}"
   set_state host/host-1/really-port 3001

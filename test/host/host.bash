@@ -27,7 +27,8 @@ create_fakes() {
 
 # Takes the names of services that have one replica each.
 set_services() {
-  jq -n '$ARGS.positional | map({Spec: {Name: ., Mode: {Replicated: {Replicas: 1}}}})' --args "$@" \
+  jq -n --arg data "${DATA}" '$ARGS.positional | map({Spec: {Name: ., Mode: {Replicated: {Replicas: 1}},
+    TaskTemplate: {ContainerSpec: {Mounts: [{Type: "bind", Source: $data, Target: $data}]}}}})' --args "$@" \
     >"${WORK}/swarm/services.json"
 }
 

@@ -54,6 +54,9 @@ const variants = {
   default: planWith({}),
   'bundled-jq': { ...planWith({}), tools: [jq] },
   'two-servers': planWith({ hosts: hosts.slice(0, 2) }),
+  client: planWith({
+    hosts: [...hosts, { id: 'host-4', addresses: ['192.168.104.4'], mode: 'client' }],
+  }),
   'wrong-ports': planWith({
     hosts: [{}, { etcdPeer: 2381 }, { etcdClient: 2378 }].map((ports, at) => ({
       ...hosts[at],

@@ -75,6 +75,22 @@ rm -r -- "${backups}"/{bad.db,*.tar} "${DATA}/plan-recovery/acme-host-1-1"
 expect_status 0 'nothing is wrong'
 expect_no_text UNKNOWN
 
+echo '# A client host'
+variant=client expect_status 0 'a client host that is off' --limit 10
+expect_text 'ERROR    client host host-4 (192.168.104.4) is unreachable'
+ip address add 192.168.104.4/24 dev lan
+variant=client expect_status 0 'a client host whose Control Plane is down' --json
+expect_text 'ERROR    client host host-4 (192.168.104.4) is up, but its Control Plane is not listening'
+expect_text 'docker service ps --no-trunc control-plane_host-4'
+expect_valid_evidence
+python3 -m http.server --bind 192.168.104.4 --directory "${WORK}/api" 3000 >/dev/null 2>&1 &
+API_PID="$!"
+wait_for_url http://192.168.104.4:3000/v1/hosts >/dev/null
+variant=client expect_status 0 'a healthy client host'
+expect_text 'OK       client host host-4 (192.168.104.4) has a running Control Plane'
+stop_api
+ip address del 192.168.104.4/24 dev lan
+
 echo '# Checks that crash'
 cp -r -- "${WORK}"/{default,crashing}
 # shellcheck disable=SC2016  # for the script
@@ -180,7 +196,11 @@ set_swarm active true
 install -D /dev/stdin "${WORK}/swarm/certificates/swarm-node.key" <<<ENCRYPTED
 expect_no_revival 'is autolocked'
 issue_certificate "${WORK}/swarm/certificates/swarm-node" node 0 && sleep 1
-expect_no_revival 'certificate has expired'
+expect_status 3 'an expired certificate on a running manager'
+expect_text 'certificate has expired. Do not restart Docker'
+expect_no_text 'swarm leave'
+set_swarm error false && expect_no_revival 'certificate has expired'
+set_swarm active true
 rm -r -- "${WORK}/swarm/certificates"
 
 echo '# A restarted member, and a stopped one'

@@ -63,3 +63,40 @@ rehearse="${three}/before/rehearse-on-host-1.sh"
   run tar -tf "$(here plan-recovery/snapshots)"/*.tar
   assert_line files/data/pgedge/control-plane/manifests/cache.json
 }
+
+@test "a site that has never downloaded a manifest gets the built-in default image, and can follow the manual" {
+  local default='ghcr.io/pgedge/pgedge-postgres:18.4-spock5.0.10-standard-1' commands
+  WORLD_INTACT=yes build_world "${three}"
+  set_state image hub:5000/cp:v0.9.0@sha256:1d
+  applied "${rehearse}"
+  assert_equal "$(<"$(here plan-recovery/images)")" "${default}"$'\nhub:5000/cp:v0.9.0@sha256:1d\npgedge-postgres:18.4'
+  commands=$(sed -n "/^ *data=/,/\`\`\`/ { s,data=/,data=${WORLD}/disk/host-1/,; /\`\`\`/!p }" "${TEST_HOME}/../templates/manual/no-registry.md")
+  # This Docker has every image, and reaches no registry.
+  run env -C "${WORLD}/tmp" bash -ec "docker() { echo \"\$*\" >>calls; [[ \$1 != pull ]]; }; ${commands}"
+  assert_success
+  assert_file_contains "${WORLD}/tmp/calls" 'tag hub:5000/cp:v0.9.0@sha256:1d hub:5000/cp:v0.9.0'
+  assert_file_contains "${WORLD}/tmp/calls" "save -o images.tar registry:2 ${default} hub:5000/cp:v0.9.0 pgedge-postgres:18.4"
+  assert_equal "$(tar -tf "${WORLD}/tmp/manifests.tar")" manifests/
+
+  set_state image hub:5000/cp@sha256:1d
+  fault 'docker cp*' answer 'another program'
+  applied "${rehearse}"
+  assert_line --partial 'WARNING: the list of images may be incomplete'
+  assert_line --partial 'give the image a version tag in the stack file'
+}
+
+@test "manifest_path and image_repository_host in the configuration file decide the images, not an old download" {
+  local container='{"Args": ["run", "-c", "/etc/cp/config.json"], "Mounts": [{"Source": "/root", "Destination": "/etc/cp"}]}'
+  WORLD_INTACT=yes build_world "${three}"
+  mkdir "$(here manifests)"
+  echo '{"images": {"postgres": [{"image": "pg:old", "default": true}]}}' >"$(here manifests/cache.json)"
+  echo '{"images": {"postgres": [{"image": "pg:own", "default": true}]}}' >"${WORLD}/disk/host-1/root/versions.json"
+  echo '{"docker_swarm": {"manifest_path": "/etc/cp/versions.json", "image_repository_host": "hub:5000"}}' \
+    >"${WORLD}/disk/host-1/root/config.json"
+  run_function "${rehearse}" "get_latest_container() { echo '${container}'; }; mkdir -p '/${data}/plan-recovery'
+    cd '/${data}'; load_docker_info; report_images_to_keep"
+  assert_ended 0
+  assert_line --regexp 'needs these images .* hub:5000/pg:own pgedge-postgres:18.4$'
+  assert_line --partial 'also needs a copy of /root/versions.json'
+  refute_output --partial pg:old
+}

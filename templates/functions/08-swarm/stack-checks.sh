@@ -119,3 +119,29 @@ require_stack_image() {
       "run docker load -i FILE, or docker login and docker pull ${image}; then run this script again"
   fi
 }
+
+# Requires that the Control Plane's service is not placed by a host name that this machine no longer has.
+# Without a leader the service cannot be read, and a refusal after the revival would find the databases down. The stack
+# file may be outdated, and a container's host name may come from its "hostname:", so only both together are proof.
+require_unchanged_host_name() {
+  local service former current file stack constraints
+  if ! is_one_of "${SWARM_ACTION}" keep revive; then return 0; fi # a new Swarm pins the service to this node
+  if [[ "${SWARM_ACTION}" == 'keep' ]]; then
+    service=$(docker_retry service inspect "${SERVICE}")
+    require_placement_here "${service}"
+    return
+  fi
+  former=$(get_latest_container | jq -r '.Config.Hostname // empty')
+  current=$(get_docker_info .Name)
+  if [[ "${former:-${current}}" == "${current}" ]]; then return 0; fi
+  file=$(get_stack_file)
+  if [[ ! -s "${file}" ]]; then
+    warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the \
+stack file sets hostname:. If it has node.hostname==${former} instead, phase 1 will stop after the revival, until you change that constraint"
+    return
+  fi
+  stack=$(read_stack_file "${file}")
+  service=$(get_own_stack_path)
+  constraints=$(get_stack_values "${stack}" "${service}/deploy/placement/constraints")
+  if is_listed "node.hostname==${former}" "${constraints// /}"; then require_host_name_in "${constraints}"; fi
+}

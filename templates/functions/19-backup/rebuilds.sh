@@ -18,6 +18,7 @@ check_rebuilds() {
     if is_true 'any(.needs[]; test("^spock 5[.]0[.]([0-9]|1[0-2])$"))' <<<"${result}"; then
       warn "upgrade database ${database} to Spock 5.0.13 or later. Its version can discard transactions, or apply them twice"
     fi
+    warn_of_unsafe_failover "${database}" "${SCRATCH}/rehearsed.json"
     if is_true 'any(.obstacles[]; .is_blocking)' <<<"${result}"; then
       UNREBUILDABLE+="${UNREBUILDABLE:+, }${database}"
     elif is_true '.obstacles[0]' <<<"${result}"; then
@@ -41,4 +42,24 @@ get_obstacles_of_any_loss() {
     warn "database ${database} has a locale, so --restore-database could not restore it: see errors.md"
   fi
   get_obstacles "${database_file}" "${database_file}" "${survivors}"
+}
+
+# The Control Plane does not set spock.failover_slots_database, and setting it takes a restart, so it is best done before
+# an incident. It matters only for a node that has both replicas and subscribers.
+warn_of_unsafe_failover() {
+  local database="$1" database_file="$2"
+  local name instances sql answers lacking
+  instances=$(jq -r '[.spec.nodes | select(length > 1)[] | select(.host_ids[1]).name] as $nodes
+    | .instances[]? | select(IN(.node_name; $nodes[])).id' "${database_file}")
+  if [[ -z "${instances}" ]] || ! can_query_database "${database_file}"; then return 0; fi
+  name=$(jq -r .spec.database_name "${database_file}")
+  sql=$(sql_instance_readiness)
+  answers=$(ask_instances 30 "${database}" "${name}" "${instances}" readiness "${sql}") || answers='{}'
+  lacking=$(jq -r '[to_entries[] | select(.value.readiness.lacks_snapshots).key] | join(", ")' <<<"${answers}")
+  if [[ -n "${lacking}" ]]; then
+    warn "a failover in database ${database} may skip the last commits of a primary, because spock.failover_slots_database \
+is not set on ${lacking}. Set it to ${name} in the postgresql_conf of the spec, and restart those instances"
+  elif ! is_true 'length > 0 and all(.[]; .readiness)' <<<"${answers}"; then
+    warn "could not check spock.failover_slots_database on every instance of database ${database}"
+  fi
 }

@@ -31,10 +31,11 @@ describe_node() {
 }
 
 describe_service() {
-  local service="$1" host data image scale delay env constraints key value labels='' mounts condition attempts action forced
+  local service="$1" host data source image scale delay env constraints key value labels='' mounts condition attempts action forced
   require_object service "${service}"
   take host "service/${service}/host"
   take data "host/${host}/data"
+  take source "host/${host}/mounted" "${data}"
   take image image
   take image "service/${service}/image" "${image}"
   take scale "service/${service}/scale"
@@ -49,7 +50,7 @@ describe_service() {
   while IFS='=' read -r key value; do
     labels+="${labels:+,}\"${key}\":\"${value//\"/\\\"}\""
   done <"${STATE_DIR}/service/${service}/labels"
-  printf -v mounts ',{"Type":"bind","Source":"%s","Target":"%s"}' "${data}"{,} /var/run/docker.sock{,}
+  printf -v mounts ',{"Type":"bind","Source":"%s","Target":"%s"}' "${source}" "${data}" /var/run/docker.sock{,}
   while IFS='|' read -r key value; do
     mounts+=",{\"Type\":\"bind\",\"Source\":\"${value}\",\"Target\":\"${key}\"}"
   done <"${STATE_DIR}/service/${service}/mounts"
@@ -77,7 +78,7 @@ describe_container() {
   printf -v mounts ',{"Type":"bind","Source":"%s","Destination":"%s"}' /var/run/docker.sock{,} "${source}" "${data}"
   take target "host/${WORLD_HOST}/container-mount"
   mounts+="${target:+,{\"Type\":\"bind\",\"Source\":\"${target#*|}\",\"Destination\":\"${target%%|*}\"\}}"
-  printf -v JSON '{"Id":"%s","State":{"Status":"running","Running":true},
+  printf -v JSON '{"Id":"%s","Path":"/pgedge-control-plane","State":{"Status":"running","Running":true},
     "Config":{"Hostname":"%s","Image":"%s","Env":["PGEDGE_HOST_ID=%s","PGEDGE_DATA_DIR=%s","PGEDGE_HTTP__PORT=%s"%s]},
     "Mounts":[%s]}' \
     "${container}" "${name}" "${image}" "${WORLD_HOST}" "${data}" "${port}" "${key_root:+,\"PGEDGE_ETCD_KEY_ROOT=${key_root}\"}" \

@@ -1,22 +1,66 @@
 # Requires that Docker can write its state, and that the clock fits its Swarm certificate.
 # Docker is not asked where its state is, because it may not have started, and takes 20 s to answer without a leader.
+# The argument is `revival` in the script that can revive the Swarm.
 require_sound_machine() {
-  local docker_root=''
+  local purpose="${1:-}"
+  local docker_root='' certificate
   if [[ -f /etc/docker/daemon.json ]]; then
     docker_root=$(jq -Rsr 'fromjson? | objects | ."data-root" | strings' /etc/docker/daemon.json)
   fi
   require_writable_directory "${docker_root:=/var/lib/docker}"
-  require_clock_within "${docker_root}/swarm/certificates/swarm-node.crt" \
-    'set the clock (timedatectl), systemctl restart docker, then run this script again. If the clock is right, see errors.md'
+  certificate="${docker_root}/swarm/certificates/swarm-node.crt"
+  if [[ "${purpose}" == 'revival' ]] && can_renew_by_revival "${certificate}"; then
+    warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart \
+Docker or this machine: reviving the Swarm renews the certificate, but only while this manager is still running"
+    return
+  fi
+  require_clock_within "${certificate}" \
+    'if it is wrong, set the clock (timedatectl), systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
 }
 
-# Swarm does not start a service that is placed by the former name. Without a leader, its placement cannot be read.
-warn_of_new_host_name() {
-  local former current
-  former=$(get_latest_container | jq -r '.Config.Hostname // empty')
+# A Swarm without a leader renews no certificates. "docker swarm init --force-new-cluster" accepts an expired one, but
+# needs a running manager, and Docker cannot start its manager again with that certificate.
+can_renew_by_revival() {
+  local certificate="$1"
+  local end now DOCKER_INFO
+  if [[ ! -f "${certificate}" ]] || ! is_successful openssl x509 -noout -in "${certificate}"; then return 1; fi
+  end=$(openssl x509 -noout -enddate -in "${certificate}") || abort
+  end=$(date -d "${end#*=}" +%s) || abort
+  now=$(date +%s) || abort
+  if ((now <= end)); then return 1; fi
+  load_docker_info || abort
+  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"
+}
+
+# Swarm does not start a service that is placed by a former host name. Takes the output of "docker service inspect".
+require_placement_here() {
+  local service="$1"
+  local constraints
+  if [[ "${service}" != *node.hostname* ]]; then return 0; fi
+  constraints=$(jq -r '.[0].Spec.TaskTemplate.Placement.Constraints[]?' <<<"${service}")
+  require_host_name_in "${constraints}"
+}
+
+# Refuses if one of these placement constraints asks for another host name. Swarm ignores the case of both.
+require_host_name_in() {
+  local constraints="$1"
+  local constraint wanted current node DOCKER_INFO="${DOCKER_INFO:-}"
+  if [[ -z "${DOCKER_INFO}" ]]; then load_docker_info; fi
   current=$(get_docker_info .Name)
-  if [[ "${former:-${current}}" != "${current}" ]]; then
-    warn "this machine's host name is ${current}, but ${SERVICE} last ran on ${former}. If the stack places it by \
-node.hostname, it will not start: first run hostnamectl set-hostname ${former}; systemctl restart docker"
-  fi
+  node=$(get_docker_info .Swarm.NodeID)
+  while IFS= read -r constraint; do
+    if [[ ! "${constraint// /}" =~ ^node\.hostname==(.+) ]]; then continue; fi
+    wanted="${BASH_REMATCH[1]}"
+    if [[ "${wanted,,}" == "${current,,}" ]]; then continue; fi
+    die 78 "${SERVICE} is placed on the host name ${wanted}, but this machine is called ${current}, so it would not start" \
+      "run hostnamectl set-hostname ${wanted}; systemctl restart docker. Or, if the Swarm has a leader, keep the name and run: \
+docker service update --detach --constraint-rm ${constraint@Q} --constraint-add node.id==${node} ${SERVICE}; then run this script again"
+  done <<<"${constraints}"
+}
+
+# Requires that the service of a returning host is not placed by a former host name, if the Swarm can be asked.
+require_returning_placement() {
+  local service
+  service=$(probe_own_service) || return 0 # only a manager with a leader can ask
+  require_placement_here "${service}"
 }

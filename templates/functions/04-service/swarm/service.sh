@@ -22,18 +22,59 @@ get_stop_command() {
 get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
 
 # Requires that the Control Plane's service has the inventory's data directory and ports. On other ports, a healthy
-# cluster looks like a lost one.
+# cluster looks like a lost one, and another directory can be a copy that was left behind when the data was moved.
 require_service_as_planned() {
-  local container sources environment config
+  local container service
   container=$(get_latest_container)
-  if [[ -z "${container}" ]]; then return; fi
+  if [[ -z "${container}" ]]; then
+    # A stopped container may have been pruned. Only a manager with a leader can read the service instead, so phase 1
+    # checks it again in require_startable_service.
+    service=$(probe_own_service) || return 0
+    container=$(jq_describe_planned_container -c <<<"${service}")
+  fi
+  require_container_as_planned "${container}"
+}
+
+# Prints this host's service as "docker service inspect" does. It does not wait for the Swarm to find a leader.
+probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
+
+# Swarm would start the service on this machine, and on the data that is about to be restored. Until the Swarm has a
+# leader, the preflight checks may have had nothing to go by.
+require_startable_service() {
+  local service container
+  service=$(docker_retry service inspect "${SERVICE}")
+  container=$(jq_describe_planned_container -c <<<"${service}")
+  require_container_as_planned "${container}"
+  require_placement_here "${service}"
+}
+
+require_container_as_planned() {
+  local container="$1"
+  local sources environment config
   sources=$(jq -r '.Mounts[].Source' <<<"${container}")
-  if ! has_data_dir_among "${sources}"; then
+  if [[ "${sources}" != *'{{'* ]] && ! has_data_dir_among "${sources}"; then # Swarm fills in templates
     die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
   fi
   environment=$(jq -r '.Config.Env[]' <<<"${container}")
+  require_planned_data_dir "${container}" "${environment}"
   config=$(get_config_path "${container}")
   require_planned_ports "${SERVICE}" "${environment}" "${config}"
+}
+
+# A service that mounts a parent directory still mounts the old copy after its data has been moved within that parent.
+require_planned_data_dir() {
+  local container="$1" environment="$2"
+  local path mounts actual planned
+  path=$(sed -n 's/^PGEDGE_DATA_DIR=//p' <<<"${environment}" | tail -n 1)
+  if [[ "${path}" != /* || "${path}" == "${DATA_DIR}" ]]; then return 0; fi
+  mounts=$(jq -c .Mounts <<<"${container}")
+  path=$(map_container_paths "${mounts}" <<<"${path}")
+  if [[ -z "${path}" || "${path}" == *'{{'* ]]; then return 0; fi
+  actual=$(realpath -m -- "${path}")
+  planned=$(realpath -m -- "${DATA_DIR}")
+  if [[ "${actual}" != "${planned}" ]]; then
+    die 78 "${SERVICE} keeps its data in ${path}, not in ${DATA_DIR}" 'correct the inventory, and compile again'
+  fi
 }
 
 # Compares the ports that NAME=VALUE lines or else a configuration file set with those in the inventory.

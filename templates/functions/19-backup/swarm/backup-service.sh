@@ -30,15 +30,37 @@ list_service_files() {
     if is_responding "${path}"; then find -L "${path}" -maxdepth 0 -type f -size -1025k || true; fi
   done <<<"${paths}"
   list_tls_files
-  list_version_manifests
+  list_version_manifests "${container}"
 }
 
-# The Control Plane downloads which image each Postgres version has, and falls back on these copies.
+# Prints the files on this host that say which image each Postgres version has. The Control Plane reads only the file
+# that manifest_path names, if that is set. Otherwise it downloads the manifest, and falls back on its cached copies.
 list_version_manifests() {
-  local file
-  for file in "${DATA_DIR}"/manifests/*.json; do
+  local container="$1"
+  local path mounts file
+  local -a files=("${DATA_DIR}"/manifests/*.json)
+  path=$(get_orchestrator_setting "${container}" manifest_path) || return
+  if [[ -n "${path}" ]]; then
+    mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
+    path=$(map_container_paths "${mounts}" <<<"${path}") || return
+    files=("${path}")
+  fi
+  for file in "${files[@]}"; do
     if [[ -f "${file}" ]]; then printf '%s\n' "${file}"; fi
   done
+}
+
+# Prints one of the Control Plane's docker_swarm settings, from its variables or else its configuration file, or nothing.
+get_orchestrator_setting() {
+  local container="$1" key="$2"
+  local value config
+  value=$(jq -r --arg prefix "PGEDGE_DOCKER_SWARM__${key^^}=" \
+    '[.Config.Env[]? | select(startswith($prefix)) | ltrimstr($prefix)] | last // empty' <<<"${container}") || return
+  config=$(get_config_path "${container}") || return
+  if [[ -z "${value}" && -f "${config}" ]]; then
+    value=$(jq -r --arg key "${key}" '.docker_swarm[$key] // empty' "${config}") || return
+  fi
+  printf '%s\n' "${value}"
 }
 
 # Prints the image, the variables and the mounted directories of the Control Plane's container, and the settings of

@@ -2,28 +2,58 @@
 
 # Records and names the images that a new machine needs. Only a manager knows those of the databases.
 report_images_to_keep() {
-  local images manifests
+  local container own images manifests
   if ! is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"; then return 0; fi
-  manifests=$(list_version_manifests)
-  images=$(get_service_image "${SERVICE}" && list_database_images && list_validation_images "${manifests}")
+  container=$(get_latest_container)
+  manifests=$(list_version_manifests "${container}")
+  own=$(get_service_image "${SERVICE}")
+  images=$(echo "${own}" && list_database_images && list_validation_images "${container}" "${manifests}")
   images=$(sort -u <<<"${images}")
   run write_file plan-recovery/images <<<"${images}"
   info "Without a registry, a new machine needs these images (see no-registry.md): ${images//$'\n'/ }"
-  if [[ -n "${manifests}" ]]; then info "Offline, it also needs a copy of ${DATA_DIR}/manifests"; fi
+  if [[ "${manifests}" == "${DATA_DIR}/manifests/"* ]]; then
+    info "Offline, it also needs a copy of ${DATA_DIR}/manifests"
+  elif [[ -n "${manifests}" ]]; then
+    info "It also needs a copy of ${manifests}, at the same path"
+  fi
+  if [[ "${own}" == *@* ]] && ! has_version_tag "${own}"; then
+    warn "only the digest of ${own} says which version it is, and docker load may not restore a digest: give the image a version tag in the stack file"
+  fi
 }
 
 # To check a port or a volume, the Control Plane runs the manifest's image, which need not be that of the database.
 list_validation_images() {
-  local manifests="$1"
-  local versions repository
+  local container="$1" manifests="$2"
+  local versions repository images
   local -a files
-  if [[ -z "${manifests}" ]]; then return 0; fi
-  mapfile -t files <<<"${manifests}"
   versions=$(api_request 15 -f "${API_URL}/v1/databases" | jq -nc '[input.databases[]?.instances[]?.postgres.version]') || return
-  repository=$(get_recorded '.environment[] | capture("^PGEDGE_DOCKER_SWARM__IMAGE_REPOSITORY_HOST=(?<name>.+)").name') || return
-  jq -r --argjson versions "${versions}" --arg repository "${repository:-ghcr.io/pgedge}" '.images.postgres[]?
-    | select(.default or IN(.postgres_version; $versions[])).image
-    | if test("^([^/]*[.:][^/]*|localhost)/") then . else "\($repository)/\(.)" end' "${files[@]}"
+  if [[ -n "${manifests}" ]]; then
+    mapfile -t files <<<"${manifests}"
+    images=$(jq -r --argjson versions "${versions}" \
+      '.images.postgres[]? | select(.default or IN(.postgres_version; $versions[])).image' "${files[@]}") || return
+  elif ! images=$(list_built_in_images "${container}" "${versions}"); then
+    warn "the list of images may be incomplete: could not find the image of the Control Plane's default Postgres version, \
+which it pulls to check a port. Add it to the images that you save: see no-registry.md"
+    return 0
+  fi
+  repository=$(get_orchestrator_setting "${container}" image_repository_host) || return
+  jq -Rr --arg repository "${repository:-ghcr.io/pgedge}" \
+    'select(. != "") | if test("^([^/]*[.:][^/]*|localhost)/") then . else "\($repository)/\(.)" end' <<<"${images}"
+}
+
+# A Control Plane that has never downloaded a manifest uses the list that is built into its program. The API names the
+# default version, but not its image, so this searches the program for the tags. Fails unless it finds the default's.
+list_built_in_images() {
+  local container="$1" versions="$2"
+  local default pattern program tags
+  default=$(api_request 15 -f "${API_URL}/v1/hosts" | jq -ner --arg host "${HOST}" \
+    'input | (.hosts? // .)[] | select(.id == $host).default_pgedge_version.postgres_version | strings') || return
+  pattern=$(jq -r --arg default "${default}" '[$default, (.[] | strings)] | join("|") | gsub("[.]"; "[.]")' <<<"${versions}") || return
+  program=$(jq -er 'select(.Path) | "\(.Id):\(.Path)"' <<<"${container}") || return
+  # Since 0.10 the list is JSON, where a quote ends the tag. In earlier programs, any other text can follow it directly.
+  tags=$(with_timeout "${DEADLINE_TRANSFER}" 'docker' cp --follow-link "${program}" - \
+    | LC_ALL=C grep -aoE "(${pattern})-spock[0-9.]+-standard-([0-9]+\"|[0-9])" | tr -d '"' | sed 's/^/pgedge-postgres:/') || return
+  [[ "${tags}" == *":${default}-"* ]] && printf '%s\n' "${tags}"
 }
 
 # A revived manager elects itself at once only if its Raft log since the last snapshot is short.
