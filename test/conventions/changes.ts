@@ -16,6 +16,7 @@ const readOnlyUses = [
   /^docker(_once|_retry)? (info|ps|inspect|(node|service|network|volume) (ls|inspect|ps))\b/u,
   /^etcdctl(_timed|_within (\S+|\$\(\(.*\)\)))? (get|txn -w json|member list|alarm list|user (list|get)|endpoint)\b/u,
   /^docker(_once)? (image inspect|stack config|\$\{kind\} inspect) /u,
+  /^docker cp --follow-link \S+ -$/u, // to standard output
   /^pg_waldump /u,
   /^etcdutl snapshot status\b/u,
   /^systemctl (show|cat|is-\w+)\b/u,

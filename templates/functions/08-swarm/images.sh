@@ -29,9 +29,9 @@ tag_image() {
   local pinned_id tagged_id
   if [[ "${image}" != *@* ]] || ! has_tag "${image}" || ! has_image "${image}"; then return 0; fi
   if ! has_image "${tag}"; then
-    # Rarely: the image here has a digest, but no tag
+    # When: the image here has a digest, but no tag
     # Change: docker tag <image> <its tag>
-    if docker_once tag "${image}" "${tag}"; then
+    if run docker_once tag "${image}" "${tag}"; then
       info "Tagged the image of ${SERVICE} as ${tag}, so that it also starts without a registry"
     else
       warn "could not tag the image of ${SERVICE}. Run: docker tag ${image} ${tag}"
@@ -41,8 +41,7 @@ tag_image() {
   pinned_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${image}")
   tagged_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${tag}")
   if [[ "${pinned_id}" != "${tagged_id}" ]]; then
-    warn "${tag} on this machine is not the image that ${SERVICE} runs, so a deploy could change its version. \
-Unless you are upgrading, run: docker tag ${image} ${tag}"
+    warn "${tag} on this machine is not the image that ${SERVICE} runs, so a deploy could change its version. Unless you are upgrading, run: docker tag ${image} ${tag}"
   fi
 }
 
@@ -55,9 +54,8 @@ find_local_image() {
   own=$(retry_once probe_own_image)
   recorded=$(get_recorded .image)
   for candidate in ${own} ${recorded}; do
-    if has_tag "${candidate}" && is_one_of "${candidate%@*}" "${image}" "${image}:latest" && has_image "${candidate}"; then
-      echo "${candidate}" && return
-    fi
+    if ! has_tag "${candidate}" || ! is_one_of "${candidate%@*}" "${image}" "${image}:latest"; then continue; fi
+    if has_image "${candidate}"; then echo "${candidate}" && return; fi
   done
 }
 
@@ -99,12 +97,14 @@ fetch_images() {
 
 fetch_own_image() {
   local image="$1"
+  local advice
   if is_in_registry "${image}"; then
     # Change: docker pull <image>
     run with_timeout "${DEADLINE_TRANSFER}" 'docker' pull "${image}"
   elif [[ "${image}" == *@* ]] && ! has_version_tag "${image}"; then
+    advice=$(describe_version_tagging "${SERVICE}")
     die 75 "the image ${image} is not on this machine, no registry serves it without a login, and only its digest says which version it is" \
-      "run docker login and docker pull ${image}. Without a registry, use docker load, $(describe_version_tagging "${SERVICE}"); then run this script again"
+      "run docker login and docker pull ${image}. Without a registry, use docker load, ${advice}; then run this script again"
   elif has_image "${image%@*}"; then
     # Rarely: no registry serves the digest
     drop_digest "${SERVICE}" "${image}"

@@ -136,8 +136,7 @@ require_unchanged_host_name() {
   if [[ "${former:-${current}}" == "${current}" ]]; then return 0; fi
   file=$(get_stack_file)
   if [[ ! -s "${file}" ]]; then
-    warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the \
-stack file sets hostname:. If it has node.hostname==${former} instead, phase 1 will stop after the revival, until you change that constraint"
+    warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the stack file sets hostname:. If it has node.hostname==${former} instead, phase 1 will stop after the revival, until you change that constraint"
     return
   fi
   stack=$(read_stack_file "${file}")

@@ -57,8 +57,7 @@ warn_of_unsafe_failover() {
   answers=$(ask_instances 30 "${database}" "${name}" "${instances}" readiness "${sql}") || answers='{}'
   lacking=$(jq -r '[to_entries[] | select(.value.readiness.lacks_snapshots).key] | join(", ")' <<<"${answers}")
   if [[ -n "${lacking}" ]]; then
-    warn "a failover in database ${database} may skip the last commits of a primary, because spock.failover_slots_database \
-is not set on ${lacking}. Set it to ${name} in the postgresql_conf of the spec, and restart those instances"
+    warn "a failover in database ${database} may skip the last commits of a primary, because spock.failover_slots_database is not set on ${lacking}. Set it to ${name} in the postgresql_conf of the spec, and restart those instances"
   elif ! is_true 'length > 0 and all(.[]; .readiness)' <<<"${answers}"; then
     warn "could not check spock.failover_slots_database on every instance of database ${database}"
   fi

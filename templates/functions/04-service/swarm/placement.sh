@@ -73,15 +73,15 @@ start_client_service() {
 # The pin comes last, because a rerun takes it for the end.
 move_client_service() {
   local service="$1" node="$2" host="${3:-}"
-  local image
+  local image advice
   image=$(get_service_image "${service}")
   if [[ "${image}" == *@* ]] && ! is_registry_answering "${image}"; then
     if has_version_tag "${image}" && ! is_registered "${host}"; then
       # Rarely: no registry serves the digest
       drop_digest "${service}" "${image}"
     else
-      warn "no registry serves ${image}, so ${service} starts only if ${host} has that digest. If the image there \
-is from docker load, $(describe_version_tagging "${service}")"
+      advice=$(describe_version_tagging "${service}")
+      warn "no registry serves ${image}, so ${service} starts only if ${host} has that digest. If the image there is from docker load, ${advice}"
     fi
   fi
   pin_service "${service}" "${node}"

@@ -10,8 +10,7 @@ require_sound_machine() {
   require_writable_directory "${docker_root:=/var/lib/docker}"
   certificate="${docker_root}/swarm/certificates/swarm-node.crt"
   if [[ "${purpose}" == 'revival' ]] && can_renew_by_revival "${certificate}"; then
-    warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart \
-Docker or this machine: reviving the Swarm renews the certificate, but only while this manager is still running"
+    warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart Docker or this machine: reviving the Swarm renews the certificate, but only while this manager is still running"
     return
   fi
   require_clock_within "${certificate}" \
@@ -53,8 +52,7 @@ require_host_name_in() {
     wanted="${BASH_REMATCH[1]}"
     if [[ "${wanted,,}" == "${current,,}" ]]; then continue; fi
     die 78 "${SERVICE} is placed on the host name ${wanted}, but this machine is called ${current}, so it would not start" \
-      "run hostnamectl set-hostname ${wanted}; systemctl restart docker. Or, if the Swarm has a leader, keep the name and run: \
-docker service update --detach --constraint-rm ${constraint@Q} --constraint-add node.id==${node} ${SERVICE}; then run this script again"
+      "run hostnamectl set-hostname ${wanted}; systemctl restart docker. Or, if the Swarm has a leader, keep the name and run: docker service update --detach --constraint-rm ${constraint@Q} --constraint-add node.id==${node} ${SERVICE}; then run this script again"
   done <<<"${constraints}"
 }
 

@@ -45,6 +45,6 @@ drop_digest() {
 # Prints how to use a loaded image that has lost its digest, and whose tag does not say which version it is.
 describe_version_tagging() {
   local service="$1"
-  echo "make sure that the loaded image has the cluster's version, and tag it as NAME:VERSION. Then run on a manager: \
-docker service update --detach --no-resolve-image --image NAME:VERSION ${service}"
+  local command="docker service update --detach --no-resolve-image --image NAME:VERSION ${service}"
+  echo "make sure that the loaded image has the cluster's version, tag it as NAME:VERSION, and run on a manager: ${command}"
 }

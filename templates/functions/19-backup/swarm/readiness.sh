@@ -32,8 +32,7 @@ list_validation_images() {
     images=$(jq -r --argjson versions "${versions}" \
       '.images.postgres[]? | select(.default or IN(.postgres_version; $versions[])).image' "${files[@]}") || return
   elif ! images=$(list_built_in_images "${container}" "${versions}"); then
-    warn "the list of images may be incomplete: could not find the image of the Control Plane's default Postgres version, \
-which it pulls to check a port. Add it to the images that you save: see no-registry.md"
+    warn "the list of images may be incomplete: could not find the image of the Control Plane's default Postgres version, which it pulls to check a port. Add it to the images that you save: see no-registry.md"
     return 0
   fi
   repository=$(get_orchestrator_setting "${container}" image_repository_host) || return
