@@ -101,6 +101,7 @@ require_planned_ports() {
 get_config_path() {
   local container="$1"
   local path mounts
+  if [[ "${container}" != *'"-c'* && "${container}" != *'"--config-path'* ]]; then return 0; fi # saves starting jq
   path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}") || return
   if [[ -z "${path}" ]]; then return 0; fi
   mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
