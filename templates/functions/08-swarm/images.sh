@@ -9,7 +9,7 @@ has_image() {
 probe_own_image() {
   local id
   id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
-  if [[ -n "${id}" ]]; then docker_once inspect "${id}" | jq -nr 'input[0].Config.Image // empty'; fi
+  if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
 }
 
 # Swarm pulls NAME:TAG@DIGEST, and Docker then knows that image by its digest alone. A service that is deployed without

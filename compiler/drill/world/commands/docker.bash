@@ -193,12 +193,17 @@ list_tasks() {
 # inspect KIND NAME...: each describe_KIND sets JSON.
 inspect() {
   local kind="$1" name objects=''
-  [[ -z "${FORMAT}" || "${FORMAT}" == '{{.Status.State}}' ]] || unsupported "inspect --format ${FORMAT}"
+  [[ "${FORMAT}" =~ ^(\{\{\.(Status\.State|Config\.Image)\}\})?$ ]] || unsupported "inspect --format ${FORMAT}"
+  local field="${FORMAT##*.}"
   (($# > 1)) || daemon_error 'inspect requires at least 1 argument'
   load commands/docker-objects
   for name in "${@:2}"; do
     "describe_${kind}" "${name}"
     objects+="${objects:+,}${JSON}"
   done
-  if [[ -n "${FORMAT}" && "${objects}" =~ \"State\":\"([a-z]*) ]]; then echo "${BASH_REMATCH[1]}"; else echo "[${objects}]"; fi
+  if [[ -n "${FORMAT}" && "${objects}" =~ \"${field%\}\}}\":\"([^\"]*) ]]; then
+    echo "${BASH_REMATCH[1]}"
+  else
+    echo "[${objects}]"
+  fi
 }
