@@ -3,9 +3,9 @@
 def finding($level; $about; $what): {$level, $about, $what};
 def host_label: "\(.id) (\(if .id == $host then "this host" else .address end))";
 
-def server_finding($verdict):
+def server_finding($verdict; $old_hosts):
   {
-    leader: ["ok", "has a leader"],
+    leader: (if IN(.id; $old_hosts[]) then ["problem", "has a leader in the old cluster"] else ["ok", "has a leader"] end),
     "no-leader": ["problem", "is running without a leader"],
     closed: ["problem", "is up, but etcd is not listening"],
     silent: ["problem", "is unreachable"],
@@ -17,7 +17,7 @@ def server_finding($verdict):
   }[.etcd] as [$level, $state]
   | finding($level; "hosts"; "\(host_label) \($state)" + if .revision then ", at revision \(.revision)" else "" end)
     + if .etcd == "closed" and .api != "409" and .id != $host and $verdict.state == "lost" then
-        {remedy: "if its data is intact, start it before you decide to recover"} else {} end;
+        {remedy: "if a recovery has begun there (bash recover.sh --status), continue that. Otherwise, if its data is intact, start it before you decide to recover"} else {} end;
 
 # A client host has no etcd member, so only its API shows whether its Control Plane runs. That API needs quorum.
 def client_finding($verdict):
@@ -123,7 +123,7 @@ def crash_finding:
 def reportable_checks:
   . - (map(select(.status == null and (.name | startswith("snapshot.")))) | sort_by(.name | length, .) | .[1:]);
 
-read_probes | read_facts | . as $facts | verdict as $verdict
+read_probes | read_facts | . as $facts | verdict as $verdict | old_cluster_hosts as $old_hosts
 | {
     format: "evidence/1", time: (now | todate), $cluster, $inventory, $host,
     machine: {name: $hostname, $bash, root: $is_root}, $verdict,
@@ -132,7 +132,7 @@ read_probes | read_facts | . as $facts | verdict as $verdict
     unanswered: [.checks[] | select(.status == null).name],
     findings: [
       (.holds[] | hold_finding), (.closed_nodes[] | closed_node_finding), (.alarm | alarm_finding),
-      (.hosts[] | select(.mode == "server") | server_finding($verdict), clock_finding), membership_finding,
+      (.hosts[] | select(.mode == "server") | server_finding($verdict; $old_hosts), clock_finding), membership_finding,
       (.hosts | client_findings($verdict)),
       (.port_conflicts[] | port_finding), service_finding, (.hanging_paths[] | hanging_path_finding),
       (.data | data_finding), tool_findings, (.recoveries[] | recovery_finding),

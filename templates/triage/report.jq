@@ -1,5 +1,10 @@
 # Formats evidence for the terminal: the verdict, the findings from worst to best, and the next command.
 
+# Phase 1 stops the Control Plane, so a recovery may have begun on a server that is up without one.
+def look_first:
+  .host as $host | [.hosts | to_entries[] | select(.key != $host and .value.etcd == "closed" and .value.api != "409").key]
+  | select(. != []) | "First, a recovery may have begun on \(join(", ")). There, run: bash recover.sh --status";
+
 def next_command:
   .host as $host
   | if .data.state == "client" or any(.hosts | del(.[$host])[]; .etcd | IN(null, "silent") | not) then
@@ -15,4 +20,4 @@ def next_command:
 (({problem: "ERROR  ", unknown: "UNKNOWN", note: "NOTE   ", ok: "OK     "} | to_entries[]) as $level
   | .findings[] | select(.level == $level.key)
   | "\($level.value)  \(.what)", "         Fix: \(.remedy | values)", "           \(.commands[]?)"),
-(select(.verdict.state == "lost") | next_command)
+(select(.verdict.state == "lost") | look_first, next_command)

@@ -29,11 +29,21 @@ def may_run_on_other_ports:
   and (.service_state == "running" or .is_misconfigured or .data.inUse != false
     or (.service_state == null and .data.state == "absent"));
 
+def servers_of($cluster_id): [.hosts[] | select(.etcd == "leader" and .clusterId == $cluster_id).id];
+
+# The old cluster still lists the recovery host as a voting member, while the restored one lists none of the old servers.
+def old_cluster_hosts:
+  [.hosts[] | select(.etcd == "leader" and .clusterId)] as $serving
+  | [$serving[] | . as $own | select(any($serving[]; .clusterId != $own.clusterId and IN(.id; $own.voters[]?))).id]
+  | if length == ($serving | length) then [] else . end;
+
 def verdict_with_leader:
   ([.hosts[] | select(.etcd == "leader").clusterId | values] | unique) as $clusters
   | (voter_lists[0] | length) as $voters
   | if ($clusters | length) > 1 then
-      ["split", "Split brain: etcd clusters \($clusters | join(" and ")) each have a leader. Stop the old one now."]
+      ["split", "Split brain: \([$clusters[] as $id | servers_of($id) | join(", ")] | join(" and ")) run separate etcd clusters, each with a leader. "
+        + (old_cluster_hosts | if . == [] then "Stop the old one now."
+          else "The old cluster is on \(join(", ")): run bash recover.sh there now, or power them off." end)]
     elif servers_in("leader") == servers then ["kept", "Quorum is intact. There is nothing to recover."]
     elif $voters >= (servers | quorum_size) then
       ["kept", "Quorum is intact. If a recovery is in progress, run bash recover.sh --status. "

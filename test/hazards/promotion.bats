@@ -43,7 +43,7 @@ assert_held() {
 }
 
 finish_recovery() {
-  recovered host-1 'The recovery is finished'
+  if (($# == 0)); then recovered host-1 'The recovery is finished'; else recovered host-1 'app still needs your decision'; fi
   assert_line --regexp "app +${1:-ok} +2/2 +1/1 +2/2"
   refute [ -e "$(data_path host-1 plan-recovery/holds/app:n1)" ]
 }

@@ -30,11 +30,13 @@ print_decision() {
   PATH='/nonexistent' HOST="$1" REGISTERED_HOSTS="${HOSTS[*]}" JOINED_HOSTS="${SERVERS[*]}" RETIRED_HOSTS='' UNRESTORED=''
   HAS_CREDENTIALS='yes' LACKS_INSTANCES='no' FINISHED_PHASES='' DOWN_HOSTS='' NEEDS_REVIVAL='no' WAITING_CLIENTS=''
   CLEARED_CLIENTS='' RECORDS='{}' IS_ANNOUNCED='yes' IS_API_DOWN='no' INCIDENT='open' REQUESTS=''
+  CREDENTIAL_DAMAGE='' IS_RECORD_UNREAD='no'
   if [[ -n "${last}" ]]; then
     until [[ "${SCRIPTS[POSITION]%% *}" == *"${last}"* ]]; do POSITION=$((POSITION + 1)); done
     POSITION=$((POSITION + 1))
   fi
   eval "${observations}"
+  edit_decisions
   decide
   script="${ROW%% *}"
   script="${script##*/}"
@@ -58,6 +60,7 @@ host-2 | reattach | JOINED_HOSTS=host-1,host-2              | hand-over 06-reatt
 host-3 |          | JOINED_HOSTS=host-1                     | run 06-reattach-on-host-3
 host-3 | 06       | LAST_APPLIED=x                          | hand-over 07-verify-on-host-1
 host-3 | 06       | INCIDENT="verified ${HOSTS[*]}"         | finished
+host-3 | 06       | INCIDENT="verified ${HOSTS[*]} repair:app" | hand-over 07-verify-on-host-1
 host-3 | 06       | INCIDENT='verified host-1'              | hand-over 07-verify-on-host-1
 host-1 | start    |                                         | run 07-verify-on-host-1
 host-1 | verify   |                                         | finished
@@ -74,7 +77,12 @@ host-3 |         | HAS_CREDENTIALS=no                                     | hand
 host-1 | start   | OPTIONS[--replace]=host-3                                 | run 02-remove-host-3-on-host-1
 host-1 | start   | OPTIONS[--replace]=host-3 JOINED_HOSTS=host-1             | hand-over 05-reattach-on-host-2
 host-1 | start   | OPTIONS[--replace]=host-3 JOINED_HOSTS=host-1 REQUESTS=x  | run 02-remove-host-3-on-host-1
-host-1 | start   | OPTIONS=([--replace]=host-3 [--yes]=yes) FATES=x          | hand-over 02-remove-host-3-on-host-1
+host-1 | start   | OPTIONS[--yes]=yes FATE_OF[host-3]=replace DOWN_HOSTS=host-3 | hand-over 02-remove-host-3-on-host-1
+host-1 | start   | OPTIONS=([--yes]=yes [--replace]=host-2) FATE_OF[host-3]=retire DOWN_HOSTS=host-3 | hand-over 01-remove-host-2-on-host-1
+host-1 | start   | OPTIONS=([--yes]=yes [--replace]=host-2 [--also]=host-3) DOWN_HOSTS=host-3 | run 01-remove-host-2-on-host-1
+host-1 | start   | JOINED_HOSTS=host-1 IS_RECORD_UNREAD=yes                  | unread
+host-1 | start   | JOINED_HOSTS=host-1,host-2 OLD_CLUSTER_HOSTS=host-3       | hand-over 06-reattach-on-host-3
+host-2 |         | CREDENTIAL_DAMAGE=x REGISTERED_HOSTS=                     | hand-over 01-remove-host-2-on-host-1
 host-1 |         | OPTIONS[--replace]=host-3 OPTIONS[--quorum-intact]=yes    | run 02-remove-host-3-on-host-1
 host-1 | 02-remo | OPTIONS[--reattach]=host-3 JOINED_HOSTS=host-1,host-2  | hand-over 06-reattach-on-host-3
 host-3 |         | REGISTERED_HOSTS=host-1,host-2 HAS_CREDENTIALS=no      | run 04-join-on-host-3

@@ -121,6 +121,9 @@ open_five_servers() {
   open_five_servers five-on-systemd '.orchestrator = "systemd" | del(.swarm)'
   recover host-2 --status
   assert_line --partial 'the Control Plane is stopped on host-1. If a recovery has begun there'
+  assert_line --index -1 --partial 'Next: on host-1, run bash recover.sh --status'
+  run on_machine host-2 "${GENERATED}/${bundle}/triage.sh"
+  assert_line --partial 'a recovery may have begun on host-1'
 }
 
 @test "--status finds no error in a healthy cluster, or in a refusal" {
@@ -134,4 +137,121 @@ open_five_servers() {
   rm -- "$(here etcd/member/wal)"/*.wal
   assert_next host-1 'Next: restore a backup'
   assert_line --partial 'Found: etcd/ has no write-ahead log'
+}
+
+get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan-recovery%incident"; }
+
+@test "an option edits only the decisions about the hosts that it names, and each change is logged" {
+  compile_variant four "${three}" '.hosts += [{id: "host-4", addresses: ["192.168.104.4"], mode: "server", state: "returning"}]'
+  build_world four
+  recovered host-1 'Log in to host-3' --fenced host-2,host-3,host-4 --retire host-2
+  recover host-1 --yes --also host-2
+  assert_equal "$(get_recorded_decisions)" 'open host-2=retire'
+  recover host-1 --yes --also host-4
+  assert_equal "$(get_recorded_decisions)" 'open host-2=retire host-4=replace'
+  assert_next host-1 'Next: Log in to host-3'
+  recover host-1 --yes --return host-2
+  assert_equal "$(get_recorded_decisions)" 'open host-4=replace'
+  assert_next host-1 'Next: Log in to host-2'
+  assert_file_contains "$(here plan-recovery/log)" 'recover.sh  run: etcdctl_timed put plan-recovery/incident open host-4=replace'
+  recover host-1 --yes --return host-2 --replace host-2
+  assert_refuses 64 'but so does --replace'
+}
+
+@test "a record that cannot be read sends nobody to a host that may be destroyed" {
+  build_world "${three}"
+  recovered host-1 'Log in to host-3' "${fenced[@]}" --replace host-2
+  fault 'etcdctl *txn*' fail '1 Error: context deadline exceeded' 2
+  recover host-1 --status
+  assert_refuses 75 'Could not read from etcd what has been decided'
+  refute_output --partial 'Log in to'
+}
+
+@test "no host calls the recovery finished while a database needs a decision" {
+  world_after "${verify}"
+  mkdir "$(here plan-recovery/repairs)"
+  echo 'rows may be missing' >"$(here plan-recovery/repairs/app)"
+  recovered host-1 'app still needs your decision'
+  assert_next host-1 'app still needs your decision'
+  assert_ended 3
+  assert_next host-2 'Next: Log in to host-1'
+  assert_line --partial 'Unfinished: your decision on app'
+  rm "$(here plan-recovery/repairs/app)"
+  recovered host-1 'The recovery is finished'
+  assert_next host-2 'The recovery is finished'
+}
+
+@test "a Control Plane that is still starting is waited for, and no second recovery begins" {
+  world_after systemd/04-start-on-host-1.sh
+  in_world rebooted host-1
+  in_world cancel_events host-1 unit-start
+  in_world event 30 unit-start host-1
+  set_state host/host-1/unit activating
+  run on_machine host-1 "${GENERATED}/systemd/recover.sh" --yes "${fenced[@]}"
+  assert_line --partial 'Waiting for the Control Plane of host-1 to start'
+  assert_line --index -1 --partial 'Log in to host-2'
+  refute [ -d "$(run_dir host-1 2)" ]
+}
+
+@test "so is that of the second voter, and the recovery host goes on if that voter comes back during phase 1's checks" {
+  compile_variant plain-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
+  build_world plain-systemd
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  recovered host-2 'Log in to host-3'
+  in_world rebooted host-2
+  in_world cancel_events host-2 unit-start
+  in_world event 30 unit-start host-2
+  set_state host/host-2/unit activating
+  run on_machine host-2 "${GENERATED}/${bundle}/recover.sh" --yes
+  assert_line --index -1 --partial 'Log in to host-3'
+  switch_off host-2
+  fault 'df --output=avail /' run 'switched_on host-2; tick 20' 1
+  recover host-1 --yes
+  assert_line --index -1 --partial 'Log in to host-3'
+  refute [ -d "$(run_dir host-1 2)" ]
+}
+
+@test "a client host and a new machine get an answer before the recovery, even if every server has rebooted" {
+  compile_variant with-client before-the-incident '.hosts += [{id: "host-4", addresses: ["192.168.104.4"], mode: "client"}]'
+  WORLD_INTACT=yes build_world with-client/host-1
+  bundle='with-client'
+  lose_hosts host-2 host-3
+  assert_next host-4 'Next: run bash recover.sh on one of: host-1 host-2 host-3'
+  replace_machine host-2
+  assert_next host-2 'Next: on host-1, run bash recover.sh'
+  reboot_host host-1
+  recover host-4 --status
+  refute_output --regexp 'ERROR|A recovery has begun on'
+}
+
+@test "a split brain comes first, names the old cluster's hosts, and ends when one of them is reattached" {
+  compile_variant plain-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
+  build_world plain-systemd
+  recovered host-1 'Log in to host-2' "${fenced[@]}"
+  switch_on host-2
+  switch_on host-3
+  assert_file_contains "${WORLD}/violations" 'split brain'
+  : >"${WORLD}/violations"
+  assert_next host-1 'Next: Log in to host-2'
+  assert_ended 78
+  assert_output --regexp 'split brain: the old cluster is running on host-2, host-3.*Done so far'
+  run on_machine host-1 "${GENERATED}/${bundle}/triage.sh"
+  assert_refuses 78 'The old cluster is on host-2, host-3'
+  assert_line --regexp '^ERROR +host-3 .* has a leader in the old cluster'
+  recovered host-3 'Log in to host-2'
+  recovered host-2 'Log in to host-1'
+  recovered host-1 'The recovery is finished'
+}
+
+@test "a promotion that another host has finished is not announced again" {
+  WORLD_INTACT=yes build_world "${three}"
+  in_world add_replica host-2 host-1
+  lose_hosts host-2 host-3
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --hold-promotions
+  recovered host-2 'Log in to host-3'
+  assert_output --partial 'is now the primary of app:n1'
+  recovered host-3 'Log in to host-1'
+  answer no
+  refute_output --regexp 'has no primary|promoting a replica|Bring these database instances back'
+  assert_output --partial 'Verify the cluster? Type yes'
 }

@@ -72,12 +72,13 @@ async function react(rules: readonly Rule[], situation: Situation): Promise<Reac
   throw new Error([title, ...output.trimEnd().split('\n').slice(-60)].join('\n'));
 }
 
-/** Repeats the last step of a recovery with --json, which must agree that nothing is left. */
+/** Repeats the last step of a recovery with --json, which must agree that nothing but a decision is left. */
 export async function confirmFinished(run: Adapter['run'], last: Step): Promise<void> {
   const { status, output } = await run(addOptions(last, '--json'));
   const json = /^\{$.*^\}$/msu.exec(output)?.[0] ?? '{}';
-  const { state } = JSON.parse(json) as { readonly state?: string };
-  if (status !== 0 || state !== 'finished') {
+  const { state, databases } = JSON.parse(json) as { state?: string; databases?: object };
+  const needsDecision = Object.values(databases ?? {}).includes('REPAIR');
+  if (needsDecision ? status !== 3 || state !== 'here' : status !== 0 || state !== 'finished') {
     throw new Error(`recover.sh --json denies that the recovery is finished:\n${output}`);
   }
 }

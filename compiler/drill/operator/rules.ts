@@ -24,8 +24,12 @@ export type Travel = (
 /** The `text` of `recover.sh --json`. */
 export const getClosingLine = (output: string): string => output.trimEnd().split('\n').at(-1) ?? '';
 
+/** Also if a database still needs its owner's decision, which is not for the operator of a test to make. */
 export const isFinished = ({ status, output }: Run): boolean =>
-  status === 0 && getClosingLine(output).includes('The recovery is finished');
+  status === 0 &&
+  /The recovery is finished|The cluster is back, but .* needs your decision/u.test(
+    getClosingLine(output),
+  );
 
 export const finish: Rule = (situation) => (isFinished(situation) ? 'finished' : undefined);
 

@@ -187,6 +187,7 @@ find_reviving_host() {
   local state host address
   state=$(with_timeout 2 'docker' info --format '{{json .}}' 2>/dev/null \
     | jq -r '.Swarm | "\(.LocalNodeState) \(.ControlAvailable)"') || return 0 # phase 1 reports what is wrong with Docker
+  if ! is_one_of "${HOST}" "${SERVERS[@]}"; then return 0; fi # a client host is a worker with or without a revival
   for host in ${stopped}; do
     address=$(get_url_at tcp://:2377 "${ADDRESSES_OF["${host}"]%% *}")
     if ! is_listening "${address}" 0.3; then continue; fi

@@ -160,11 +160,11 @@ describe_restore_progress() {
 # A copy can take hours, so the files of each new node are flushed as soon as its Postgres answers.
 flush_new_nodes() {
   local database="$1"
-  local nodes flushed_file="${SCRATCH}/flushed-nodes.${database}"
+  local nodes
   nodes=$(jq -r 'map(.node) | join(" ")' "${SCRATCH}/copies.json") || return
-  if [[ -z "${nodes}" ]] || [[ -e "${flushed_file}" && "$(<"${flushed_file}")" == "${nodes}" ]]; then return 0; fi
+  if is_one_of "${database} ${nodes}" "${database} " "${FLUSHED_NODES:-}"; then return 0; fi
   flush_instance_files "${database}" >/dev/null || return 0 # the end of the task flushes them again
-  echo "${nodes}" >"${flushed_file}"
+  FLUSHED_NODES="${database} ${nodes}"
 }
 
 # While it copies a node, the Control Plane twice waits for a commit on each other node.

@@ -32,7 +32,7 @@ announce_unfinished_promotions() {
 announce_promotion_work() {
   local records="$1"
   local holds rejoining
-  holds=$(list_recorded_holds "${records}")
+  holds=$(list_active_holds "${records}")
   announce_held_nodes "${holds}"
   announce_unfinished_promotions
   rejoining=$(jq -r --arg host "${HOST}" '.quarantine[] | select(.host == $host) | .scope

@@ -126,6 +126,17 @@ list_recorded_holds() {
   { list_local_holds && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u
 }
 
+# Prints the nodes that still have no primary. The recovery host keeps its file for a hold that another host has lifted,
+# until its own promote script runs. After a rollback, the nodes of stopped instances are about to be held again.
+list_active_holds() {
+  local records="$1"
+  if has_any_file plan-recovery/stopped/*; then
+    list_recorded_holds "${records}"
+  else
+    jq -r '.holds | keys[]' <<<"${records}"
+  fi
+}
+
 list_local_holds() {
   local file
   for file in plan-recovery/holds/*:*; do

@@ -83,7 +83,9 @@ observe_held_node() {
   while read -r id host is_registered; do
     if [[ "${is_registered}" == 'true' ]]; then
       running+=" ${id}"
-    elif [[ "${host}" == "${HOST}" ]] && directory=$(get_instance_directory "${database}" "${id}" </dev/null); then
+    elif [[ "${host}" == "${HOST}" ]]; then
+      directory=$(retry_once get_instance_directory "${database}" "${id}" </dev/null) \
+        || die 75 "could not read from etcd where ${id} has its data, so nothing is promoted" 'run this script again'
       if [[ -d "${directory}/pgdata" ]]; then echo "{\"${id}\": {\"has_data\": true}}"; fi
     fi
   done <<<"${listing}"

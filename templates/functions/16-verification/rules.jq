@@ -140,9 +140,10 @@ def subscription_rules($db; $provider):
     rule("behind"; "broken"; $is_behind;
       "\($it) is down or behind"; "a test message has not arrived. Check the Postgres logs of \($to) and \($from)"));
 
-# A provider that does not answer cannot send a test message, but its subscribers know whether they are connected to it.
+# A silent provider cannot send a test message, but its subscribers know whether they are connected to it.
 def silent_provider_rules($db; $primaries): .node as $to
-  | .progress // {} | to_entries[] | .key as $from | select($db.nodes[$from] and (IN($from; $primaries[].node) | not))
+  | .progress // {} | to_entries[] | .key as $from
+  | select($db.nodes[$from] and (IN($from; $primaries[].node) | not))
   | select(all($db.instances[] | select(.node == $from); IN(.id; $db.stopped[]?, $db.run.failed_before[])) | not)
   | rule("provider-unreachable"; "broken"; .value.is_down;
     "\($to) reports that replication from \($from) is down"; "check that \($from) runs, and that \($to) can reach it");

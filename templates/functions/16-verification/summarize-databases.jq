@@ -3,5 +3,4 @@ def names: map(.id) | sort | join(", ");
 
 "Databases: " + (group_by(.status) | map("\(if length > 3 then length else names end) \(.[0].status)") | join("; "))
   + if any(.findings[0]) then ". The table above says what is left" else "" end,
-"Statuses: \(map({(.id): .status}) | add | tojson)",
-(map(select(any(.findings[]; .status == "repair" or .status == "at risk"))) | select(. != []) | "Decision: \(names)")
+"Statuses: \(map({(.id): .status}) | add | tojson)"

@@ -59,7 +59,7 @@ list_silent_hosts() {
 # says nothing about a server that still votes.
 ask_about_hosts() {
   local silent="$1" reattachable="$2" voters="${3:-}"
-  local host fate default
+  local host fate earlier
   local -a open=() fates
   for host in ${silent}; do
     if is_listed "${host}" "${voters}" || ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
@@ -70,14 +70,13 @@ ask_about_hosts() {
   info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
   info '  retire     it stays off for good, and no machine replaces it'
   if [[ -n "${reattachable}" ]]; then info '  reattach   a server whose etcd data alone is damaged'; fi
-  if [[ -n "${FATES:-}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${FATES//$'\n'/, }"; fi
+  earlier=$(format_decisions)
+  if [[ -n "${earlier}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${earlier// /, }"; fi
   for host in "${open[@]}"; do
     fates=(return replace retire)
     if is_listed "${host}" "${reattachable}"; then fates+=(reattach); fi
-    default='return'
-    if [[ " ${FATES:-}" =~ [[:space:]]"${host}"=([a-z]+) ]]; then default="${BASH_REMATCH[1]}"; fi
-    fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" "${default}" "${fates[@]}")
-    if [[ "${fate}" != 'return' ]]; then record_answer "--${fate}" "${host}"; fi
+    fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" "${FATE_OF["${host}"]:-return}" "${fates[@]}")
+    if [[ "${fate}" != 'return' || -n "${FATE_OF["${host}"]:-}" ]]; then record_answer "--${fate}" "${host}"; fi
   done
 }
 
@@ -87,7 +86,7 @@ ask_about_partition() {
   info "Could the other servers have kept running after ${HOST} lost contact with them?"
   info '  no         they went down at that moment, as in a power cut, and have been off since. Surviving primaries go on'
   info '  yes        a replica may have taken over there. Nodes with replicas stay read-only until all instances are compared'
-  info '  not sure   the same as yes. It can prolong the outage, but loses no commit'
+  info '  not sure   the same as yes. It can prolong the outage, but waits for every instance whose host you have not given up'
   if [[ -n "${confirmed}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${confirmed}"; fi
   typed=$(ask_to_choose 'Could they have kept running?' "${confirmed:-not sure}" no yes 'not sure')
   if [[ "${typed}" != 'no' ]]; then OPTIONS['--hold-promotions']='yes' ANSWERS['--hold-promotions']=''; fi

@@ -177,7 +177,7 @@ async function recover(incident: Incident, aftermath: Aftermath, result: Result)
   const onVerdict = async (printed: string): Promise<void> => {
     // The oracle stops the load, so the gaps end with its first visit.
     result.gaps ??= await measureGaps(incident, survivor, aftermath.destroyed);
-    const isFinished = printed.includes('The recovery is finished');
+    const isFinished = /The recovery is finished|The cluster is back, but/u.test(printed);
     const output =
       isFinished && aftermath.hasDrift
         ? await settleDrift(incident, survivor, shape === shapes.diverged)

@@ -16,6 +16,7 @@ serve_etcd() {
     'process GET /health') reply 200 '{"health":"true","reason":""}' ;;
     'client GET /health') reply_health ;;
     'client GET /metrics') reply_metrics ;;
+    'client POST /v3/cluster/member/list') reply 200 '{"header":{"raft_term":"2"}}' ;;
     'peer GET /members') reply_members ;;
     'peer GET /members/hashkv') reply_hash ;;
     'peer POST '*) reply 405 'Method Not Allowed' ;;

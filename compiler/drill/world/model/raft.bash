@@ -27,7 +27,7 @@ count_voters() {
 
 # Runs whenever a member starts or stops: a cluster has a leader exactly while most of its voters run.
 elect() {
-  local cluster="$1" host state=serving CLUSTER
+  local cluster="$1" host state=serving current CLUSTER
   local -a VOTERS RUNNING
   count_voters "${cluster}"
   if ((2 * ${#RUNNING[@]} <= ${#VOTERS[@]})); then
@@ -43,7 +43,10 @@ elect() {
   for host in "${RUNNING[@]}"; do put "host/${host}/cp" "${state}"; done
   replicate "${RUNNING[@]}"
   check_single_cluster "${cluster}"
-  make_current "${cluster}"
+  # An old cluster that forms beside the restored one does not take its place: joining hosts go to the recovery host.
+  take current current old
+  if ! has_leader "${current}"; then current="${cluster}"; fi
+  if [[ "${cluster}" == old ]]; then make_current "${current}"; else make_current "${cluster}"; fi
   for host in "${HOSTS[@]}"; do
     if is "host/${host}/cp" failing; then start_control_plane "${host}"; fi
   done

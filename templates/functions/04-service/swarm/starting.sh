@@ -1,0 +1,16 @@
+# Prints `starting` if Swarm is running a service or is about to, and otherwise `down`. Without a leader it starts nothing,
+# but a Docker that has only just started may not have found its leader yet.
+probe_service_start() {
+  local service="$1"
+  local containers replicas docker_start now state='down'
+  containers=$(docker_once ps --quiet --filter "label=com.docker.swarm.service.name=${service}") || containers=''
+  if [[ -n "${containers}" ]]; then
+    state='starting'
+  elif replicas=$(probe_replicas "${service}"); then
+    if ((replicas > 0)); then state='starting'; fi
+  elif [[ -e /run/docker.pid ]]; then
+    docker_start=$(stat -c %Y /run/docker.pid) && now=$(date +%s) || return
+    if ((now >= docker_start && now - docker_start < 45 * WAIT_FACTOR)); then state='starting'; fi
+  fi
+  echo "${state}"
+}

@@ -1,0 +1,7 @@
+# Prints `starting` if systemd is running a unit or is about to, and otherwise `down`.
+probe_service_start() {
+  local unit="$1"
+  local state
+  state=$(systemctl show --property=ActiveState --value "${unit}") || return
+  if is_one_of "${state}" active activating; then echo starting; else echo down; fi
+}
