@@ -7,15 +7,16 @@ import type { ControlPlane } from './image.ts';
 import {
   attempt,
   createMachine,
+  halt,
   type Machine,
   moveMachine,
   type Network,
   outside,
-  powerCut,
   powerOn,
   type Ran,
   rootOf,
   run,
+  settleDisks,
   until,
 } from './machines.ts';
 
@@ -146,8 +147,13 @@ export async function createCluster(
   await mustAnswer(cluster, first, 'GET', `/v1/cluster/init?cluster_id=lab`, [200]);
   for (const host of others) await joinHost(cluster, first, host);
   await waitHealthy(cluster, first);
+  await settleCluster(cluster);
   return cluster;
 }
+
+/** Syncs what the set-up has written so far on every machine: see {@link settleDisks}. */
+export const settleCluster = ({ hosts, extras }: Cluster): Promise<void> =>
+  settleDisks([...hosts.map(({ machine }) => machine), ...extras]);
 
 /** Boots a host's machine, gives it its data directory and the Control Plane's image. */
 export async function bootHost(cluster: Cluster, host: Host): Promise<void> {
@@ -158,6 +164,7 @@ export async function bootHost(cluster: Cluster, host: Host): Promise<void> {
   if (present.status === 0) return;
   await importImage(cluster, host.machine);
   await cluster.provision(host);
+  await settleDisks([host.machine]);
 }
 
 /** Moves a host that is off to a new address. Its inventory, and every file on its disk, keep the former one. */
@@ -183,7 +190,7 @@ export function withFormerAddresses({ hosts }: Cluster, text: string): string {
 
 /** Docker is the first process of a machine, so the machine restarts with it. */
 export async function restartDocker(cluster: Cluster, host: Host): Promise<void> {
-  await powerCut(host.machine);
+  await halt(host.machine);
   await bootHost(cluster, host);
 }
 
@@ -221,7 +228,7 @@ export async function handOverToken(
   const argv = ['docker', 'swarm', 'join-token', role];
   const { stdout } = await run(hostOf(cluster, from).machine, argv);
   const file = join(rootOf(hostOf(cluster, to).machine), tokenFile);
-  await writeFile(file, stdout, { mode: 0o600 });
+  await writeFile(file, stdout, { mode: 0o600, flush: true });
 }
 
 /** Reads one field of the Swarm section of `docker info`. */

@@ -211,10 +211,11 @@ async function runScenario(
   const note = (text: string): void => {
     console.log(`${scenario.name.padEnd(7)} ${since().toFixed(1).padStart(6)} s  ${text}`);
   };
-  const against = `${plane.name} (API ${plane.generation}), docker ${engine.name}`;
-  note(`== ${scenario.title}; against ${against}`);
+  let against = `${plane.name} (API ${plane.generation}), docker ${engine.name}`;
   try {
     const network = await createNetwork(state, tools, engine, keep);
+    against += `, ${network.cutKind}`;
+    note(`== ${scenario.title}; against ${against}`);
     const outcome = await scenario.run({ name: scenario.name, network, controlPlane: plane, note });
     for (const proof of outcome.proofs) note(`verified  ${proof}`);
     return { scenario, against, total: since(), outcome, failure: null };

@@ -1,4 +1,4 @@
-// A lab machine: Linux namespaces, a directory as its disk, and its own dockerd.
+// A lab machine: Linux namespaces, a disk, and its own dockerd.
 
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -9,6 +9,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { $ } from 'zx';
 import { findShellError } from '../../compiler/drill/shell-errors.ts';
+import {
+  type CutKind,
+  createDisk,
+  probeCutKind,
+  remountDisk,
+  removeDisks,
+  stopDisk,
+  syncDisk,
+} from './disks.ts';
 import type { Engine } from './engine/build.ts';
 import { forgetNamespaces, recordProcess, type State, saveState, startOf } from './state.ts';
 
@@ -26,6 +35,7 @@ export type Network = {
   readonly files?: Record<string, string>;
   /** Machines outlive this process, for people who want to look around. */
   readonly keep: boolean;
+  readonly cutKind: CutKind;
 };
 
 type MachineOptions = {
@@ -42,7 +52,7 @@ export type Machine = MachineOptions & {
   readonly network: Network;
   /** Control Plane 0.6 asks the kernel for its address by way of a default route. */
   readonly defaultRoute: boolean;
-  readonly power: { pid: number | null; boots: number; disks: number };
+  readonly power: { pid: number | null; boots: number; disks: number; cuts: number };
 };
 
 /** The result of a command on a machine. */
@@ -71,6 +81,9 @@ const here = fileURLToPath(new URL('.', import.meta.url));
 
 /** A folder that every machine mounts, like an NFS share. It outlives them all. */
 export const sharedFolder = '/mnt/shared';
+
+/** The status of a command that was killed, as a power cut does. */
+export const killedStatus = 137;
 
 /** The PATH on every machine. */
 const bareEnvironment = {
@@ -116,7 +129,8 @@ export async function createNetwork(
   ];
   const holder = launch(['unshare', '--net', 'bash', '-ec', script.join('\n')], keep, 'ignore');
   const pid = await recordLaunch(state, holder);
-  const network = { state, pid, prefix, tools, engine, keep };
+  const cutKind = await probeCutKind(state.directory);
+  const network = { state, pid, prefix, tools, engine, keep, cutKind };
   await until('the bridge of the lab', 10, async () => {
     const seen = await outside(network, ['ip', '-br', 'link', 'show', 'lab0']);
     return seen.status === 0 && seen.stdout.includes('lab0') ? true : null;
@@ -139,15 +153,31 @@ export async function createMachine(
     address: `${network.prefix}.${number}`,
     network,
     defaultRoute,
-    power: { pid: null, boots: 0, disks: 0 },
+    power: { pid: null, boots: 0, disks: 0, cuts: 0 },
   };
   await makeDisk(machine);
   return machine;
 }
 
+const diskOf = (machine: Machine): string =>
+  join(machine.network.state.directory, 'machines', machine.name);
+
 /** The folder that holds a machine's root file system. */
-export const rootOf = (machine: Machine): string =>
-  join(machine.network.state.directory, 'machines', machine.name, 'root');
+export const rootOf = (machine: Machine): string => join(diskOf(machine), 'root');
+
+/** It is not on the machine's disk, so a power cut loses none of it. */
+const consoleOf = (machine: Machine): string => `${diskOf(machine)}.console.log`;
+
+const losesWrites = ({ network }: Machine): boolean =>
+  network.cutKind === 'cuts lose unsynced writes';
+
+/**
+ * Ends a part of the set-up. The lab cuts the power seconds after it has installed something that
+ * would have been on a real disk for weeks. During a recovery, this would hide a missing fsync.
+ */
+export async function settleDisks(machines: readonly Machine[]): Promise<void> {
+  await Promise.all(machines.filter(losesWrites).map((machine) => syncDisk(diskOf(machine))));
+}
 
 export const cgroupOf = (machine: Machine): string => {
   const { owner, directory } = machine.network.state;
@@ -155,6 +185,7 @@ export const cgroupOf = (machine: Machine): string => {
 };
 
 async function makeDisk(machine: Machine): Promise<void> {
+  if (losesWrites(machine)) await createDisk(diskOf(machine));
   const root = rootOf(machine);
   const folders = ['dev', 'etc', 'home', 'mnt', 'opt/etcd', 'proc', 'root', 'run', 'srv', 'sys'];
   const more = ['opt/engine', 'tmp', 'usr', 'var/lib/docker', 'var/log', 'var/tmp', '.outer'];
@@ -183,8 +214,9 @@ async function makeDisk(machine: Machine): Promise<void> {
 /** Another computer under the same name and address: empty disk, new machine id. It is off. */
 export async function replaceMachine(machine: Machine): Promise<void> {
   if (machine.power.pid !== null) throw new Error(`${machine.name} is on: cut its power first`);
-  const folder = dirname(rootOf(machine));
-  await rename(folder, `${folder}.lost-${machine.power.disks}`);
+  const folder = diskOf(machine);
+  if (losesWrites(machine)) await removeDisks(folder);
+  else await rename(folder, `${folder}.lost-${machine.power.disks}`);
   await makeDisk(machine);
 }
 
@@ -201,7 +233,7 @@ export async function moveMachine(machine: Machine): Promise<void> {
 export async function powerOn(machine: Machine): Promise<void> {
   if (machine.power.pid !== null) return;
   const { network } = machine;
-  const disk = dirname(rootOf(machine));
+  const disk = diskOf(machine);
   const gateway = machine.defaultRoute ? `${network.prefix}.253` : 'none';
   const { tools, engine } = network;
   const addresses = [machine.address, ...(machine.extraAddresses ?? [])].map((ip) => `${ip}/24`);
@@ -223,8 +255,9 @@ export async function startMachine(machine: Machine, init: readonly string[]): P
   const cgroup = cgroupOf(machine);
   if (!state.cgroups.includes(cgroup)) state.cgroups.push(cgroup);
   power.boots += 1;
+  await settleDisks([machine]);
   const spaces = ['--net', '--mount', '--uts', '--ipc', '--pid', '--fork', '--kill-child=KILL'];
-  const log = openSync(join(rootOf(machine), '../console.log'), 'a');
+  const log = openSync(consoleOf(machine), 'a');
   const outer = launch(['unshare', ...spaces, ...init], network.keep, log);
   closeSync(log);
   const outerPid = await recordLaunch(state, outer);
@@ -254,8 +287,8 @@ function noteMachine(machine: Machine, pid: number | null): void {
 
 async function readLastLogs(machine: Machine): Promise<string> {
   const texts = [`${machine.name} died while booting`];
-  for (const path of ['../console.log', 'var/log/dockerd.log']) {
-    const text = await readFile(join(rootOf(machine), path), 'utf8').catch(() => '');
+  for (const path of [consoleOf(machine), join(rootOf(machine), 'var/log/dockerd.log')]) {
+    const text = await readFile(path, 'utf8').catch(() => '');
     texts.push(text.slice(-1500));
   }
   return texts.join('\n');
@@ -267,18 +300,36 @@ export const portOf = (machine: Machine): string =>
 
 /**
  * Cuts the power. The network goes first, because a machine without power sends no packets:
- * its peers see silence rather than closed connections. The disk is kept.
+ * its peers see silence rather than closed connections. The disk keeps what has been synced.
  */
 export async function powerCut(machine: Machine): Promise<void> {
+  if (machine.power.pid === null) return;
+  machine.power.cuts += 1;
+  await partition(machine);
+  // The disk stops before the processes do, because the end of a container syncs its file system.
+  if (losesWrites(machine)) await stopDisk(diskOf(machine));
+  await killMachine(machine);
+  if (losesWrites(machine)) await remountDisk(diskOf(machine));
+  // Only now may whoever waits for the end of the cut boot the machine.
+  machine.power.pid = null;
+}
+
+/** Ends every process of a machine, but loses none of their writes. */
+export async function halt(machine: Machine): Promise<void> {
+  if (machine.power.pid === null) return;
+  await partition(machine);
+  await killMachine(machine);
+  machine.power.pid = null;
+}
+
+async function killMachine(machine: Machine): Promise<void> {
   const { pid } = machine.power;
   if (pid === null) return;
-  await partition(machine);
   const own = await namespacesOf(pid);
   process.kill(pid, 'SIGKILL');
   await until(`the end of ${machine.name}`, 20, async () =>
     (await startOf(pid)) === null ? true : null,
   );
-  machine.power.pid = null;
   noteMachine(machine, null);
   await forgetNamespaces(machine.network.state, own);
   // The port is a leftover of the network; deleting it also frees the dead machine's addresses.
@@ -328,16 +379,21 @@ export function begin(
   argv: readonly string[],
   options: RunOptions = {},
 ): { readonly done: Promise<Ran>; readonly kill: () => Promise<void> } {
-  const { pid } = machine.power;
+  const { pid, cuts } = machine.power;
   if (pid === null) throw new Error(`${machine.name} is off`);
-  return execute(['nsenter', '--target', String(pid), '--all', ...argv], options);
+  const { done, kill } = execute(['nsenter', '--target', String(pid), '--all', ...argv], options);
+  // In a power cut, a command may fail on the stopped disk just before it is killed.
+  const allowForCut = (ran: Ran): Ran =>
+    machine.power.cuts === cuts ? ran : { ...ran, status: killedStatus };
+  return { done: done.then(allowForCut), kill };
 }
 
-/** Copies a file or folder of this computer onto a machine's disk, on or off. */
+/** Copies a file or folder of this computer onto a machine's disk, on or off, and syncs that disk. */
 export async function copyIn(machine: Machine, from: string, to: string): Promise<void> {
   const goal = join(rootOf(machine), to);
   await mkdir(dirname(goal), { recursive: true });
   await $({ quiet: true })`cp -a --no-target-directory ${from} ${goal}`;
+  await settleDisks([machine]);
 }
 
 /**
@@ -420,8 +476,13 @@ function execute(
     env: { ...bareEnvironment, ...options.env },
     detached: options.ownSession === true,
   });
-  const kill = (): Promise<void> =>
-    child.pid === undefined ? Promise.resolve() : killTree(child.pid);
+  const kill = async (): Promise<void> => {
+    if (child.pid === undefined) return;
+    // A walk through the tree takes milliseconds, in which a script would get further.
+    if (options.ownSession === true) sendSignal(-child.pid, 'SIGSTOP');
+    await killTree(child.pid);
+    if (options.ownSession === true) sendSignal(-child.pid, 'SIGKILL');
+  };
   const done = new Promise<Ran>((resolve, reject) => {
     let stdout = '';
     let stderr = '';
@@ -447,7 +508,7 @@ function execute(
     child.on('error', reject);
     child.on('close', (code, signal) => {
       clearTimeout(timer);
-      const status = late ? 124 : (code ?? (signal === 'SIGKILL' ? 137 : 128));
+      const status = late ? 124 : (code ?? (signal === 'SIGKILL' ? killedStatus : 128));
       const error = findShellError(stdout + stderr);
       if (error !== undefined) reject(new Error(`a script has a bug: ${error}\n${stdout}`));
       resolve({ status, stdout, stderr, seconds: (Date.now() - begun) / 1000 });
@@ -463,12 +524,16 @@ const getLastLine = (text: string): string => text.trimEnd().split('\n').at(-1) 
 
 /** Stops a process first, so that it starts no more, then kills its descendants, then itself. */
 async function killTree(pid: number): Promise<void> {
-  for (const signal of ['SIGSTOP', 'SIGKILL'] as const) {
-    if (signal === 'SIGKILL') for (const child of await childrenOf(pid)) await killTree(child);
-    try {
-      process.kill(pid, signal);
-    } catch {
-      return;
-    }
+  if (!sendSignal(pid, 'SIGSTOP')) return;
+  for (const child of await childrenOf(pid)) await killTree(child);
+  sendSignal(pid, 'SIGKILL');
+}
+
+/** Returns false if the process, or the process group, has ended. */
+function sendSignal(pid: number, signal: NodeJS.Signals): boolean {
+  try {
+    return process.kill(pid, signal);
+  } catch {
+    return false;
   }
 }

@@ -2,7 +2,7 @@
 // recover-command.ts uses recover.sh instead.
 
 import { appendFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { $ } from 'zx';
@@ -237,18 +237,32 @@ export async function runOnHost(
   path: string,
   options: readonly string[],
 ): Promise<ScriptRun> {
-  if (operator.visits.at(-1) !== host.id) operator.visits.push(host.id);
   const began = Date.now();
   const argv = [...operator.shell, 'bash', join(operator.carried, path), ...options];
   const { status, stdout, stderr, seconds } = await attempt(host.machine, argv, {
     ownSession: true,
   });
   const ran = { path, host: host.id, options, status, output: stdout + stderr, began, seconds };
-  operator.history.push(ran);
-  const prompt = `${host.id}# bash ${path} ${options.join(' ')}`;
-  const text = `${prompt}\n${ran.output}[exit status ${status}, ${seconds} s]\n\n`;
-  await appendFile(join(transcripts, operator.label, 'transcript.txt'), text);
+  await recordRun(operator, ran);
   return ran;
+}
+
+/** Adds a command to the operator's logins, history and transcript. */
+export async function recordRun(operator: Operator, ran: ScriptRun): Promise<void> {
+  const { host, path, options, output, status, seconds } = ran;
+  if (operator.visits.at(-1) !== host) operator.visits.push(host);
+  operator.history.push(ran);
+  const prompt = `${host}# bash ${path} ${options.join(' ')}`;
+  const text = `${prompt}\n${output}[exit status ${status}, ${seconds} s]\n\n`;
+  await appendFile(join(transcripts, operator.label, 'transcript.txt'), text);
+}
+
+/** Records each script that a run of recover.sh has applied, according to what it has added to the log. */
+export function recordAppliedScripts(operator: Operator, ran: ScriptRun, log: string): void {
+  for (const { path } of operator.bundle.scripts) {
+    if (log.includes(`  ${basename(path)}  All checks passed`))
+      operator.runs.push({ ...ran, path });
+  }
 }
 
 /** Reads the scripts' log from a host's disk. It is empty until a script has been applied. */
@@ -356,6 +370,8 @@ export type Story = {
   readonly last?: (script: Script) => boolean;
   /** The operator types `bash recover.sh` and nothing else, and logs in where it says. */
   readonly recover?: boolean;
+  /** The scenario has an operator of its own, who also powers the hosts on. */
+  readonly follow?: (operator: Operator) => Promise<void>;
 };
 
 export const isExpected = ({ when }: Script): boolean => when === 'always';

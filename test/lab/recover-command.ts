@@ -1,6 +1,5 @@
 // Adapts the operator to the Swarm lab: it types only `bash recover.sh`, and the story says what became of each host.
 
-import { basename } from 'node:path';
 import {
   addOptions,
   operate,
@@ -23,6 +22,7 @@ import {
   fencing,
   type Operator,
   readRecoveryLog,
+  recordAppliedScripts,
   restartDockerIfAdvised,
   runOnHost,
   type Script,
@@ -110,11 +110,7 @@ export async function runRecover(
     ...options,
     ...excuses,
   ]);
-  const log = (await readRecoveryLog(host)).slice(offset);
-  for (const { path } of operator.bundle.scripts) {
-    if (log.includes(`  ${basename(path)}  All checks passed`))
-      operator.runs.push({ ...ran, path });
-  }
+  recordAppliedScripts(operator, ran, (await readRecoveryLog(host)).slice(offset));
   if (!wanted.includes(ran.status)) throw new Error(describeFailure(ran));
   return ran;
 }

@@ -1,5 +1,6 @@
 // Installs the Debian packages that the lab needs, or names them.
 
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { $, which } from 'zx';
 import { installPackages } from '../tools/install-packages.ts';
@@ -27,6 +28,9 @@ const needed: Readonly<Record<string, string>> = {
 /** What building the current Docker engine needs too: runc uses cgo. */
 const neededForEngine: Readonly<Record<string, string>> = { gcc: 'gcc libc6-dev' };
 
+/** What disks need to lose unsynced writes. That is of no use on a kernel without loop devices. */
+const neededForDisks: Readonly<Record<string, string>> = { xfs_io: 'xfsprogs', losetup: 'mount' };
+
 /**
  * Installs what the lab needs, as root on Debian.
  *
@@ -35,7 +39,11 @@ const neededForEngine: Readonly<Record<string, string>> = { gcc: 'gcc libc6-dev'
 export async function meetRequirements(engine: Engine['name']): Promise<void> {
   if (process.platform !== 'linux') throw new Error('the lab needs Linux');
   if (process.getuid?.() !== 0) throw new Error('the lab needs root: sudo npm run lab');
-  const wanted = engine === 'current' ? { ...needed, ...neededForEngine } : needed;
+  const wanted = {
+    ...needed,
+    ...(engine === 'current' ? neededForEngine : {}),
+    ...(existsSync('/dev/loop-control') ? neededForDisks : {}),
+  };
   const packages = await missing(wanted);
   if (packages.length === 0) return;
   await installPackages(...packages);

@@ -1,14 +1,22 @@
-// Lists processes, namespaces, mounts, links and cgroups, to detect what a lab run leaks.
+// Lists processes, namespaces, mounts, loop devices, links and cgroups, to detect what a lab run leaks.
 
 import { readdir, readFile, readlink } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { $ } from 'zx';
+import { listLoopDevices } from './disks.ts';
 import type { State } from './state.ts';
 
 /** One list of names for each kind of resource. A name is unique for the resource's lifetime. */
 export type Computer = Readonly<Record<Kind, ReadonlySet<string>>>;
-type Kind = 'processes' | 'namespaces' | 'mounts' | 'links' | 'cgroups' | 'lab files';
+type Kind =
+  | 'processes'
+  | 'namespaces'
+  | 'mounts'
+  | 'loop devices'
+  | 'links'
+  | 'cgroups'
+  | 'lab files';
 
 /** Lists the current resources, except for kernel threads, which come and go by themselves. */
 export async function listResources(directory: string): Promise<Computer> {
@@ -34,6 +42,9 @@ export async function listResources(directory: string): Promise<Computer> {
     processes,
     namespaces,
     mounts: new Set(mounts.map((line) => line.split(' ').slice(3, 5).join(' '))),
+    'loop devices': new Set(
+      (await listLoopDevices()).map(({ device, image }) => `${device} ${image}`),
+    ),
     links: await linksHere(),
     cgroups: new Set(await cgroupsBelow('/sys/fs/cgroup', 3)),
     'lab files': new Set(await readdir(directory).catch(() => [])),
@@ -90,6 +101,7 @@ function isOurs(kind: Kind, name: string, state: State): boolean {
     case 'links':
       return /^lab0$|^p\d+b\d+$/.test(name);
     case 'mounts':
+    case 'loop devices':
       return name.includes(state.directory);
     case 'processes':
       // By what the lab has started, and by the machine a process lives in.

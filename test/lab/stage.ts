@@ -19,6 +19,7 @@ import {
   type HostSpec,
   hostOf,
   serversOf,
+  settleCluster,
   writeKnown,
 } from './cluster.ts';
 import type { ControlPlane } from './image.ts';
@@ -118,6 +119,7 @@ export async function prepare(
   await options.fill?.(cluster);
   const known = await writeKnown(first, 'before', 150);
   const baseline = await takeBaseline(cluster, first, known);
+  await settleCluster(cluster);
   stage.note(`${specs.length} hosts, ${known.size} known keys at revision ${baseline.revision}`);
   return { cluster, baseline };
 }
@@ -219,7 +221,7 @@ export async function startRecovery(
   const follow = async (story: Story = {}): Promise<Omit<Outcome, 'proofs'>> => {
     const began = Date.now();
     const boots = { seconds: 0 };
-    const go = story.recover === true ? followRecover : followPlan;
+    const go = story.follow ?? (story.recover === true ? followRecover : followPlan);
     await go(operator, withPower(stage, story, boots));
     const seconds = (Date.now() - began) / 1000;
     const counts = { logIns: logIns(operator), scriptRuns: operator.runs.length };

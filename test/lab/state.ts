@@ -4,6 +4,7 @@ import { renameSync, writeFileSync } from 'node:fs';
 import { mkdir, readdir, readFile, readlink, rm, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { listMountPoints, removeDisks } from './disks.ts';
 
 /** A process that this lab started; `started` (clock ticks since boot) distinguishes a reused pid. */
 type Recorded = { readonly pid: number; readonly started: string };
@@ -111,9 +112,10 @@ export async function recordProcess(state: State, pid: number): Promise<void> {
   saveState(state);
 }
 
-/** Kills what was recorded, removes its cgroups and files; safe to call twice. */
+/** Kills what was recorded, removes its cgroups, disks and files; safe to call twice. */
 export async function cleanUp(state: State): Promise<void> {
   await endProcesses(state);
+  await removeDisks(state.directory);
   await refuseMountsBelow(state.directory);
   await rm(state.directory, { recursive: true, force: true });
   // The last lane removes it.
@@ -123,6 +125,7 @@ export async function cleanUp(state: State): Promise<void> {
 /** Ends a scenario: its processes and files go, what was recorded stays recorded. */
 export async function clearLane(state: State): Promise<void> {
   await endProcesses(state);
+  await removeDisks(state.directory);
   await refuseMountsBelow(state.directory);
   for (const name of await readdir(state.directory)) {
     if (name === 'state.json') continue;
@@ -212,7 +215,6 @@ async function removeGroupTree(path: string): Promise<boolean> {
 
 /** Deleting through a mount would delete what is mounted there. */
 async function refuseMountsBelow(directory: string): Promise<void> {
-  const mounts = await readFile('/proc/self/mountinfo', 'utf8');
-  const below = mounts.split('\n').filter((line) => line.split(' ')[4]?.startsWith(directory));
+  const below = (await listMountPoints()).filter((path) => `${path}/`.startsWith(`${directory}/`));
   if (below.length > 0) throw new Error(`still mounted below ${dirname(directory)}: ${below[0]}`);
 }

@@ -59,7 +59,7 @@ async function bootWithFaults(stage: Stage): Promise<Outcome> {
   await expectAdvice(fenced, 3, /host name is localhost, but \S+ last ran on host-1/u);
   await shell('hostname host-1; mount --bind --read-only /var/lib/docker /var/lib/docker');
   await expectAdvice(['--apply', ...fenced], 78, /\/var\/lib\/docker is read-only/u);
-  await shell(`umount /var/lib/docker; ${outdateCertificate}`);
+  await shell(`umount /var/lib/docker; ${outdateCertificate}; sync --file-system .`);
   await lose(stage, cluster, ['host-1']);
   await returnHosts(stage, cluster, ['host-1']);
   await expectAdvice(['--apply', ...fenced], 78, /the clock says .*/u);

@@ -25,6 +25,7 @@ import { staleBackup } from './31-stale-backup.ts';
 import { manyDatabases } from './32-many-databases.ts';
 import { faultyMachine } from './33-faulty-machine.ts';
 import { snapshotInterval } from './34-snapshot-interval.ts';
+import { everyStep } from './35-every-step.ts';
 import { losses } from './losses.ts';
 
 const all: readonly Scenario[] = [
@@ -58,6 +59,7 @@ const all: readonly Scenario[] = [
   manyDatabases,
   faultyMachine,
   snapshotInterval,
+  ...everyStep,
 ];
 
 export const scenarios: readonly Scenario[] = [...all].sort(

@@ -6,10 +6,18 @@ import {
   hostOf,
   joinHost,
   mustAnswer,
+  settleCluster,
   waitHealthy,
   waitUninitialised,
 } from '../cluster.ts';
-import { createMachine, type Network, outside, replaceMachine, run } from '../machines.ts';
+import {
+  createMachine,
+  type Network,
+  outside,
+  replaceMachine,
+  run,
+  settleDisks,
+} from '../machines.ts';
 import {
   bootMachine,
   configureControlPlane,
@@ -62,6 +70,7 @@ export async function createSystemdCluster(
   await mustAnswer(cluster, first, 'GET', '/v1/cluster/init?cluster_id=lab', [200]);
   for (const host of hosts.slice(1)) await joinHost(cluster, first, host);
   await waitHealthy(cluster, first);
+  await settleCluster(cluster);
   return cluster;
 }
 
@@ -110,6 +119,7 @@ export async function enableControlPlane(cluster: SystemdCluster, host: Host): P
   await configureControlPlane(host);
   await run(host.machine, ['systemctl', 'enable', '--now', unit]);
   await waitUninitialised(cluster, host);
+  await settleDisks([host.machine]);
 }
 
 async function installHost(cluster: SystemdCluster, host: Host): Promise<void> {

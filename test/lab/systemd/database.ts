@@ -1,7 +1,7 @@
 // A real database on the systemd machines: Postgres under Patroni, created by the Control Plane.
 
 import assert from 'node:assert/strict';
-import { ask, type Host, mustAnswer } from '../cluster.ts';
+import { ask, type Host, mustAnswer, settleCluster } from '../cluster.ts';
 import { attempt, until } from '../machines.ts';
 import { postgresPrefix } from './machines.ts';
 import type { Incident } from './operator.ts';
@@ -41,6 +41,7 @@ export async function createDatabase(
     assert.notEqual(state, 'failed', text);
     return state === 'available' || null;
   });
+  await settleCluster(cluster);
 }
 
 /** The result of a statement on the instance of a host, or null if it failed. */

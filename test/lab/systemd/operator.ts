@@ -20,6 +20,7 @@ import {
   memberWords,
   readKnown,
   serversOf,
+  settleCluster,
   waitHealthy,
 } from '../cluster.ts';
 import { attempt, copyIn, powerCut, run, until } from '../machines.ts';
@@ -38,7 +39,7 @@ export type Incident = {
   readonly note: (text: string) => void;
 };
 
-const bundleOnHost = '/root/recovery/host-1';
+export const bundleOnHost = '/root/recovery/host-1';
 
 const bundleOf = (cluster: SystemdCluster) => join(cluster.network.state.directory, 'bundle');
 
@@ -58,7 +59,10 @@ export async function compileBundle(cluster: SystemdCluster): Promise<void> {
   await writeFile(file, JSON.stringify(inventory));
   const cwd = fileURLToPath(new URL('../../../', import.meta.url));
   const options = ['--no-lint', '--out', bundleOf(cluster)];
-  await $({ cwd, quiet: true })`test/tools/tsx compiler/cli.ts compile ${file} ${options}`;
+  const other = process.env.PLAN_LAB_COMPILER;
+  const cli =
+    other === undefined ? ['test/tools/tsx', 'compiler/cli.ts'] : [process.execPath, other];
+  await $({ cwd, quiet: true })`${cli} compile ${file} ${options}`;
   for (const host of cluster.hosts) await copyBundle(cluster, host);
 }
 
@@ -136,6 +140,7 @@ export async function installTimers(incident: Incident): Promise<void> {
   for (const host of incident.servers) {
     await runScript(incident, host, `before/install-timer-on-${host.id}.sh --apply`);
   }
+  await settleCluster(incident.cluster);
 }
 
 /** Cuts the power of two servers and waits until the third has no leader. */

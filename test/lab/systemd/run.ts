@@ -49,7 +49,9 @@ async function runScenario(scenario: Scenario, state: State, binary: string): Pr
   const server = (number: number) => hostOf(cluster, `host-${number}`);
   const servers = [server(1), server(2), server(3)] as const;
   const keys = await writeKnown(servers[0], 'before', 100);
-  note(`the cluster is up (${scenario.distribution}, ${scenario.ipv6 ? 'IPv6' : 'IPv4'})`);
+  note(
+    `the cluster is up (${scenario.distribution}, ${scenario.ipv6 ? 'IPv6' : 'IPv4'}, ${network.cutKind})`,
+  );
   await compileBundle(cluster);
   await scenario.run({ cluster, servers, keys, transcript, note });
 }
@@ -59,7 +61,7 @@ async function saveJournals(scenario: Scenario, state: State): Promise<void> {
   const machines = join(state.directory, 'machines');
   const journals = `${machines}/*/root/var/log/journal/*/*.journal*`;
   const shell = $({ quiet: true, nothrow: true });
-  await shell`{ tail -n 20 ${machines}/*/console.log; journalctl --file ${journals}; } >${file}`;
+  await shell`{ tail -n 20 ${machines}/*.console.log; journalctl --file ${journals}; } >${file}`;
   console.log(`The machines' journals are in ${file}`);
 }
 

@@ -10,6 +10,7 @@ import { findTable } from '../database-table.ts';
 import { attempt, copyIn, powerCut, rootOf, run, until } from '../machines.ts';
 import { type ClusterOptions, enableControlPlane, replaceHost } from './cluster.ts';
 import { createDatabase, runSql } from './database.ts';
+import { cutPowerAtEveryStep } from './every-step.ts';
 import { bootMachine, configFile, installPostgres, unit } from './machines.ts';
 import { moveSiteAndLoseHost, moveSiteWithDatabase } from './moved-site.ts';
 import { setUpAsNewUser } from './new-user.ts';
@@ -43,6 +44,16 @@ export const scenarios: readonly Scenario[] = [
   { name: 'one-replaced', distribution: 'rhel', client: true, run: replaceOneHost },
   { name: 'total-loss', distribution: 'debian', ipv6: true, run: restoreFromBackup },
   { name: 'power-cuts', distribution: 'debian', run: cutPowerInEveryPhase },
+  {
+    name: 'every-step',
+    distribution: 'debian',
+    run: (incident) => cutPowerAtEveryStep(incident, []),
+  },
+  {
+    name: 'every-step-replaced',
+    distribution: 'rhel',
+    run: (incident) => cutPowerAtEveryStep(incident, ['host-2', 'host-3']),
+  },
   { name: 'new-user', distribution: 'debian', run: setUpAsNewUser },
   { name: 'second-day', distribution: 'debian', run: addServerAndUpgrade },
   { name: 'undo', distribution: 'debian', run: rollBack },
