@@ -9,9 +9,11 @@ import {
   recoverOn,
   type Step,
 } from '../compiler/drill/operator/operator.ts';
+import { findMoments } from './lab/every-step.ts';
 import { type Habits, listRules } from './lab/spock/advice.ts';
 import { drawAtRandom, nameDraw, parseDraw } from './lab/spock/draw.ts';
 import type { Incident } from './lab/spock/incident.ts';
+import { findDeployCommands } from './lab/spock/next-deploy.ts';
 import { findDifferences, findStrayProbes, type Instance } from './lab/spock/oracle.ts';
 import { timeLines } from './lab/spock/profile.ts';
 import { compareVerdicts } from './lab/spock/verdict.ts';
@@ -74,6 +76,41 @@ test('a seed decides the draws, and each can be repeated by its name', () => {
     expect(parseDraw(nameDraw(draw, 'host-3'), '')).toEqual({ ...draw, survivors: ['host-3'] });
   }
   expect(() => parseDraw('return:busy', '')).toThrow('no incident return:busy');
+});
+
+test('power cuts go only with destroyed hosts', () => {
+  const name = 'destroyed:cuts:deploy';
+  expect(nameDraw(parseDraw(name, ''))).toBe(name);
+  expect(() => parseDraw('return:cuts', '')).toThrow('only with destroyed');
+});
+
+test('a moment for a power cut has the same name in every attempt', () => {
+  const log = (attempt: number) =>
+    [
+      `== 2.2 Keep the old data in /data/plan-recovery/lab-host-1-4f2c-${attempt}/before`,
+      'run: mv etcd before',
+      'exit status 75',
+      `== 4.4 Announce recovery lab-host-1-4f2c-${attempt} to host-2`,
+      'exit status 0',
+    ]
+      .map((text) => `2027-01-04 03:00:00+0000  02.sh  ${text}\n`)
+      .join('');
+  expect(findMoments(log(1))).toEqual([
+    '02.sh: 2.2 Keep the old data in /data/plan-recovery/RUN/before',
+    '02.sh: 4.4 Announce recovery RUN to host-2',
+    '02.sh: done',
+  ]);
+  expect(findMoments(log(12))).toEqual(findMoments(log(1)));
+});
+
+test('the deploy follows the commands that name the images, and must have been printed', () => {
+  const deploy = 'docker stack deploy --compose-file a.corrected a';
+  const tag = 'Reminder: give the image on host-4 its name. Run there: docker tag a@b a\n';
+  expect(findDeployCommands(`Reminder: keep it. Run on host-1: ${deploy}\n${tag}`)).toEqual([
+    { host: 'host-4', command: 'docker tag a@b a' },
+    { host: 'host-1', command: deploy },
+  ]);
+  expect(() => findDeployCommands(tag)).toThrow('no deploy command');
 });
 
 test('the profile times each line until the next, also across midnight', () => {

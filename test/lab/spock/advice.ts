@@ -18,7 +18,8 @@ import {
 } from '../../../compiler/drill/operator/rules.ts';
 import { getAddressOptions, handOverToken, hostOf, tokenFile } from '../cluster.ts';
 import { findTable } from '../database-table.ts';
-import { heal } from '../machines.ts';
+import { waitForRestart } from '../every-step.ts';
+import { heal, killedStatus, until } from '../machines.ts';
 import { returnHosts } from '../stage.ts';
 import { clientEnvironment, type Database, runInInstance } from './databases.ts';
 import type { Command, Incident } from './incident.ts';
@@ -67,10 +68,12 @@ export function listRules(incident: Incident, habits: Habits): readonly Rule[] {
       ? [addOptions(step, '--swarm-token-file', await copyToken(here, step.host))]
       : [step];
   return [
+    repeatAfterPowerCut(incident),
     actOnVerdict(incident, habits),
     ...(habits.isImpatient === true ? [promoteEarly(incident)] : []),
     powerClientsOn(incident),
     logIn(travel),
+    finishInterruptedJoin,
     typeRemedies(incident),
     serveImages(incident),
     visitMissingHost(({ step }) => [step]),
@@ -78,6 +81,7 @@ export function listRules(incident: Incident, habits: Habits): readonly Rule[] {
     decideOnBalances,
     approveFirstChoice,
     acceptOption,
+    waitForRestart((text) => void incident.record(text)),
     retry(incident),
   ];
 }
@@ -90,6 +94,20 @@ async function takeStep(incident: Incident, step: Step): Promise<Command> {
   if (step.options.includes('--writes-paused')) await incident.pauseWrites();
   const typed = addOptions(step, ...getAddressOptions(target), '--yes');
   return incident.attempt(step.host, `bash ${formatStep(typed)}`);
+}
+
+/** The command has died with its machine. The operator switches that on, and types the command again. */
+function repeatAfterPowerCut({ cluster }: Incident): Rule {
+  return async ({ step, status }) => {
+    if (status !== killedStatus) return undefined;
+    const { machine } = hostOf(cluster, step.host);
+    await until(
+      `the end of the power cut on ${step.host}`,
+      60,
+      async () => machine.power.pid === null || null,
+    );
+    return [step];
+  };
 }
 
 /** Shows a verdict to the oracle, then runs the printed statements. A recovery that needed some is not over. */
@@ -127,6 +145,12 @@ function powerClientsOn({ stage, cluster }: Incident): Rule {
     return error === '' ? undefined : [step];
   };
 }
+
+/** A host whose join was interrupted has not yet recorded that it has no old instance. */
+const finishInterruptedJoin: Rule = ({ output }) => {
+  const host = /Fix: on (\S+), run bash recover\.sh, which sets that data aside/u.exec(output)?.[1];
+  return host === undefined ? undefined : [recoverOn(host)];
+};
 
 function typeRemedies({ type }: Incident): Rule {
   return async ({ step, output }) => {
@@ -188,7 +212,8 @@ function retry({ databases }: Incident): Rule {
     if (findStatements(output, databases).length > 0) return [step];
     if (output.includes('run this script again to keep waiting')) return 'retry';
     const factor = /again with --wait-factor (\d+)/u.exec(output)?.[1];
-    if (factor !== undefined && Number(factor) <= 16) return [setOption(step, '--wait-factor', factor)];
+    if (factor !== undefined && Number(factor) <= 16)
+      return [setOption(step, '--wait-factor', factor)];
     const isTemporary = status === 75 || output.includes('run this script again to retry');
     return isTemporary && retries < 2 ? 'retry' : undefined;
   };

@@ -22,12 +22,17 @@ export type Draw = {
   readonly hasQuickRevival: boolean;
   /** Whether ordinary failures follow the recovery. */
   readonly hasNextFailures: boolean;
+  /** Whether new servers lose power during the recovery. */
+  readonly hasPowerCuts: boolean;
+  /** Whether the corrected stack file is deployed after the recovery. */
+  readonly hasDeploy: boolean;
   /** The hosts in the order in which they are considered as the survivor. */
   readonly survivors: readonly string[];
 };
 
 const shapeNames = Object.keys(shapes) as readonly ShapeName[];
-const knownWords = 'idle no-backup drift pgbench recipe registry no-dns slow next'.split(' ');
+const knownWords =
+  'idle no-backup drift pgbench recipe registry no-dns slow next cuts deploy'.split(' ');
 const hosts = ['host-1', 'host-2', 'host-3'];
 
 /** The same key gives the same order. */
@@ -48,6 +53,8 @@ export function parseDraw(text: string, key: string): Draw {
   const followsRecipe = words.includes('recipe');
   if (followsRecipe && (shape === 'finish' || shapes[shape].recipe === undefined))
     throw new Error(`the lab follows no recipe for ${shape}`);
+  if (words.includes('cuts') && (!['destroyed', 'finish'].includes(shape) || followsRecipe))
+    throw new Error('cuts goes only with destroyed or finish, and not with recipe');
   const named = followsRecipe ? [recipeSurvivor] : words.filter((word) => hosts.includes(word));
   const isDestroyed = ['destroyed', ...variations].includes(shape);
   const usual = isDestroyed ? ['host-2'] : shuffle(hosts, key);
@@ -62,6 +69,8 @@ export function parseDraw(text: string, key: string): Draw {
     hasNameServer: !words.includes('no-dns'),
     hasQuickRevival: !words.includes('slow'),
     hasNextFailures: words.includes('next'),
+    hasPowerCuts: words.includes('cuts'),
+    hasDeploy: words.includes('deploy'),
     survivors: named.length > 0 ? named : usual,
   };
 }
@@ -84,6 +93,8 @@ export function drawAtRandom(key: string): Draw {
     hasNameServer: true,
     hasQuickRevival: true,
     hasNextFailures: false,
+    hasPowerCuts: false,
+    hasDeploy: false,
     survivors: shuffle(hosts, key),
   };
 }
@@ -101,6 +112,8 @@ export function nameDraw(draw: Draw, survivor?: string): string {
     !draw.hasNameServer && 'no-dns',
     !draw.hasQuickRevival && 'slow',
     draw.hasNextFailures && 'next',
+    draw.hasPowerCuts && 'cuts',
+    draw.hasDeploy && 'deploy',
     survivor,
   ];
   return words.filter(Boolean).join(':');

@@ -3,7 +3,7 @@
 import { appendFile, mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Cluster, hostOf, restartDocker } from '../cluster.ts';
+import { type Cluster, hostOf, restartDocker, settleCluster } from '../cluster.ts';
 import { attempt, until } from '../machines.ts';
 import { type Bundle, dockerToRestart, transcripts } from '../operator.ts';
 import type { Stage } from '../stage.ts';
@@ -43,6 +43,7 @@ export async function startIncident(site: Site, name: string) {
   const transcript = join(transcripts, stage.name, `${name}.txt`);
   await mkdir(join(transcripts, stage.name), { recursive: true });
   await rm(transcript, { force: true });
+  await settleCluster(cluster);
   const nodes = databases.flatMap(({ id, nodes }) =>
     nodes.map((node) => ({ id, node, commits: [] as Commit[] })),
   );

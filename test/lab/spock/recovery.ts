@@ -20,10 +20,12 @@ import type { Draw } from './draw.ts';
 import { plantDrift, settleDrift } from './drift.ts';
 import { describeOutages, findGaps, type Incident, startIncident } from './incident.ts';
 import type { Veteran } from './kept.ts';
+import { deployAsPrinted } from './next-deploy.ts';
 import { playNextFailures, resetPrimaries } from './next-failures.ts';
 import { examineDatabase } from './oracle.ts';
 import { addEarlierWal, makeNodesEqual, ordinaryLoad } from './ordinary.ts';
 import { initializePgbench } from './pgbench.ts';
+import { cutPowerOfNewServers } from './power-cuts.ts';
 import { recordProfile } from './profile.ts';
 import { followRecipe } from './recipe.ts';
 import { hasRegions, survivingRegion } from './regions.ts';
@@ -83,7 +85,7 @@ export async function playRecovery(
     await updateStackFiles(cluster);
     for (const each of databases) await addEarlierWal(cluster, each);
   }
-  const { hasPgbench, hasDrift } = draw;
+  const { hasPgbench, hasDrift, hasPowerCuts } = draw;
   for (const each of hasPgbench ? databases : []) await initializePgbench(cluster, each);
   const bundle = await deliverBundle(cluster, directory);
   if (shape !== undefined && draw.hasQuickRevival) await shortenRevival(cluster);
@@ -92,7 +94,9 @@ export async function playRecovery(
   const incident = await startIncident(site, 'transcript');
   try {
     const roles = replicas.map(({ node, host }) => `${node.name} on ${host}`);
-    await incident.record(`recovering on ${survivor}; replicas: ${roles.join(', ')}`);
+    await incident.record(
+      `recovering on ${survivor}; replicas: ${roles.join(', ')}; ${cluster.network.cutKind}`,
+    );
     if (shape !== undefined && draw.hasBackup && draw.shape !== 'site')
       await takeBackup(incident, survivor);
     if (hasDrift) await plantDrift(incident);
@@ -101,17 +105,24 @@ export async function playRecovery(
     else if (!draw.hasRegistry) await silence(cluster.network, ['registry']);
     const loss = (await shape?.strike(incident, survivor)) ?? { options: '', destroyed: [] };
     const recipe = draw.followsRecipe ? shape?.recipe : undefined;
-    await recover(incident, { ...loss, survivor, replicas, shape, hasDrift, recipe }, result);
+    await recover(
+      incident,
+      { ...loss, survivor, replicas, shape, hasDrift, hasPowerCuts, recipe },
+      result,
+    );
+    const closingWords = incident.commands.at(-1)?.output ?? '';
     await recordProfile(incident, survivor);
     for (const each of databases) await repair(incident, each, survivor, result);
+    if (draw.hasDeploy) await deployAndJudge(incident, survivor, closingWords, result);
     const findings = draw.hasNextFailures ? await playNextFailures(site, survivor) : [];
     if (findings.length > 0) throw new Error(findings.join('\n'));
   } finally {
     await incident.pauseWrites();
     await silence(cluster.network, []);
-    for (const { machine } of cluster.hosts) {
-      if (machine.power.pid !== null) await stopServingImages(machine);
-    }
+  }
+  // After a failure the new machines go on serving their images, which `finish` needs.
+  for (const { machine } of cluster.hosts) {
+    if (machine.power.pid !== null) await stopServingImages(machine);
   }
 }
 
@@ -165,6 +176,7 @@ type Aftermath = Loss & {
   readonly replicas: readonly Replica[];
   readonly shape: Shape | undefined;
   readonly hasDrift: boolean;
+  readonly hasPowerCuts: boolean;
   readonly recipe: string | undefined;
 };
 
@@ -226,8 +238,9 @@ async function followScripts(
   if (isCopyDisturbed) await recoverUntilCopy(incident, aftermath);
   if (shape?.isInterrupted === true) await interruptCopy(incident, survivor);
   const habits = { isImpatient: shape?.promotesReplica === true, onVerdict };
+  const follow = () => followAdvice(incident, survivor, isCopyDisturbed ? '' : options, habits);
   await Promise.all([
-    followAdvice(incident, survivor, isCopyDisturbed ? '' : options, habits),
+    aftermath.hasPowerCuts ? cutPowerOfNewServers(incident, survivor, follow) : follow(),
     shape?.fault?.(incident, survivor, database.id),
   ]);
 }
@@ -329,6 +342,22 @@ async function countEarlyWrites(
       return [`${database.id}/${node.name}`, early.length];
     }),
   );
+}
+
+/** The scripts and the oracle judge every database once more after the deploy. */
+async function deployAndJudge(
+  incident: Incident,
+  survivor: string,
+  closingWords: string,
+  { verdicts }: Result,
+): Promise<void> {
+  await deployAsPrinted(incident, closingWords);
+  const output = await incident.type(survivor, 'bash recover.sh --yes');
+  for (const each of incident.databases) {
+    const verdict = compareVerdicts(each.id, output, await examineDatabase(incident.cluster, each));
+    verdicts.push(verdict);
+    for (const line of verdict.lines) await incident.record(line);
+  }
 }
 
 /** The lab makes the nodes equal, the operator deletes the notes as the table says, and the verdict must then be `ok`. */

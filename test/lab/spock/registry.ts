@@ -11,6 +11,7 @@ import {
   type Network,
   outside,
   run,
+  settleDisks,
   sharedFolder,
   until,
 } from '../machines.ts';
@@ -124,6 +125,7 @@ export async function saveImages(machine: Machine): Promise<void> {
 
 export async function serveSavedImages(machine: Machine): Promise<void> {
   await run(machine, ['bash', '-ec', `cd ${sharedFolder}\n${await readCommands('docker load')}`]);
+  await settleDisks([machine]);
 }
 
 /** As the manual says to do once the registry is back. */

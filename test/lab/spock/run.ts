@@ -27,7 +27,7 @@ import { formatSummary, hasPassed, type Played } from './summary.ts';
 const usage = `usage: npm run lab:spock -- [OPTION...] [SHAPE[:WORD...][:HOST]...]
   SHAPE       return, destroyed, lagging, young, site, second, diverged, migrated, interrupted, cancelled, crashed, large,
               reconsidered or together. finish continues a kept cluster's last recovery
-  WORD        idle, no-backup, drift, pgbench, recipe, registry, no-dns, slow or next
+  WORD        idle, no-backup, drift, pgbench, recipe, registry, no-dns, slow, next, cuts or deploy
   --regions   build three regions with a server and a client each, for the shapes return, destroyed, together,
               client-returns, regions-return and regions-destroyed
   --all       the first six shapes, under load and idle
@@ -151,6 +151,7 @@ async function play(veteran: Veteran, draw: Draw, name: string): Promise<Played>
   const played = {
     ...result,
     name: nameDraw(draw, result.survivor),
+    cutKind: stage.network.cutKind,
     seconds: (Date.now() - began) / 1000,
   };
   const failure = result.failure === undefined ? '' : `FAILED: ${result.failure}\n`;

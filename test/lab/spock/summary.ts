@@ -1,8 +1,13 @@
 // The table at the end of a series of incidents.
 
+import type { CutKind } from '../disks.ts';
 import type { Result } from './recovery.ts';
 
-export type Played = Result & { readonly name: string; readonly seconds: number };
+export type Played = Result & {
+  readonly name: string;
+  readonly cutKind: CutKind;
+  readonly seconds: number;
+};
 
 const agrees = ({ verdicts }: Played): boolean => verdicts.every((verdict) => verdict.agrees);
 
@@ -55,6 +60,7 @@ export function formatSummary(series: readonly Played[]): string {
   const failures = series.filter(({ failure }) => failure !== undefined).length;
   return [
     ...lines,
+    ...new Set(series.map(({ cutKind }) => `power ${cutKind}`)),
     `recoveries: ${series.length}, with a disagreement: ${disagreements}, failed: ${failures}`,
   ].join('\n');
 }
