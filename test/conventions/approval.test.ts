@@ -1,4 +1,5 @@
-// There is one way to the SQL that writes an application's rows, so test/databases/rows/approval.test.ts covers every script.
+// There is one way to the SQL that writes an application's rows, and it checks the approvals itself.
+// So the tests of approvals and copies in test/databases/rows cover every script.
 // @module-tag slow
 
 import { expect, test } from 'vitest';
@@ -15,6 +16,8 @@ test('only the repair script can write rows, and only to apply a plan or to undo
       functions.flatMap(({ name, words }) => (name !== callee && words.has(callee) ? name : []));
     expect(path).toMatch(/\/repair-on-/u);
     expect(listCallers('sql_write_rows')).toEqual(['change_nodes']);
+    expect(listCallers('sql_change_nodes')).toEqual(['change_nodes']);
+    expect(listCallers('sql_find_unapproved')).toEqual(['plan_repair', 'change_nodes']);
     expect(listCallers('change_nodes')).toEqual(['apply_plan', 'undo_repair']);
     expect(listCallers('apply_plan')).toEqual(['repair_database']);
   }

@@ -5,7 +5,8 @@
 #   nodes                        [{node, instance, id, dsn, replayed, recent_from, copy_of}]. The first runs the session
 #   losses, tables, is_total     what the nodes have missed, further tables to compare, and whether to compare all
 #   checked, accepted, earlier_gaps   from the last verdict
-#   approved, source, is_accepting   the operator's decisions
+#   approved, source, is_accepting   the operator's decisions, which last for this `run` of the script
+#   used, closing_rule           the approval IDs that are used up, and the line of pg_hba.conf that closes a new copy
 
 get_comparison_file() {
   local database="$1" name="$2"
@@ -81,7 +82,7 @@ plan_repair() {
   # Change: psql CREATE SCHEMA plan_comparison ... CREATE UNLOGGED TABLE ... (in the database postgres, until the comparison ends; even in a dry run)
   # Change: psql SELECT pg_current_xact_id() (an empty transaction on each primary, to read its commit clock)
   definitions=$(sql_start_comparison && sql_scan_tables && sql_read_candidates && sql_find_complete_node \
-    && sql_prove_changes && sql_watch_rows && sql_list_questions && sql_offer_choices) || abort
+    && sql_find_unapproved && sql_prove_changes && sql_watch_rows && sql_list_questions && sql_offer_choices) || abort
   while ((status == 0)); do
     now=$(get_uptime) || abort
     seconds=$((deadline - now))
@@ -122,7 +123,7 @@ show_plan() {
 show_lookups() {
   local database="$1"
   local plan_file line
-  plan_file=$(get_comparison_file "${database}" plan)
+  plan_file=$(get_comparison_file "${database}" plan) || return
   jq_format_lookups -r "${plan_file}" | while IFS= read -r line; do print_line "  ${line}"; done
 }
 
@@ -135,10 +136,12 @@ change_nodes() {
   # Change: psql SELECT pg_replication_origin_{create,drop}('plan_recovery') (until the commit, so that it does not replicate)
   # Change: psql CREATE SCHEMA plan_sandbox ... ALTER ROLE (to run a statement as the table's owner; never committed)
   prelude=$(get_node_prelude && sql_run_as_owner && sql_write_rows && sql_check_references)
+  # Change: psql CREATE FUNCTION pg_temp. ...
+  sql=$(sql_find_unapproved)
   # Change: psql {LOCK,ALTER TABLE} ONLY ... (within the transaction: locks a table if it has to, and disables its triggers)
   # Change: psql {INSERT,UPDATE,DELETE} ... (application rows, as the plan shows them; --undo reverses that)
   # Change: psql {INSERT INTO,UPDATE,DELETE FROM} plan_comparison. ... (records whether the plan has been applied)
-  sql=$(sql_change_nodes repair="${repair}" nodes_to_undo="${nodes_to_undo}")
+  sql=$(echo "${sql}" && sql_change_nodes repair="${repair}" nodes_to_undo="${nodes_to_undo}")
   if ! call_comparison "${database}" "${prelude}" "${sql}" "${SCRATCH}/changed.json" "${DEADLINE_TRANSFER}"; then
     die 75 "could not tell whether the rows of database ${database} have been changed" \
       'run this script again. Each node has all of its changes, or none, in its table plan_recovery.changes'

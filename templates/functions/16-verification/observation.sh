@@ -81,8 +81,8 @@ compare_nodes() {
   gaps=$(jq_find_gaps -c <<<"${bulk}") && differences=$(jq_compare_schemas -r <<<"${bulk}") || return
   echo "{\"gaps\": ${gaps}}"
   if [[ -z "${differences}" ]]; then return 0; fi
-  id=$(sha256sum <<<"${database} ${differences}") || return
-  jq -Rsc --arg id "${id:0:8}" '{schema_differences: (. / "\n")[:-1], schema_id: $id}' <<<"${differences}"
+  id=$(get_approval_id "${database}" "${differences}") || return
+  jq -Rsc --arg id "${id}" '{schema_differences: (. / "\n")[:-1], schema_id: $id}' <<<"${differences}"
 }
 
 # Prints what may explain why these instances have not answered.

@@ -209,7 +209,7 @@ def schema_rules($primaries):
   | if all($primaries[]; .has_schema) | not then
       rule("schema-unknown"; "unknown"; true; "the schemas of its nodes could not be read"; "plan-recovery/log says why")
     elif $new == [] then empty
-    elif IN(.schema_id; $approved[]) then {action: "approve \(.schema_differences | join("\n") | @base64)"}
+    elif IN(.schema_id; $approved[]) then {action: "approve \(.schema_id) \(.schema_differences | join("\n") | @base64)"}
     else ($new[:10][], ($new[10:] | select(. != []) | "and \(length) more differences"),
         "make the schemas equal (see Schemas differ in databases.md). If they differ on purpose, run bash recover.sh --approve \(.schema_id)")
       as $text | rule("schemas-differ"; "repair"; true; $text; empty)

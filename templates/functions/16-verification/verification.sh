@@ -116,8 +116,7 @@ act_on_reports() {
         ;;
       approve)
         # Rarely: --approve is given
-        # Change: etcdctl put plan-recovery/schemas/<database>
-        base64 -d <<<"${argument}" | run etcdctl_timed put "plan-recovery/schemas/${database}"
+        accept_schema_differences "${database}" "${argument}"
         ;;
       restart)
         # Rarely: a subscription has not noticed that its provider was lost
@@ -126,6 +125,16 @@ act_on_reports() {
       *) ;; # see compare_doubtful_rows
     esac </dev/null
   done <<<"${actions}"
+}
+
+# Records that the schemas differ on purpose. The approval is the ID, followed by the differences in base64.
+accept_schema_differences() {
+  local database="$1" approval="$2"
+  local id differences
+  read -r id differences <<<"${approval}"
+  # Change: etcdctl put plan-recovery/schemas/<database>
+  base64 -d <<<"${differences}" | run etcdctl_timed put "plan-recovery/schemas/${database}"
+  use_up_approvals "${database}" "[\"${id}\"]"
 }
 
 # A provider that loses power may come back at another address. Nothing then resets its old connections, and TCP takes a

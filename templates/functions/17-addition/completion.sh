@@ -221,14 +221,15 @@ report_uncopied_data() {
 }
 
 # Under load, the Control Plane's copy overlaps with the first changes from a third node, and an update can lose against a
-# row that has just been copied. So a copy is compared with its source while it is still closed.
+# row that has just been copied. So a copy is compared with its source before it is accepted. The repair script corrects a
+# closed copy by itself, and asks for approval if the copy is open, as it is after --writes-paused.
 repair_copies() {
   local database="$1" copied="$2"
   local node sources status=0
   sources=$(for node in ${copied}; do read_profiles "${node}" '.profiles[.rebuilt].source | values'; done)
   if [[ -n "${sources}" ]]; then run_repair_script "${database}" --apply || status=$?; fi
   if ((status == 78)); then # the repair script has said what it is waiting for
-    info "Node ${copied//$'\n'/, } of database ${database} stays closed. To open it as it is, add --skip-verification ${database}"
+    info "Node ${copied//$'\n'/, } of database ${database} is not accepted yet, and a closed node stays closed. To go on with it as it is, add --skip-verification ${database}"
     exit 75
   elif ((status != 0)); then
     die 75 "could not show that node ${copied//$'\n'/, } of database ${database} has the rows of its source" \

@@ -3,7 +3,15 @@
 
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFileSync, chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import {
+  appendFileSync,
+  chmodSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -29,6 +37,8 @@ spock.save_resolutions = on
 spock.conflict_resolution = last_update_wins
 wal_sender_timeout = 5s # as in the Control Plane: an idle subscriber records its progress only when asked to reply
 max_worker_processes = 16`;
+
+const closingRule = 'host all all all reject # closed by plan-recovery until this node is verified';
 
 const patroniConfig = `etcd3:
   hosts:${etcdHosts.map((host) => `\n  - ${host}`).join('')}
@@ -255,6 +265,15 @@ export async function startNodes(...nodes: readonly Instance[]) {
     for (const other of others) await subscribe(other, node);
   }
 
+  /** Records a node as a new copy, as an addition does, and writes its pg_hba.conf, as Patroni does. */
+  function markAsCopy(node: Instance, state: 'closed' | 'open'): void {
+    const { database, etcd } = host.cluster;
+    const record = { created_at: database.created_at, hosts: {}, copied: [node] };
+    etcd.set('plan-recovery/removed/db1', JSON.stringify(record));
+    const rules = ['local all,replication all trust', ...(state === 'closed' ? [closingRule] : [])];
+    writeFileSync(join(directory, node, 'pg_hba.conf'), `${rules.join('\n')}\n`);
+  }
+
   /** Tells the API's fake which instances there are. */
   function describe(...instances: readonly Instance[]): void {
     const { database, etcd } = host.cluster;
@@ -374,6 +393,7 @@ export async function startNodes(...nodes: readonly Instance[]) {
     applyFrom,
     startLoad,
     rebuild,
+    markAsCopy,
     describe,
     start,
     stop,

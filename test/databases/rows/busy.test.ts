@@ -70,10 +70,10 @@ withSpock('a busy balance is approved while it is written, and copied in a pause
 });
 
 withSpock("a new copy's busy balance needs a pause of only its own table", async () => {
-  const { rebuild, cluster, onlyOn, startLoad, launch, expectEqual } = await startSurvivors(bank);
+  const { rebuild, markAsCopy, onlyOn, startLoad, launch, expectEqual } =
+    await startSurvivors(bank);
   await rebuild('n2');
-  const record = { created_at: cluster.database.created_at, hosts: {}, copied: ['n2'] };
-  cluster.etcd.set('plan-recovery/removed/db1', JSON.stringify(record));
+  markAsCopy('n2', 'closed');
   onlyOn('n2', `SELECT spock.repset_add_all_tables('default', '{public}'); ${deposit(5)} SELECT 1`);
   startLoad('n1', sale);
   const stops = [startLoad('n1', deposit(1)), startLoad('n3', deposit(1))];

@@ -111,7 +111,8 @@ test.each(seeds)('history %i', async (seed) => {
     );
   }
 
-  const repairN2 = (...options: string[]) => site.repair('--apply', '--also', 'host-3', ...options);
+  const repairN2 = (...options: string[]) =>
+    site.repairAndRepeat('--apply', '--also', 'host-3', ...options);
   if (interruptionSeconds === null) {
     const { output } = await site.runScript('repair', '--apply', '--also', 'host-3');
     expect(format(read(site, 'n2', tables), isOld), output).toEqual(format(lagging, isOld));
@@ -158,6 +159,10 @@ test.each(seeds)('history %i', async (seed) => {
   const repairs = [...transcript.matchAll(/--undo ([\d-]+)/gu)].map(([, id = '']) => id);
   for (const id of repairs.reverse())
     transcript += (await site.repair('--apply', '--undo', id)).output;
+  // The nodes now differ as they did before, but the IDs that have repaired that are used up.
+  if (site.appliedIds.length > 0)
+    transcript += (await site.runScript('repair', '--apply', '--approve', site.appliedIds.join()))
+      .output;
   expect(format(read(site, 'n2', tables), isOld), transcript).toEqual(format(lagging, isOld));
   expect(format(read(site, 'n1', tables)), transcript).toEqual(format(expected.n1));
 });

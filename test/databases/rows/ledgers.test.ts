@@ -67,7 +67,8 @@ test.runIf(hasSpock).each(seeds)('ledger %i', async (seed) => {
     );
   const site = await startSurvivors(schema);
   const { sql, commit, rowsOf } = site;
-  const repair = (...options: string[]) => site.repair('--apply', '--also', 'host-3', ...options);
+  const repair = (...options: string[]) =>
+    site.repairAndRepeat('--apply', '--also', 'host-3', ...options);
 
   const commits = drawCommits('n3', 2);
   await site.loseN3(...commits, 'INSERT INTO orders VALUES (2)');

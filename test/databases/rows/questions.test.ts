@@ -32,7 +32,7 @@ test('a table with an untested feature is a question, which shows its keys but l
   expect(rowsOf('n2', 'heartbeat')).toBe('(0)');
   const lookups = result.output.match(/SELECT \* FROM .*/gu)?.join('') ?? '';
   expect([sql('n1', lookups), sql('n2', lookups)], result.output).toEqual([
-    "O'Hara|1000\n1",
+    "1\nO'Hara|1000\n1",
     "O'Hara|0",
   ]);
   expect(

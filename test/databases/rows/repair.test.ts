@@ -367,18 +367,18 @@ test('a loss that a promotion has recorded is repaired by verification, and then
 });
 
 test('a new copy loses the rows that it has more often than its source, and gets an update that it has ignored', async () => {
-  const { sql, replicate, rebuild, applyFrom, call, cluster } = await startNodes('n1', 'n2', 'n3');
+  const { sql, replicate, rebuild, applyFrom, call, markAsCopy } = await startNodes(
+    'n1',
+    'n2',
+    'n3',
+  );
   // Spock cannot copy a generated column.
   await replicate(
     'n3',
     `${schema.replace(/doubled.*STORED,/u, '')}; INSERT INTO log VALUES ('a'), ('b'); ${line(1, "'old'")}`,
   );
   await rebuild('n2');
-  const { created_at } = cluster.database;
-  cluster.etcd.set(
-    'plan-recovery/removed/db1',
-    JSON.stringify({ created_at, hosts: {}, copied: ['n2'] }),
-  );
+  markAsCopy('n2', 'closed');
   applyFrom('n3', 'n2', 1, "INSERT INTO log VALUES ('a')");
   for (const node of ['n1', 'n3'] as const)
     applyFrom('n2', node, 2, `UPDATE "Order Lines" SET note = 'new'`);

@@ -130,13 +130,25 @@ export async function startSurvivors(schema: string) {
   }
 
   /** Like an operator who approves the first choice whenever a script stops for that. */
-  async function runApproving(script: string, options: readonly string[]) {
-    let result = await nodes.runScript(script, ...options);
+  async function runApproving(script: string, options: readonly string[], run = nodes.runScript) {
+    let result = await run(script, ...options);
     for (let round = 0; round < 3 && options.includes('--apply'); round++) {
       const id = /again with --approve (\w+)/u.exec(result.output)?.[1];
       if (id === undefined) break;
-      const next = await nodes.runScript(script, ...options, '--approve', id);
+      const next = await run(script, ...options, '--approve', id);
       result = { ...next, output: result.output + next.output };
+    }
+    return result;
+  }
+
+  const appliedIds: string[] = [];
+
+  /** Like a job that runs again: a command that has repaired rows is repeated, and must not repair any more. */
+  async function runAndRepeat(script: string, ...options: string[]) {
+    const result = await nodes.runScript(script, ...options);
+    if (result.output.includes('Repaired the rows')) {
+      appliedIds.push(...options.filter((_, index) => options[index - 1] === '--approve'));
+      expect((await nodes.runScript(script, ...options)).output).not.toContain('To undo');
     }
     return result;
   }
@@ -199,6 +211,9 @@ export async function startSurvivors(schema: string) {
     expectEqual: (...tables: readonly string[]) =>
       expect(rowsOf('n2', ...tables)).toBe(rowsOf('n1', ...tables)),
     repair: (...options: readonly string[]) => runApproving('repair', options),
+    repairAndRepeat: (...options: readonly string[]) =>
+      runApproving('repair', options, runAndRepeat),
+    appliedIds,
     verify: nodes.verifyAndApprove,
   };
 }

@@ -13,7 +13,13 @@ export async function plantDrift({ cluster, record }: Incident): Promise<void> {
   await record(`only n3 has ${rows} old customers`);
 }
 
-/** The operator compares all rows, and approves giving these to the other nodes. They may undo and repeat that. */
+function findApproval(plan: string): string {
+  const approval = /--approve \w+(?= +n3 is right)/u.exec(plan)?.[0];
+  if (approval === undefined) throw new Error('the comparison has not found the old customers');
+  return approval;
+}
+
+/** The operator compares all rows, and approves giving these to the other nodes. After an undo, that takes a new ID. */
 export async function settleDrift(
   incident: Incident,
   survivor: string,
@@ -36,11 +42,12 @@ export async function settleDrift(
     throw new Error(`the nodes have ${before} of the old customers`);
 
   const plan = await type(survivor, 'bash recover.sh --yes --compare db1');
-  const approval = /--approve \w+(?= +n3 is right)/u.exec(plan)?.[0];
-  if (approval === undefined) throw new Error('the comparison has not found the old customers');
+  const approval = findApproval(plan);
   const repair = await type(survivor, `bash recover.sh --yes ${approval}`);
   if (!triesUndo) return repair;
   await type(survivor, /To undo this repair later, run: (.*)/u.exec(repair)?.[1] ?? 'false');
   if ((await countRows()) !== before) throw new Error('the repair has not been undone');
-  return type(survivor, `bash recover.sh --yes ${approval}`);
+  const repeated = await incident.attempt(survivor, `bash recover.sh --yes ${approval}`);
+  if ((await countRows()) !== before) throw new Error('a used ID has changed rows again');
+  return type(survivor, `bash recover.sh --yes ${findApproval(repeated.output)}`);
 }

@@ -7,7 +7,8 @@
 --   checked             {NODE: TIME} up to which the plan covers what the node has discarded
 --   accepted            {TABLE: ROWS} that the operator has decided to leave, as far as they still differ
 --   changes             [{node, table, evidence, inserts, updates, deletes}] that are proposed or approved
---   proposal            {id, is_approved} of the proposed changes, or null
+--   proposal            {id, is_approved, is_open_ended, open_copies, lookups} of the first choice, or null
+--   approvals           [{id, changes_rows}] for the --approve IDs that have taken a choice in this run
 --   questions           [{table, rows, obstacle, is_blocking, is_expected, answer, choices: [{id, source, counts}]}], with
 --                       the `reason` for asking, how many rows are `busy` and how many of those `unseen`, and a `lookup` query.
 --                       It `needs_pause` if only its busy rows keep it from being settled
@@ -71,12 +72,18 @@ SELECT jsonb_build_object(
       sum(copies) FILTER (WHERE old_row IS NULL), sum(copies) FILTER (WHERE new_row IS NULL), sum(copies))
     FROM plan_comparison.changes GROUP BY node, name, reason ORDER BY node, name, reason),
   'proposal', (SELECT to_jsonb(proposal) FROM proposal),
+  'approvals', ARRAY(
+    SELECT jsonb_build_object('id', id, 'changes_rows', bool_or(answer <> 'leave it'))
+    FROM plan_comparison.approvals JOIN request USING (run) WHERE id IS NOT NULL GROUP BY id),
   'questions', ARRAY(
     SELECT to_jsonb(questions) - 'name' || jsonb_build_object('table', name, 'choices', ARRAY(
-      SELECT to_jsonb(choices) - 'name' FROM choices WHERE choices.name = questions.name ORDER BY source))
+      SELECT to_jsonb(choice) FROM (
+        SELECT id, nullif(answer, 'leave it') AS source, counts, is_open_ended FROM choices WHERE subject = name) AS choice
+      ORDER BY source))
     FROM questions ORDER BY name),
   'joint_choices', ARRAY(
-    SELECT jsonb_build_object('id', id, 'source', source, 'tables', cardinality(members)) FROM joint_choices ORDER BY source),
+    SELECT jsonb_build_object('id', id, 'source', source, 'tables', cardinality(members))
+    FROM joint_choices, nullif(answer, 'leave it') AS source ORDER BY source),
   'balances', ARRAY(SELECT name FROM scans WHERE has_deltas),
   'complete', (TABLE complete_node),
   'gaps', ARRAY(SELECT DISTINCT to_jsonb(gaps) - 'is_new' FROM gaps),

@@ -1,5 +1,8 @@
-# Reads an observation (see observe_rows), the nodes' addresses and {NODE: SOURCE} of the new copies. Prints the request.
-input | . as {$verdict} | input as $addresses | input as $copies
+# Reads an observation (see observe_rows), the nodes' addresses, {NODE: SOURCE} of the new copies and the used approval
+# IDs. Prints the request.
+include "closing-rule";
+
+input | . as {$verdict} | input as $addresses | input as $copies | input as $used
 | (.notes != "" and .notes != $verdict.notes) as $has_new_notes
 | {$database, $run, $source, $is_accepting, $has_other_schema, $patience,
   nodes: [.nodes[] | {node, instance, replayed, recent_from, copy_of: $copies[.node]} + $addresses[.node]],
@@ -9,7 +12,7 @@ input | . as {$verdict} | input as $addresses | input as $copies
     (select($has_new_notes) | "may lack rows, according to a repair note"),
     # Verdicts up to 0.4 do not say which node lacks what.
     ($verdict | select(.gaps == null and any(.questions, .accepted; length > 0)) | "has differed from another before"))}]),
-  approved: ($approved / ","), notes} + ($verdict | {checked, tables, accepted})
+  approved: ($approved / ","), $used, closing_rule: closing_rule, notes} + ($verdict | {checked, tables, accepted})
 # The request has to fit into one argument of psql. "*" stands for every table that is compared.
 | if (.tables | length) > 500 then .is_total = true | .tables = [] else . end
 | .earlier_gaps |= (if length > 200 then map(.name = (null, (.name | values | "*"))) else . end | unique)

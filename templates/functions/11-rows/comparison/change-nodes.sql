@@ -1,6 +1,10 @@
--- Applies the plan, or undoes a repair. Each node gets all of its changes in one transaction, or none. This session sends
--- the COMMIT, so nothing more is committed once it has been terminated. Returns an array of {node, table, inserts,
--- updates, deletes} and {node, error, is_rejection}. A table whose proved changes are rejected twice becomes a question.
+-- Applies the plan, or undoes a repair. Every repair passes through here, so this is where the promise is kept that rows
+-- change only on approval: a node's transaction is rolled back if find-unapproved.sql objects to any of its changes.
+-- An undo needs no approval, because the operator has typed --undo with the name of the repair.
+--
+-- Each node gets all of its changes in one transaction, or none. This session sends the COMMIT, so nothing more is
+-- committed once the session has been terminated. Returns an array of {node, table, inserts, updates, deletes} and
+-- {node, error, is_rejection}. A table whose proved changes are rejected twice becomes a question.
 -- Writes: INSERT, UPDATE and DELETE on the nodes: see write-rows.sql
 CREATE FUNCTION pg_temp.apply_plan(target text, repair text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE wanted text;
@@ -11,13 +15,18 @@ BEGIN
       target, wanted));
     PERFORM pg_temp.perform(target, format('pg_temp.write_rows(%L, %L)', repair, wanted));
   END LOOP;
-  -- A new copy gets the rows of its source, whatever they are.
+  -- A closed copy gets the rows of its source, even if they violate a foreign key there.
   FOR wanted IN
-    SELECT DISTINCT name FROM plan_comparison.changes JOIN nodes USING (node)
-    WHERE node = target AND copy_of IS NULL ORDER BY 1
+    SELECT DISTINCT name FROM plan_comparison.changes
+    WHERE node = target AND node NOT IN (SELECT node FROM pg_temp.list_closed_copies()) ORDER BY 1
   LOOP
     PERFORM pg_temp.perform(target, format('pg_temp.check_references(%L)', wanted));
   END LOOP;
+  -- This comes last, because a copy may have been opened while its rows were being written.
+  wanted := NULL;
+  IF target IN (SELECT node FROM pg_temp.find_unapproved()) THEN
+    RAISE 'the changes are not approved, and the node is not a new copy that is closed to clients';
+  END IF;
   INSERT INTO plan_comparison.repairs
   SELECT target, xid FROM pg_temp.query(target, 'SELECT pg_current_xact_id()::xid') AS (xid bigint);
 EXCEPTION WHEN OTHERS THEN

@@ -11,9 +11,9 @@ CREATE FUNCTION pg_temp.execute(text, text) RETURNS text STRICT LANGUAGE c AS 'd
 
 CREATE TEMP TABLE request AS
 SELECT :'settings'::text AS settings, :'prelude'::text AS prelude, *
-FROM jsonb_to_record(:'request') AS (database text, nodes jsonb, losses jsonb,
+FROM jsonb_to_record(:'request') AS (database text, run text, nodes jsonb, losses jsonb,
   checked jsonb, tables text[], earlier_gaps jsonb, is_total boolean, has_other_schema boolean, accepted jsonb,
-  approved text[], source text, is_accepting boolean, patience int);
+  approved text[], used text[], source text, is_accepting boolean, closing_rule text, patience int);
 CREATE TEMP TABLE nodes AS
 SELECT node.*
 FROM request, jsonb_to_recordset(nodes)

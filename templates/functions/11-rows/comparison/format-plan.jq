@@ -4,10 +4,18 @@ include "plan-words";
 def table: map(map(tostring)) | (transpose | map(map(length) | max + 2)) as $widths
   | .[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | "  " + add;
 def describe_choice: "    --approve \(.id)   " + if .source == null then
-    "leave it as it is" + if .is_open_ended then ", however many of its rows differ by then" else "" end
-  elif .counts == [] then "\(.source) is right: change the busy rows that turn out to differ"
+    "leave it as it is" + if .is_open_ended then ", however many of its rows differ by then (open-ended)" else "" end
+  elif .counts == [] then "\(.source) is right: "
+    + if .is_open_ended then "update any row of it that differs by then (open-ended)"
+      else "compare the busy rows in a pause, and ask again if they differ" end
   else "\(.source) is right: change \(.counts | describe_by_node)"
-    + if .is_open_ended then ", and update any other row of it that differs by then" else "" end end;
+    + if .is_open_ended then ", and update any other row of it that differs by then (open-ended)" else "" end end;
+def describe_first_choice: .complete as $complete | .proposal
+  | [(select(.is_open_ended) | "give the rows of the missed commits the version of \($complete)"),
+    (.open_copies[]? | "give the new copy \(.), which is open to clients, the rows of its source")] | join(", and ");
+def describe_open_end: select(.proposal.is_open_ended)
+  | "This choice is open-ended, because Spock may discard more rows until then. "
+    + "It covers those too, but only with the kinds of change shown above for their node and table";
 def describe_completeness: select(.gaps | length > 0)
   | (.gaps | map("\(.node) \(.cause)") | unique | join("; ")) as $gaps
   | if .complete then "  No missed or discarded commit is on record for \(.complete); \($gaps)"
@@ -16,12 +24,11 @@ def describe_completeness: select(.gaps | length > 0)
 (select(.changes != [] or open_questions != []) | describe_completeness),
 (.changes | select(. != []) | [["NODE", "TABLE", "INSERTS", "UPDATES", "DELETES", "EVIDENCE"]]
   + map([.node, .table, .inserts, .updates, .deletes, .evidence]) | table),
-(select(needs_approval and ($is_final | not)) | "  Approving also covers any rows that Spock discards in these tables until then"),
+(select(needs_approval and ($is_final | not)) | "  The plan is to \(describe_first_choice)", "  \(describe_open_end)"),
 (select(.questions and ($is_final | not)) | open_questions | select(. != [])
   | "  Left as they are, with choices to follow: \(map(.table) | list)"),
 (select($is_final) | (
-  (select(needs_approval) | "    --approve \(.proposal.id)   give the rows of the missed commits the version of \(.complete), "
-    + "and also any that Spock discards in these tables until then"),
+  (select(needs_approval) | "    --approve \(.proposal.id)   \(describe_first_choice)", "    \(describe_open_end)"),
   (select(open_questions != []) | .doubts[]
     | "  The commits that \(.node) has \(if .origin then "missed from \(.origin)" else "discarded" end) \(.text)"),
   (open_questions[]

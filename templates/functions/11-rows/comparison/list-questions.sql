@@ -1,5 +1,8 @@
--- Defines `list_questions`. Each table with a difference that is not repaired is a question for the operator. If no node
--- is complete, so is each table that the missing commits have written, because equal rows can be equally wrong.
+-- Without evidence, only the application's owner can say which version of a row is right. So each table with a
+-- difference that prove-changes.sql has not explained is a question for the operator. If no node is complete, so is each
+-- table that the missing commits have written, because equal rows can be equally wrong.
+--
+-- Defines `list_questions`.
 -- Writes: plan_comparison, and temporary tables
 CREATE TEMP TABLE unexplained (name text COLLATE "C", key text COLLATE "C", rows bigint, is_busy boolean);
 CREATE INDEX ON unexplained (name, key);
@@ -105,17 +108,25 @@ BEGIN
   END LOOP;
 END $$;
 
+-- Returns a query with which the operator can look at the rows that have these keys.
+CREATE FUNCTION pg_temp.describe_rows(wanted text, keys text[]) RETURNS text LANGUAGE sql AS $$
+  SELECT text FROM tables, pg_temp.query(largest, format('SELECT pg_temp.describe_lookup(%L, %L)', wanted, keys))
+    AS (text text)
+  WHERE name = wanted $$;
+
+-- If no row is known to differ, or the table cannot be compared, the query has no keys to name.
 CREATE FUNCTION pg_temp.explain_questions() RETURNS void LANGUAGE sql AS $$
   UPDATE questions AS q SET busy = counts.busy, unseen = counts.unseen, has_deltas = tables.has_deltas,
     reason = CASE WHEN q.name IN (TABLE disputed) THEN 'the right value may be on neither node'
       WHEN may_be_intended THEN 'that may be intended, but a foreign key ties it to another undecided table'
       WHEN is_blocking THEN withheld.reason ELSE caveat END,
-    lookup = (SELECT text FROM pg_temp.query(largest, format('SELECT pg_temp.describe_lookup(%L, %L)', q.name,
-      ARRAY(SELECT key FROM unexplained WHERE name = q.name ORDER BY key LIMIT 5))) AS (text text) WHERE rows > 0)
+    lookup = CASE WHEN rows > 0 THEN
+      pg_temp.describe_rows(q.name, ARRAY(SELECT key FROM unexplained WHERE name = q.name ORDER BY key LIMIT 5)) END
   FROM tables LEFT JOIN withheld USING (name)
   LEFT JOIN (SELECT name, count(*) AS busy, count(*) FILTER (WHERE mismatches = 0) AS unseen FROM busy GROUP BY 1)
     AS counts USING (name)
-  WHERE tables.name = q.name AND obstacle IS NULL $$;
+  WHERE tables.name = q.name AND obstacle IS NULL;
+  UPDATE questions SET lookup = format('SELECT * FROM ONLY %s LIMIT 5;', name) WHERE rows = 0 AND name <> 'the schema' $$;
 
 -- The nodes that lack commits, with the rows that a rebuild would take from them. One that has only discarded some
 -- comes second, because it may have the only copy of what another has missed.

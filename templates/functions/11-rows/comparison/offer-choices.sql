@@ -1,13 +1,30 @@
--- Defines `offer_choices` and `take_answers`. The operator can leave a table as it is, or name the node that is right,
--- and can do so for all tables at once. The id of a choice depends on its counts, so it approves only what was shown.
+-- The operator approves a plan minutes after reading it, and the rows are read again in between. An approval must not
+-- reach further than what was shown. So each choice has a list of terms, its ID is a hash of those terms, and approving
+-- the ID approves exactly those terms. If the rows have changed, the ID matches no choice, and the script asks again.
+--
+-- A choice has a `subject` and an `answer`:
+--   'the proposal'   'apply'                    the first choice: the changes of prove-changes.sql
+--   a table          a node, or 'leave it'      that node is right, or the difference stays
+--
+-- A term allows one `kind` of change to a table on a node, with the rows of a source. It names the row by its `key`, and
+-- by the `xid` of the version that would be replaced, unless applications keep writing that row. Where the set of rows
+-- itself keeps changing, no ID would last until it is typed. Such a choice `is_open_ended`: it has terms without a key,
+-- which cover any row, but no other kind of change, table, node or source.
+--
+-- Defines `offer_choices` and `take_answers`.
 -- Writes: plan_comparison, and temporary tables
-CREATE TEMP TABLE choices (name text COLLATE "C", source text, counts jsonb, is_open_ended boolean, id text);
-CREATE INDEX ON choices (name);
-CREATE TEMP TABLE joint_choices (source text, id text, members text[]);
+CREATE TEMP TABLE choices (subject text COLLATE "C", answer text, is_open_ended boolean, is_blocking boolean,
+  counts jsonb DEFAULT '[]', id text);
+CREATE INDEX ON choices (subject);
+CREATE TEMP TABLE terms (subject text COLLATE "C", answer text, node text, name text COLLATE "C", source text,
+  kind text, key text COLLATE "C", xid bigint, copies bigint);
+-- A joint choice takes one choice for each undecided table. `members` are their IDs.
+CREATE TEMP TABLE joint_choices (answer text, id text, members text[]);
 
--- A row that is being written cannot be replaced, and a balance that is being written cannot be copied.
-CREATE TEMP VIEW proposals AS
-SELECT source.node AS source, own.node, own.name, own.key, change.*,
+-- What each node would have to change if `source` is right. A row that is being written cannot be replaced, and a
+-- balance that is being written cannot be copied, so such a change is not possible until the writes pause.
+CREATE TEMP VIEW alternatives AS
+SELECT source.node AS source, own.node, own.name, own.key, change.*, is_busy OR has_deltas AS keeps_changing,
   NOT is_busy OR own.is_unmoved AND source.is_still_there AND NOT has_deltas AS is_possible
 FROM unexplained JOIN tables USING (name)
 JOIN states AS own USING (name, key) JOIN states AS source USING (name, key),
@@ -17,71 +34,134 @@ CREATE FUNCTION pg_temp.count_changes(inserts numeric, deletes numeric, total nu
 RETURN jsonb_build_object('inserts', coalesce(inserts, 0), 'deletes', coalesce(deletes, 0),
   'updates', total - coalesce(inserts, 0) - coalesce(deletes, 0));
 
-CREATE FUNCTION pg_temp.make_id(subject text) RETURNS text LANGUAGE sql
-RETURN left(encode(sha256(textsend(subject)), 'hex'), 8);
+-- An ID that has been used is never offered again: see approvals.sh.
+CREATE FUNCTION pg_temp.make_id(description text) RETURNS text LANGUAGE plpgsql AS $$
+DECLARE hash text := database || ' ' || description FROM request;
+BEGIN
+  LOOP
+    hash := encode(sha256(textsend(hash || E'\n')), 'hex');
+    EXIT WHEN left(hash, 8) <> ALL (used) FROM request;
+  END LOOP;
+  RETURN left(hash, 8);
+END $$;
 
--- Balances are approved while they are still being written, so the choice of a complete node `is_open_ended`:
--- its id leaves out the number of updates, and expires when another node turns out incomplete or the hold ends.
-CREATE FUNCTION pg_temp.offer_choices() RETURNS void LANGUAGE sql AS $$
-  WITH by_node AS (
-      SELECT name, source, node, pg_temp.count_changes(sum(copies) FILTER (WHERE old_row IS NULL),
-        sum(copies) FILTER (WHERE new_row IS NULL), sum(copies)) || jsonb_build_object('node', node) AS counts
-      FROM proposals GROUP BY 1, 2, 3),
-    by_source AS (
-      SELECT name, source, jsonb_agg(counts ORDER BY node) AS counts, jsonb_agg(counts - 'updates' ORDER BY node)
-        FILTER (WHERE NOT counts @> '{"inserts": 0, "deletes": 0}') AS other_counts
-      FROM by_node GROUP BY 1, 2),
-    sources (source) AS (SELECT node FROM nodes WHERE copy_of IS NULL UNION ALL SELECT NULL)
+-- A node that lacks a row discards each further transaction that updates the row, so the missed rows grow in
+-- number until they are repaired. The terms for them are open-ended, while those for an open copy name each row.
+CREATE FUNCTION pg_temp.offer_first_choice() RETURNS void LANGUAGE sql AS $$
+  INSERT INTO terms
+  SELECT DISTINCT subject, 'apply', node, name, source, pg_temp.classify_change(old_row, new_row), exact.*
+  FROM plan_comparison.changes JOIN nodes USING (node)
+  LEFT JOIN LATERAL (SELECT key, xid, copies WHERE copy_of IS NOT NULL) AS exact ON true
+  WHERE node NOT IN (SELECT node FROM pg_temp.list_closed_copies());
+  INSERT INTO choices SELECT subject, answer, bool_or(key IS NULL), true FROM terms GROUP BY 1, 2 $$;
+
+-- Balances are approved while they are being written, so choosing a complete node is open-ended for updates.
+CREATE FUNCTION pg_temp.offer_table_choices() RETURNS void LANGUAGE sql AS $$
   INSERT INTO choices
-  SELECT name, sources.source, coalesce(counts, '[]'), is_open_ended, pg_temp.make_id(CASE
-    WHEN is_open_ended OR rows = 0 AND obstacle IS NULL THEN ROW(database, name, sources.source, other_counts,
-      rows = 0, ARRAY(SELECT DISTINCT node FROM gaps ORDER BY 1),
-      CASE WHEN is_blocking THEN nullif(checked, '{}') END)::text
-    ELSE ROW(database, name, sources.source, coalesce(counts, '[]'), rows, obstacle)::text END)
-  FROM request, questions CROSS JOIN sources LEFT JOIN by_source USING (name, source),
-    LATERAL (SELECT has_deltas AND (sources.source IN (SELECT node FROM gaps)) IS NOT TRUE) AS kind (is_open_ended)
-  WHERE rows > 0 OR sources.source IS NULL;
+  SELECT name, offered.answer, has_deltas IS TRUE AND offered.answer NOT IN (SELECT node FROM gaps), is_blocking
+  FROM questions, (
+    SELECT node FROM nodes, request WHERE copy_of IS NULL OR node = source UNION ALL SELECT 'leave it') AS offered (answer)
+  WHERE rows > 0 OR offered.answer = 'leave it';
+
+  INSERT INTO terms
+  SELECT subject, answer, node, name, source, pg_temp.classify_change(old_row, new_row), key,
+    CASE WHEN NOT keeps_changing THEN xid END, copies
+  FROM choices JOIN alternatives ON (name, source) = (subject, answer);
+  UPDATE choices SET counts = by_choice.counts FROM (
+    SELECT subject, answer, jsonb_agg(counts ORDER BY node) AS counts FROM (
+      SELECT subject, answer, node, jsonb_build_object('node', node) || pg_temp.count_changes(
+        sum(copies) FILTER (WHERE kind = 'insert'), sum(copies) FILTER (WHERE kind = 'delete'), sum(copies)) AS counts
+      FROM terms WHERE subject = name GROUP BY 1, 2, 3) AS by_node
+    GROUP BY 1, 2) AS by_choice
+  WHERE (by_choice.subject, by_choice.answer) = (choices.subject, choices.answer);
+
+  DELETE FROM terms
+  WHERE kind = 'update' AND subject = name
+    AND (subject, answer) IN (SELECT subject, answer FROM choices WHERE is_open_ended);
+  INSERT INTO terms SELECT subject, answer, node, subject, answer, 'update' FROM choices JOIN nodes ON node <> answer
+  WHERE is_open_ended AND answer IN (SELECT node FROM nodes);
+
+  -- Leaving a table changes no row. Its only term has a summary of the difference in place of a key.
+  INSERT INTO terms (subject, answer, key)
+  SELECT subject, choices.answer,
+    CASE WHEN is_open_ended THEN (rows = 0)::text ELSE ROW(rows, obstacle, keys)::text END
+  FROM choices JOIN questions ON name = subject
+  LEFT JOIN (SELECT name, sum(hashtextextended(key, 0)) AS keys FROM unexplained WHERE NOT is_busy GROUP BY 1)
+    AS differing USING (name)
+  WHERE choices.answer = 'leave it' $$;
+
+-- Terms without a key do not say which rows they are about, so an ID also covers the circumstances: which nodes are
+-- incomplete, and for a choice on missed commits, which commits those are.
+CREATE FUNCTION pg_temp.offer_choices() RETURNS void LANGUAGE sql AS $$
+  SELECT pg_temp.offer_first_choice();
+  SELECT pg_temp.offer_table_choices();
+  ANALYZE terms (subject, answer);
+  UPDATE choices SET id = pg_temp.make_id(ROW(choices.subject, choices.answer, summary.terms,
+    CASE WHEN is_blocking OR is_open_ended THEN ARRAY(SELECT DISTINCT node FROM gaps ORDER BY 1) END,
+    CASE WHEN is_blocking THEN ROW(losses, nullif(checked, '{}')) END)::text)
+  FROM request, (
+    SELECT subject, answer, sum(hashtextextended(terms::text, 0)) AS terms
+    FROM choices LEFT JOIN terms USING (subject, answer) GROUP BY 1, 2) AS summary
+  WHERE (summary.subject, summary.answer) = (choices.subject, choices.answer);
 
   INSERT INTO joint_choices
-  SELECT sources.source, pg_temp.make_id(string_agg(id, ',' ORDER BY name)), array_agg(name || ' ' || id)
-  FROM (SELECT DISTINCT source FROM choices) AS sources, choices JOIN questions USING (name)
-  WHERE answer IS NULL AND NOT is_expected AND obstacle IS NULL
-    AND (choices.source IS NOT DISTINCT FROM sources.source OR rows = 0)
-  GROUP BY 1 HAVING count(*) > 1 AND (sources.source IS NULL OR sum(rows) > 0) $$;
+  SELECT offered.answer, pg_temp.make_id(string_agg(id, ',' ORDER BY name)), array_agg(id)
+  FROM (SELECT DISTINCT answer FROM choices WHERE subject <> 'the proposal') AS offered,
+    choices JOIN questions ON name = subject
+  WHERE questions.answer IS NULL AND NOT is_expected AND obstacle IS NULL
+    AND (choices.answer = offered.answer OR rows = 0)
+  GROUP BY 1 HAVING count(*) > 1 AND (offered.answer = 'leave it' OR sum(rows) > 0) $$;
 
--- The proposed changes have one id. Applications and Spock keep changing their counts, so it stands for their
--- source, their tables and the losses. It expires with a further loss, and once a comparison records it as done.
-CREATE TEMP VIEW targets AS
-SELECT DISTINCT format('%s on %s from %s', name, node, (TABLE complete_node)) COLLATE "C" AS name
-FROM plan_comparison.changes WHERE is_proposed;
+-- The choices that the operator's options take, each with the ID that was given, if any. A table's own ID goes
+-- before a joint one, and a joint one before --source-of-truth. Two answers of the same rank contradict each other,
+-- so neither counts.
+CREATE TEMP VIEW taken AS
+SELECT DISTINCT ON (subject) subject, min(answer) AS answer, min(id) AS id FROM (
+  SELECT subject, answer, id, 1 AS rank FROM choices, request WHERE id = ANY (approved)
+  UNION ALL
+  SELECT subject, choices.answer, joint.id, 2 FROM request, joint_choices AS joint, unnest(members) AS member
+  JOIN choices ON choices.id = member WHERE joint.id = ANY (approved)
+  UNION ALL
+  SELECT subject, choices.answer, NULL, 3 FROM request, choices LEFT JOIN questions ON name = subject
+  WHERE source <> '' AND (subject = 'the proposal'
+    OR (choices.answer = source OR rows = 0) AND obstacle IS NULL AND NOT is_expected AND NOT may_be_intended)
+) AS given
+GROUP BY subject, rank HAVING count(DISTINCT answer) = 1 ORDER BY subject, rank;
 
-CREATE TEMP VIEW proposal AS
-SELECT pg_temp.make_id(ROW(database, losses, nullif(checked, '{}'), ARRAY(TABLE targets ORDER BY 1))::text) AS id,
-  source <> '' OR NOT EXISTS (TABLE targets EXCEPT SELECT name FROM plan_comparison.answers) AS is_approved
-FROM request WHERE EXISTS (TABLE targets);
+-- A repair can take several rounds, and what is left of a choice has another ID in each. So approved terms are kept
+-- until the end of the script's run, unless they are open-ended and their source turns out to be incomplete.
+-- --source-of-truth needs no ID, and takes its choices afresh in each round.
+CREATE FUNCTION pg_temp.record_approvals() RETURNS void LANGUAGE sql AS $$
+  DELETE FROM plan_comparison.approvals
+  WHERE run <> (SELECT run FROM request) OR id IS NULL OR key IS NULL AND source IN (SELECT node FROM gaps);
+  INSERT INTO plan_comparison.approvals
+  SELECT run, id, subject, answer, node, name, terms.source, kind, key, xid, copies
+  FROM request, taken LEFT JOIN terms USING (subject, answer)
+  WHERE NOT EXISTS (
+    SELECT FROM (SELECT DISTINCT subject, answer, id FROM plan_comparison.approvals) AS earlier
+    WHERE earlier.subject = taken.subject AND (earlier.id = taken.id OR earlier.answer <> taken.answer));
+  ANALYZE plan_comparison.approvals $$;
 
--- Two choices for one table contradict each other, so neither counts. A table's own choice goes before a joint one.
+-- Answers the questions, and plans the changes that follow from the answers.
 CREATE FUNCTION pg_temp.take_answers() RETURNS void LANGUAGE sql AS $$
-  DELETE FROM plan_comparison.answers WHERE NOT approved <@ (SELECT approved FROM request);
-  INSERT INTO plan_comparison.answers SELECT name, id, approved FROM targets, proposal, request
-  WHERE id = ANY (approved);
-  INSERT INTO plan_comparison.answers SELECT name, id, approved FROM choices, request WHERE id = ANY (approved);
-  INSERT INTO plan_comparison.answers SELECT name, id, approved FROM choices, request
-  WHERE name NOT IN (SELECT name FROM plan_comparison.answers)
-    AND name || ' ' || id IN (SELECT unnest(members) FROM joint_choices, request WHERE id = ANY (approved));
-
-  UPDATE questions SET answer = source FROM request
-  WHERE source <> '' AND obstacle IS NULL AND NOT is_expected AND NOT may_be_intended;
-  UPDATE questions SET answer = coalesce(source, 'leave it') FROM (
-    SELECT name, min(source) AS source FROM choices JOIN plan_comparison.answers USING (name, id)
-    GROUP BY name HAVING count(DISTINCT id) = 1) AS taken
-  WHERE taken.name = questions.name;
+  SELECT pg_temp.record_approvals();
+  UPDATE questions SET answer = approved.answer FROM (
+    SELECT subject, answer FROM plan_comparison.approvals JOIN choices USING (subject, answer) WHERE answer <> 'leave it'
+    UNION SELECT subject, answer FROM plan_comparison.approvals JOIN terms USING (subject, answer, key)
+    WHERE answer = 'leave it') AS approved
+  WHERE subject = name;
   DELETE FROM questions WHERE rows = 0 AND obstacle IS NULL
-    AND (answer IS NOT NULL OR name IN (SELECT name FROM plan_comparison.answers));
+    AND (answer IS NOT NULL OR name IN (SELECT subject FROM plan_comparison.approvals));
 
   INSERT INTO plan_comparison.changes
-  SELECT node, name, key, old_row, new_row, copies, xid, format('approved: %s is right', source)
-  FROM questions JOIN proposals USING (name) WHERE source = answer AND is_possible;
+  SELECT node, name, key, old_row, new_row, copies, xid, format('approved: %s is right', source), source, name
+  FROM questions JOIN alternatives USING (name) WHERE source = answer AND is_possible;
+  ANALYZE plan_comparison.changes (subject, key);
+
+  -- If an earlier round's answer now needs a change that its terms do not cover, the table is a question again.
+  WITH reopened AS (
+    UPDATE questions SET answer = NULL WHERE name IN (SELECT subject FROM pg_temp.find_unapproved()) RETURNING name)
+  DELETE FROM plan_comparison.changes WHERE subject IN (TABLE reopened);
 
   -- A new copy stays closed while a busy row may be wrong on it. The other changes come first, because they may
   -- settle such a row, unless it is a balance.
@@ -89,3 +169,14 @@ CREATE FUNCTION pg_temp.take_answers() RETURNS void LANGUAGE sql AS $$
   WHERE tables.name = q.name AND busy > 0 AND (q.has_deltas OR NOT EXISTS (TABLE plan_comparison.changes))
     AND CASE WHEN answer IS NOT NULL THEN answer <> 'leave it'
       ELSE is_strict AND accepted->q.name IS NULL AND EXISTS (SELECT FROM nodes WHERE copy_of IS NOT NULL) END $$;
+
+-- The first choice, with a query for five rows of each table. Deletes come first there, because they lose the most.
+CREATE TEMP VIEW proposal AS
+SELECT id, is_open_ended, 'the proposal' NOT IN (SELECT subject FROM pg_temp.find_unapproved()) AS is_approved,
+  ARRAY(SELECT DISTINCT node FROM terms WHERE subject = 'the proposal' AND key IS NOT NULL ORDER BY 1) AS open_copies,
+  ARRAY(
+    SELECT pg_temp.describe_rows(name, array_agg(key ORDER BY place)) FROM (
+      SELECT name, key, row_number() OVER (PARTITION BY name ORDER BY bool_or(new_row IS NULL) DESC, key) AS place
+      FROM plan_comparison.changes WHERE subject = 'the proposal' GROUP BY name, key) AS ranked
+    WHERE place <= 5 GROUP BY name ORDER BY name) AS lookups
+FROM choices WHERE subject = 'the proposal';

@@ -1,5 +1,8 @@
--- Defines `prove_changes`. It proposes that each row which a missed commit has written gets the version of the complete
--- node, and plans to make a new copy equal to its source. Nodes may have differed in other rows since before the incident.
+-- Nodes may have differed since before the incident, even on purpose, so a difference alone does not say which node is
+-- right. A change is therefore proposed only with evidence: a row that a missed commit has written gets the version of
+-- the complete node, and a row of a new copy gets the version of its source. Every other difference becomes a question.
+--
+-- Defines `prove_changes`. Whether a change may be made is decided elsewhere: see find-unapproved.sql.
 -- Writes: plan_comparison, and temporary tables
 
 -- What each node has of a key. It `is_unmoved` if both readings agree.
@@ -75,7 +78,7 @@ CREATE FUNCTION pg_temp.withhold_tables() RETURNS void LANGUAGE sql AS $$
 -- If --source-of-truth names another node, these rows are left to that.
 CREATE FUNCTION pg_temp.prove_missed_writes() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.changes
-  SELECT own.node, name, key, change.*, reason, true
+  SELECT own.node, name, key, change.*, reason, source.node
   FROM (
     SELECT name, key, node, hash, max(at) AS at, sum(copies) AS copies,
       (array_agg(reason ORDER BY at DESC))[1] AS reason
@@ -89,16 +92,19 @@ CREATE FUNCTION pg_temp.prove_missed_writes() RETURNS void LANGUAGE sql AS $$
         AND own.is_unmoved AND (own.hash IS NULL OR own.at <= missed.at)
       ELSE source.copies - own.copies BETWEEN SYMMETRIC 0 AND missed.copies END $$;
 
--- A new copy has no data of its own, except what a client on its host may have written.
+-- A new copy has no data of its own, except what a client may have written there, which stays. If the copy is
+-- open and --source-of-truth names another node than its source, its rows are left to that option.
 CREATE FUNCTION pg_temp.prove_copies() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.changes
-  SELECT own.node, own.name, own.key, change.*, 'new copy of ' || source.node
+  SELECT own.node, own.name, own.key, change.*, 'new copy of ' || source.node, source.node
   FROM states AS own
   JOIN states AS source ON (source.name, source.key, source.node) = (own.name, own.key, own.copy_of),
     pg_temp.follow(own, source) AS change
   WHERE own.is_unmoved AND (source.is_unmoved OR own.hash IS NULL AND source.is_still_there) AND NOT EXISTS (
     SELECT FROM readings JOIN nodes USING (node)
-    WHERE (name, key, node, origin) = (own.name, own.key, own.node, id)) $$;
+    WHERE (name, key, node, origin) = (own.name, own.key, own.node, id))
+    AND ((SELECT request.source FROM request) IN ('', source.node)
+      OR own.node IN (SELECT node FROM pg_temp.list_closed_copies())) $$;
 
 CREATE FUNCTION pg_temp.prove_changes() RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.collect_states();

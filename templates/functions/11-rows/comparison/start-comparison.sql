@@ -3,11 +3,12 @@
 --   scans        the tables to compare, how far each has got, and why a node has rejected its changes
 --   candidates   the keys whose rows seemed to differ
 --   evidence     what the missed commits have done: see read-wal.sql
---   answers      the choices that this run's approvals have taken, because their ids may change with each plan
---   changes      the latest plan; `repairs` has the transactions that have applied one
+--   approvals    the terms that the operator has approved for one run of the script: see offer-choices.sql
+--   changes      the latest plan, with the `subject` of the choice that each change belongs to
+--   repairs      the transactions that have applied a plan
 -- Writes: CREATE SCHEMA plan_comparison, which is dropped when the comparison ends
 CREATE TEMP VIEW subject AS
-SELECT ROW('layout 4', losses, checked, tables, is_total,
+SELECT ROW('layout 5', losses, checked, tables, is_total,
   ARRAY(SELECT ROW(node, copy_of, replayed IS NULL) FROM pg_temp.nodes))::text AS subject
 FROM request;
 
@@ -27,8 +28,9 @@ BEGIN
     rejections int DEFAULT 0, rejection text);
   CREATE UNLOGGED TABLE candidates (name text COLLATE "C", key text COLLATE "C", PRIMARY KEY (name, key));
   CREATE UNLOGGED TABLE changes (node text, name text COLLATE "C", key text, old_row jsonb, new_row jsonb,
-    copies bigint, xid bigint, reason text, is_proposed boolean DEFAULT false);
-  CREATE UNLOGGED TABLE answers (name text COLLATE "C", id text, approved text[]);
+    copies bigint, xid bigint, reason text, source text, subject text COLLATE "C" DEFAULT 'the proposal');
+  CREATE UNLOGGED TABLE approvals (run text, id text, subject text COLLATE "C", answer text, node text,
+    name text COLLATE "C", source text, kind text, key text COLLATE "C", xid bigint, copies bigint);
   CREATE UNLOGGED TABLE repairs (node text, xid bigint);
   SET LOCAL search_path = pg_catalog, pg_temp;
 END $$;

@@ -1,0 +1,37 @@
+-- A repair can destroy the only copy of a row, and no script can know which version the application needs. So a change
+-- is made only if the operator has approved it. The one exception makes a new copy equal to its source while the copy is
+-- closed to clients, because nobody can have relied on its rows yet.
+--
+-- `find_unapproved` is the only definition of that rule. change-nodes.sql enforces it before each commit, and the
+-- planner uses it to know what to ask.
+-- Writes: temporary functions
+
+-- The node itself is asked, each time. The removal record and the spec only say what a node is meant to be.
+CREATE FUNCTION pg_temp.list_closed_copies() RETURNS TABLE (node text, source text) LANGUAGE sql AS $$
+  SELECT node, copy_of FROM request, nodes, pg_temp.query(node, format(
+    $sql$ SELECT %L = ANY (string_to_array(pg_read_file(current_setting('hba_file')), E'\n')) $sql$, closing_rule))
+    AS (is_closed boolean)
+  WHERE copy_of IS NOT NULL AND is_closed $$;
+
+CREATE FUNCTION pg_temp.classify_change(old_row jsonb, new_row jsonb) RETURNS text LANGUAGE sql IMMUTABLE
+RETURN CASE WHEN old_row IS NULL THEN 'insert' WHEN new_row IS NULL THEN 'delete' ELSE 'update' END;
+
+-- Returns the choices and nodes that have a planned change which no approved term covers: see offer-choices.sql.
+CREATE FUNCTION pg_temp.find_unapproved() RETURNS TABLE (subject text, node text) LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN QUERY
+  WITH approved AS (SELECT a.* FROM plan_comparison.approvals AS a JOIN request USING (run))
+  SELECT DISTINCT c.subject COLLATE "default", c.node
+  FROM plan_comparison.changes AS c
+  WHERE NOT (c.subject = 'the proposal' AND (c.node, c.source) IN (SELECT * FROM pg_temp.list_closed_copies()))
+    AND NOT EXISTS (
+      SELECT FROM approved AS a
+      WHERE (a.subject, a.node, a.name, a.source, a.kind)
+          = (c.subject, c.node, c.name, c.source, pg_temp.classify_change(c.old_row, c.new_row))
+        AND a.key IS NULL)
+    AND NOT EXISTS (
+      SELECT FROM approved AS a
+      WHERE (a.subject, a.node, a.name, a.source, a.kind, a.key)
+          = (c.subject, c.node, c.name, c.source, pg_temp.classify_change(c.old_row, c.new_row), c.key)
+        AND a.copies >= c.copies AND (a.xid IS NULL OR a.xid = c.xid));
+END $$;
