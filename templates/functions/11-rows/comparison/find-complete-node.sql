@@ -1,5 +1,8 @@
--- Defines `complete_node`: a node for which no missed or discarded commit is on record, if there is one. Spock can skip
--- a change without a trace, so that only makes its rows the first choice, which the operator still has to approve.
+-- A row names only its last writer, so no single row can prove that it is the better version. Only a whole node is
+-- therefore proposed as the source of a repair: one for which no missed or discarded commit is on record. Spock can skip
+-- a change without a trace, so that node's rows are only the first choice, which the operator still has to approve.
+--
+-- Defines `complete_node`, which is empty if there is no such node.
 -- Writes: temporary tables
 
 -- Why a node is not complete, with each table that this is known to concern. A gap `is_new` unless an earlier

@@ -38,7 +38,8 @@ def describe_completeness: select(.gaps | length > 0)
       (.choices[] | describe_choice)),
   (select(.joint_choices[0].tables == (open_questions | map(select(.obstacle | not)) | length))
     | "  Or answer for all \(.joint_choices[0].tables) tables at once, which keeps their foreign keys intact:",
-      (.joint_choices[] | "    --approve \(.id)   "
-        + if .source then "\(.source) is right in all of them" else "leave them as they are" end)),
+      ([open_questions[].choices[] | select(.is_open_ended).source] as $open_ended | .joint_choices[]
+        | "    --approve \(.id)   " + if .source then "\(.source) is right in all of them" else "leave them as they are" end
+        + if IN(.source; $open_ended[]) then " (open-ended where marked above)" else "" end)),
   (select(is_held and .changes != []) | "  The changes at the top of this plan wait for these answers too, and are the same whichever node you choose"),
   (select(open_questions != [] or needs_approval) | "  To take choices, add them to the same command: --approve ID,ID")))

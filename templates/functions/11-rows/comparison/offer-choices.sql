@@ -151,7 +151,7 @@ CREATE FUNCTION pg_temp.take_answers() RETURNS void LANGUAGE sql AS $$
     WHERE answer = 'leave it') AS approved
   WHERE subject = name;
   DELETE FROM questions WHERE rows = 0 AND obstacle IS NULL
-    AND (answer IS NOT NULL OR name IN (SELECT subject FROM plan_comparison.approvals));
+    AND (answer IS NOT NULL OR name IN (SELECT DISTINCT subject FROM plan_comparison.approvals));
 
   INSERT INTO plan_comparison.changes
   SELECT node, name, key, old_row, new_row, copies, xid, format('approved: %s is right', source), source, name

@@ -1,5 +1,7 @@
--- Defines `watch_busy_rows`. Two readings say nothing about a row that was written between them, so it is read again, on
--- all nodes at once, until they are seen to agree. The rows that are left in `busy` differ, or could not be compared.
+-- Two readings say nothing about a row that was written between them, and calling it equal could hide a lost write. So
+-- such a row is read again, on all nodes at once, until the nodes are seen to agree or the time is up.
+--
+-- Defines `watch_busy_rows`. The rows that it leaves in `busy` differ, or could not be compared.
 -- Writes: temporary tables
 CREATE TEMP TABLE busy (name text COLLATE "C", key text COLLATE "C", mismatches int DEFAULT 0);
 CREATE TEMP TABLE samples (name text COLLATE "C", key text COLLATE "C", hash bigint, at timestamptz);
