@@ -140,6 +140,7 @@ export function findReportedLosses(commandLine: string, { output }: Result): rea
       ({ cluster, revision, holders }) =>
         revision > backup ||
         (revision > salvaged && holders.every(isLost)) ||
+        (cluster === 'old' && output.includes('Data loss: whatever the old cluster accepted')) ||
         (cluster !== 'old' && commandLine.includes('--drop-writes-since-restore')),
     )
     .map(({ id }) => id);

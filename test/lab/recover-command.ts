@@ -14,6 +14,7 @@ import {
   logIn,
   type Travel,
   visitMissingHost,
+  waitLonger,
 } from '../../compiler/drill/operator/rules.ts';
 import { getAddressOptions, handOverToken, hostOf, tokenFile } from './cluster.ts';
 import {
@@ -83,6 +84,7 @@ export async function followRecover(operator: Operator, story: Story = {}): Prom
         logIn(travel),
         visitMissingHost(travel),
         fetchToken(copyToken),
+        waitLonger,
         retry,
       ],
       maxCommands: 40,

@@ -231,7 +231,7 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
   switch_on host-2
   switch_on host-3
   assert_file_contains "${WORLD}/violations" 'split brain'
-  : >"${WORLD}/violations"
+  rm -- "${WORLD}/violations"
   assert_next host-1 'Next: Log in to host-2'
   assert_ended 78
   assert_output --regexp 'split brain: the old cluster is running on host-2, host-3.*Done so far'

@@ -16,8 +16,8 @@ import { bundlesDirectory } from './incident.ts';
 import { createScenario } from './scenario.ts';
 import { simulate } from './simulate.ts';
 
-/** What CI runs: a quorum that returns, one that is kept on systemd, a stale backup, a new machine, and hesitation. */
-const defaultSeeds = ['19', '27', '16', '210', 'h10'];
+/** What CI runs: a quorum that returns, one that is kept on systemd, a stale backup, a new machine, hesitation, and the old quorum. */
+const defaultSeeds = ['19', '27', '16', '210', 'h10', '35'];
 
 /** An `h` in front chooses the hesitant operator. */
 function parseSeeds(range: string): readonly string[] {

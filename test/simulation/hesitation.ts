@@ -99,6 +99,17 @@ export function createHesitantOperator(notes: Notes, seed: number) {
     return recoverOn(random.pick(`host ${draws}`, others).id);
   }
 
+  /** A server of the restored cluster reboots just before the operator types there, so it is still starting. */
+  function rebootUnasked({ host }: Step): readonly string[] {
+    const isServing = readHost(host, 'mode') === 'server' && readHost(host, 'cp') === 'serving';
+    const canRestartAlone = notes.incident.orchestrator === 'systemd' && replica === null;
+    if (!isServing || !canRestartAlone || !random.chance(`reboot ${draws}`, 25)) return [];
+    changeWorld(
+      `cut_power ${host}; event 10 unit-start ${host}; switched_on ${host}; put host/${host}/unit activating`,
+    );
+    return ['starting'];
+  }
+
   /** The advice that only an operator on a terminal gets. */
   const resume: Rule = ({ step, status, output }) => {
     const closingLine = getClosingLine(output);
@@ -124,5 +135,5 @@ export function createHesitantOperator(notes: Notes, seed: number) {
     return recent;
   }
 
-  return { converse, goAstray, resume, drainHesitations };
+  return { converse, goAstray, rebootUnasked, resume, drainHesitations };
 }

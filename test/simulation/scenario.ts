@@ -28,6 +28,8 @@ export interface Scenario extends Incident {
   readonly declaresFates: boolean;
   readonly hasStartGuard: boolean;
   readonly hasDatabase: boolean;
+  /** Whether the old servers are powered on together once quorum is restored, with nothing to hold them back. */
+  readonly formsOldQuorum: boolean;
   /** State files of the world that describe the site. */
   readonly site: Readonly<Record<string, string>>;
   readonly faults: readonly Fault[];
@@ -52,6 +54,13 @@ export function createScenario(seed: number, isHesitant: boolean): Scenario {
   const hasDatabase = chance('database', 50);
   const keepsQuorum = condition === 'quorum kept';
   const faults = createFaults(random, hosts, firstHost, keepsQuorum);
+  const hasStartGuard = orchestrator === 'systemd' && chance('guard', 40);
+  const returning = hosts.filter(
+    ({ mode, fate, newAddress }) =>
+      mode === 'server' && fate === 'returning' && newAddress === undefined,
+  );
+  const canFormOldQuorum =
+    orchestrator === 'systemd' && !hasStartGuard && 2 * returning.length > servers.length;
   return {
     seed,
     isHesitant,
@@ -61,8 +70,9 @@ export function createScenario(seed: number, isHesitant: boolean): Scenario {
     condition,
     declaresFates:
       condition !== 'new machine' && !keepsQuorum && chance('declared', isHesitant ? 15 : 50),
-    hasStartGuard: orchestrator === 'systemd' && chance('guard', 40),
+    hasStartGuard,
     hasDatabase,
+    formsOldQuorum: canFormOldQuorum && chance('old quorum', 60),
     hasRepository: hasDatabase && chance('repository', 60),
     replica:
       hasDatabase && !keepsQuorum && condition !== 'new machine' && chance('replica', 75)

@@ -35,6 +35,7 @@ import {
 import { checkFacts } from './facts.ts';
 import { createHesitantOperator } from './hesitation.ts';
 import { bundlesDirectory, locateScript, offsiteBackup, stageIncident } from './incident.ts';
+import { planOldQuorum } from './old-quorum.ts';
 import type { Scenario } from './scenario.ts';
 import { watchStatus } from './status.ts';
 
@@ -48,6 +49,7 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
   const notes: Notes = { incident: scenario, backup: offsiteBackup, recoveryHost: firstHost };
   const reportedLosses = new Set<string>();
   const ledger = openLedger(scenario);
+  const formOldQuorum = planOldQuorum(scenario);
   let outcomes: string[] = [];
   let faults: readonly string[] = [];
   const person = scenario.isHesitant ? createHesitantOperator(notes, scenario.seed) : undefined;
@@ -87,15 +89,17 @@ export async function simulate(scenario: Scenario, print: (text: string) => void
     const commandLine = formatCommand(scenario, notes, step);
     changeWorld(`visit ${step.host}; tick 15; write_to_clusters`);
     const wasStalled = listWorld('pending').some((event) => event.startsWith('resume@'));
+    for (const event of person?.rebootUnasked(step) ?? []) print(`FAULT ${event}`);
     await watcher?.askEveryHost(print);
     const result = await type(step, isAstray);
     faults = drainLines('injected');
     const disturbances = [...(person?.drainHesitations() ?? []), ...faults];
+    checkViolations(faults.length > 0);
+    disturbances.push(...formOldQuorum(result));
     for (const fault of disturbances) print(`FAULT ${fault}`);
 
     const isPlain = step.script === 'recover.sh' && step.options.length === 0;
     watcher?.checkRun(step.host, result, disturbances.length === 0, isPlain);
-    checkViolations(faults.length > 0);
     checkSecrets(result);
     checkShellErrors(result.output);
     checkRefusal(result);

@@ -2,7 +2,8 @@
 
 import { checkShellErrors, Finding } from '../../compiler/drill/invariants.ts';
 import { getClosingLine } from '../../compiler/drill/operator/rules.ts';
-import { type Result, readHost, runOnTerminal } from '../../compiler/drill/world.ts';
+import { listWorld, type Result, readHost, runOnTerminal } from '../../compiler/drill/world.ts';
+import { listOldClusterHosts } from './old-quorum.ts';
 
 interface Status extends Result {
   readonly host: string;
@@ -39,6 +40,26 @@ async function askForStatus(host: string, commandLine: string): Promise<Status> 
   return { ...result, host, next: findNext(output) };
 }
 
+const listRecoveryFiles = (host: string, folder = '') =>
+  listWorld(`disk/${host}${readHost(host, 'data')}/plan-recovery/${folder}`);
+
+/** Holds what one host says against the world. */
+function checkStory({ host, output, next }: Status, hosts: readonly string[]): void {
+  const fail = (fault: string) => new Finding(`--status on ${host} ${fault}: ${output}`);
+  const old = listOldClusterHosts(hosts);
+  const knowsCluster = readHost(host, 'cp') === 'serving';
+  const named = /the old cluster is running on (.*), and whatever/u.exec(output)?.[1]?.split(', ');
+  if (knowsCluster && old.some((id) => !named?.includes(id)))
+    throw fail('does not name the hosts of the old cluster');
+  if (next === 'finished' && hosts.some((id) => listRecoveryFiles(id, 'repairs').length > 0))
+    throw fail('calls the recovery finished while a database needs a decision');
+  const [, leader] = /^A recovery has begun on (\S+)\./mu.exec(output) ?? [];
+  if (leader !== undefined && !listRecoveryFiles(leader).some((name) => /-\d+$/u.test(name)))
+    throw fail('reports a recovery that nobody has begun');
+  const hasNoVote = readHost(host, 'mode') === 'client' || readHost(host, 'cp') === 'uninitialised';
+  if (hasNoVote && /^ERROR/mu.test(output)) throw fail('reports an error instead of an answer');
+}
+
 /** `formatCommand` gives the command line of --status for a host. */
 export function watchStatus(hosts: readonly string[], formatCommand: (host: string) => string) {
   let statuses: Status[] = [];
@@ -50,6 +71,7 @@ export function watchStatus(hosts: readonly string[], formatCommand: (host: stri
     for (const host of hosts.filter((id) => readHost(id, 'power') === 'on')) {
       const status = await askForStatus(host, formatCommand(host));
       print(`\n${host}# --status\n${status.output}(exit status ${status.status})`);
+      checkStory(status, hosts);
       statuses.push(status);
     }
     const elsewhere = statuses.filter((one) => one.next !== one.host && !hasOwnKnowledge(one));

@@ -7,6 +7,7 @@ import {
   recoverOn,
   type Situation,
   type Step,
+  setOption,
 } from './operator.ts';
 
 interface Destination {
@@ -54,6 +55,12 @@ export function visitMissingHost(travel: Travel): Rule {
     return host === undefined ? undefined : travel({ step: recoverOn(host) }, situation);
   };
 }
+
+/** Takes the advice of a timeout, until every limit is 16 times as long. */
+export const waitLonger: Rule = ({ step, output }) => {
+  const factor = /Fix: run this script again with --wait-factor (4|16),/u.exec(output)?.[1];
+  return factor === undefined ? undefined : [setOption(step, '--wait-factor', factor)];
+};
 
 /** `copy` brings the Swarm's join token from a manager to the host, and returns its path there. */
 export function fetchToken(copy: (manager: string, host: string) => Promise<string>): Rule {

@@ -28,14 +28,21 @@ describe_damaged_credentials() {
   local directory="$1"
   local file damaged=''
   if ! has_generated_config "${directory}"; then return 0; fi
-  if ! is_true -Rs '[fromjson? | objects] != []' "${directory}/generated.config.json"; then
-    damaged='generated.config.json'
-  fi
+  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
   for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
-    if [[ -e "${file}" ]] && ! has_match -a -- '^-----END .*-----' "${file}"; then damaged+="${damaged:+, }${file##*/}"; fi
+    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
   done
   if [[ -z "${damaged}" ]]; then return 0; fi
   echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+}
+
+# Succeeds if a file can be read, but lacks the text with which it should end.
+is_cut_off() {
+  local file="$1" ending="$2"
+  local text
+  [[ -r "${file}" ]] || return
+  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
+  [[ ! "${text}" =~ ${ending} ]]
 }
 
 # The password goes into the environment, because any user can read a command line.

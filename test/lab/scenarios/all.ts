@@ -26,6 +26,7 @@ import { manyDatabases } from './32-many-databases.ts';
 import { faultyMachine } from './33-faulty-machine.ts';
 import { snapshotInterval } from './34-snapshot-interval.ts';
 import { everyStep } from './35-every-step.ts';
+import { slowEtcd } from './36-slow-etcd.ts';
 import { losses } from './losses.ts';
 
 const all: readonly Scenario[] = [
@@ -60,6 +61,7 @@ const all: readonly Scenario[] = [
   faultyMachine,
   snapshotInterval,
   ...everyStep,
+  slowEtcd,
 ];
 
 export const scenarios: readonly Scenario[] = [...all].sort(

@@ -33,6 +33,7 @@ function createScenario(fate: Fate, traits: Partial<Scenario>, hasClient = false
     firstHost: 'host-1',
     condition: 'running',
     declaresFates: false,
+    formsOldQuorum: false,
     hasStartGuard: false,
     hasDatabase: true,
     hasRepository: fate === 'replaced',
