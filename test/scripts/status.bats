@@ -211,6 +211,23 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
   refute [ -d "$(run_dir host-1 2)" ]
 }
 
+@test "a new server that reboots just after its join is not told that its disk is the wrong one" {
+  compile_variant plain-systemd "${three}" '.orchestrator = "systemd" | del(.swarm)'
+  build_world plain-systemd
+  recovered host-1 'Log in to host-2' "${fenced[@]}" --replace host-3
+  recovered host-2 'Log in to host-1'
+  recovered host-1 'Log in to host-3' --replace host-3
+  replace_machine host-3
+  killed_at 'etcdctl *put plan-recovery/cleared/*' plain-systemd/if-needed/04-join-on-host-3.sh
+  in_world rebooted host-3
+  in_world cancel_events host-3 unit-start
+  in_world event 30 unit-start host-3
+  set_state host/host-3/unit activating
+  run on_machine host-3 "${GENERATED}/${bundle}/recover.sh" --yes
+  assert_line --index -1 --partial 'Log in to host-1'
+  refute_output --partial ERROR
+}
+
 @test "a client host and a new machine get an answer before the recovery, even if every server has rebooted" {
   compile_variant with-client before-the-incident '.hosts += [{id: "host-4", addresses: ["192.168.104.4"], mode: "client"}]'
   WORLD_INTACT=yes build_world with-client/host-1
