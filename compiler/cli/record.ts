@@ -9,7 +9,7 @@ import { type OutputOptions, outputOptions, print, printReport } from './output.
 
 export function recordCommand(): Command {
   const command = new Command('record')
-    .description("Merge the hosts' logs into a Markdown timeline.")
+    .description("Merge the hosts' logs into a summary and a timeline.")
     .argument('<files...>', "plan-recovery/log from each host's data directory");
   return setHelp(outputOptions(command).action(run), {
     examples: {

@@ -1,4 +1,4 @@
-// The start or end of a script's run, in the form that record.jsonl has.
+// The start or end of a script's run, in the form that record.jsonl has, and the further facts that only a log has.
 
 import * as z from 'zod';
 import type { ValueOf } from '../cluster/hosts.ts';
@@ -38,4 +38,25 @@ const endEntry = z.strictObject({
 
 export const entrySchema = z.discriminatedUnion('event', [startEntry, endEntry]);
 
-export type Entry = ValueOf<typeof entrySchema>;
+/** A `target` is DATABASE:NODE, or a whole database. */
+export type Finding =
+  | { readonly kind: 'api' }
+  | { readonly kind: 'decisions'; readonly fates: Readonly<Record<string, string>> }
+  | { readonly kind: 'candidate'; readonly instance: string; readonly instanceHost: string }
+  | { readonly kind: 'promotion'; readonly instance: string; readonly node: string }
+  | { readonly kind: 'removal'; readonly database: string; readonly targets: readonly string[] }
+  | { readonly kind: 'dropped'; readonly target: string }
+  | {
+      readonly kind: 'database';
+      readonly database: string;
+      readonly status: string;
+      readonly work: readonly string[];
+    }
+  | {
+      readonly kind: 'repair' | 'tolerance' | 'failure' | 'loss' | 'fenced';
+      readonly text: string;
+    };
+
+export type Fact = Finding & ValueOf<z.ZodObject<typeof common>> & { readonly event: 'fact' };
+
+export type Entry = ValueOf<typeof entrySchema> | Fact;

@@ -1,67 +1,112 @@
-// Extracts the start and end of each run from plan-recovery/log, whose lines are `TIME  SCRIPT  MESSAGE`.
+// Extracts the start, the facts and the end of each run from plan-recovery/log, whose lines are `TIME  SCRIPT  MESSAGE`.
 
 import { actions } from '../plan/names.ts';
 import type { Entry } from './entry.ts';
+import { listFindings, type Message, readMessage } from './facts.ts';
 
-const logLine = /^(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d[+-]\d{4}) {2}(\S+-on-\S+\.sh) {2}(.*)$/gmu;
+const logLine =
+  /^(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d[+-]\d{4}) {2}(\S+-on-\S+\.sh|recover\.sh) {2}(.*)$/gmu;
+
+/** A power cut can leave half a line, or zero bytes, to which the next run appends its first line. */
+const tornLine = /\0+|(?<=.)(?=\d{4}-\d\d-\d\d \d\d:\d\d:\d\d[+-]\d{4} {2}\S+\.sh {2})/gu;
 
 interface LoggedRun {
   readonly script: string;
   readonly host: string;
   readonly time: string;
   readonly arguments: string;
-  readonly messages: string[];
+  readonly messages: Message[];
   end?: { readonly time: string; readonly status: number };
 }
 
-export function parseLog(text: string): readonly Entry[] {
+export function parseLog(written: string): readonly Entry[] {
+  const text = written.replace(tornLine, '\n');
   // One log can span several incidents. A run that names none belongs to the one before it.
   let recovery = findRecovery(text) ?? { plan: '', incident: 1 };
-  return splitRuns(text).flatMap((run, index): readonly Entry[] => {
-    const { script, host, time, messages, end } = run;
-    const collect = (pattern: RegExp) =>
-      messages.flatMap((message) => pattern.exec(message)?.[1] ?? []);
+  const { runs, outside } = splitRuns(text);
+  const entries = runs.flatMap((run, index) => {
+    const texts = run.messages.map((message) => message.text);
     recovery =
-      findRecovery(messages.filter((message) => !message.endsWith('/superseded')).join('\n')) ??
+      findRecovery(texts.filter((message) => !message.endsWith('/superseded')).join('\n')) ??
       recovery;
-    const common = { ...recovery, script, host, run: `${time} ${index}`, login: '' };
-    const start = {
-      ...common,
-      event: 'start',
-      time,
-      sha256: '',
-      arguments: run.arguments.split(' '),
-    } as const;
-    if (end === undefined) return [start];
-    const fenced = [run.arguments, ...collect(/^Confirmed: (.*)/u)]
-      .join(' ')
-      .matchAll(/--fenced[ =](\S+)/gu);
-    return [
-      start,
-      {
-        ...common,
-        ...end,
-        event: 'end',
-        seconds: (Date.parse(end.time) - Date.parse(time)) / 1000,
-        changes: collect(/^run: (.*)/u).length,
-        step: collect(/^== (\d\.\w+)/u).at(-1) ?? '',
-        // plan/4 scripts wrote "Left out".
-        loss: collect(/^(?:Data loss|At risk|Left out): (.*)/u).join('; '),
-        fenced: [...new Set([...fenced].flatMap(([, hosts = '']) => hosts.split(',')))].join(' '),
-      },
-    ];
+    return listEntries(run, { ...recovery, run: `${run.time} ${index}` });
   });
+  const common = {
+    ...recovery,
+    host: runs[0]?.host ?? '',
+    script: 'recover.sh',
+    run: '',
+    login: '',
+  };
+  const decisions = outside.flatMap(({ time, text: message }) =>
+    readMessage(message).map((finding): Entry => ({ ...common, ...finding, event: 'fact', time })),
+  );
+  return [...entries, ...decisions];
+}
+
+function listEntries(
+  { script, host, time, messages, end, ...run }: LoggedRun,
+  identity: Pick<Entry, 'plan' | 'incident' | 'run'>,
+): readonly Entry[] {
+  const collect = (pattern: RegExp) =>
+    messages.flatMap(({ text }) => pattern.exec(text)?.[1] ?? []);
+  const common = { ...identity, script, host, login: '' };
+  const fencedLists = [run.arguments, ...collect(/^Confirmed: (.*)/u)]
+    .join(' ')
+    .matchAll(/--fenced[ =](\S+)/gu);
+  const fenced = [...new Set([...fencedLists].flatMap(([, hosts = '']) => hosts.split(',')))].join(
+    ' ',
+  );
+  // plan/4 scripts wrote "Left out".
+  const loss = collect(/^(?:Data loss|At risk|Left out): (.*)/u).join('; ');
+  const failure =
+    end === undefined
+      ? collect(/^== (.*)/u).at(-1)
+      : [...new Set(collect(/^ERROR: (.*)/u))].join('; ');
+  const last = messages.at(-1)?.time ?? time;
+  const findings = [
+    { kind: 'fenced', time, text: fenced } as const,
+    { kind: 'failure', time, text: failure ?? '' } as const,
+    // A run that was cut off has no end to report its loss.
+    { kind: 'loss', time: last, text: end === undefined ? loss : '' } as const,
+  ].filter(({ text }) => text !== '');
+  const begun: readonly Entry[] = [
+    { ...common, event: 'start', time, sha256: '', arguments: run.arguments.split(' ') },
+    ...[...findings, ...listFindings(messages)].map(
+      (finding): Entry => ({ ...common, ...finding, event: 'fact' }),
+    ),
+  ];
+  if (end === undefined) return begun;
+  return [
+    ...begun,
+    {
+      ...common,
+      ...end,
+      event: 'end',
+      seconds: (Date.parse(end.time) - Date.parse(time)) / 1000,
+      changes: collect(/^run: (.*)/u).length,
+      step: collect(/^== (\d\.\w+)/u).at(-1) ?? '',
+      loss,
+      fenced,
+    },
+  ];
 }
 
 /** Runs are tracked by script, because a backup may still be uploading when another script starts. */
-function splitRuns(text: string): readonly LoggedRun[] {
+function splitRuns(text: string) {
   const runs: LoggedRun[] = [];
+  /** What recover.sh itself has logged, between the runs. */
+  const outside: Message[] = [];
   const open = new Map<string, LoggedRun>();
   const lines = [...text.matchAll(logLine)];
   const hosts = mapHosts([...new Set(lines.map(([, , , script = '']) => script))]);
   for (const [, day, clock, script = '', message = ''] of lines) {
     const time = `${day}T${clock}`;
     if (Number.isNaN(Date.parse(time))) continue;
+    if (script === 'recover.sh') {
+      outside.push({ time, text: message });
+      continue;
+    }
     const host = hosts.get(script) ?? '';
     const args = /^All checks passed: (.*)/u.exec(message)?.[1];
     const run: LoggedRun | undefined =
@@ -71,14 +116,14 @@ function splitRuns(text: string): readonly LoggedRun[] {
       runs.push(run);
       open.set(script, run);
     }
-    run.messages.push(message);
+    run.messages.push({ time, text: message });
     const status = /^exit status (\d+)$/u.exec(message)?.[1];
     if (status !== undefined) {
       run.end = { time, status: Number(status) };
       open.delete(script);
     }
   }
-  return runs;
+  return { runs, outside };
 }
 
 const ownHost = new RegExp(

@@ -3,29 +3,15 @@
 import { compareText } from '../text/characters.ts';
 import { pluralize } from '../text/pluralize.ts';
 import type { Entry } from './entry.ts';
-
-/** One run with --apply. The result fields are null if it was interrupted. */
-interface Run {
-  /** UTC, ISO 8601. Without an end it is the time of the first change, which comes after the checks. */
-  readonly began: string;
-  readonly host: string;
-  readonly plan: string;
-  readonly incident: number;
-  readonly script: string;
-  readonly sha256: string | null;
-  readonly arguments: readonly string[];
-  readonly login: string | null;
-  readonly ended: string | null;
-  readonly status: number | null;
-  readonly step: string | null;
-  readonly seconds: number | null;
-  readonly changes: number | null;
-}
+import { describeFailure, describeStatus, type Run } from './run.ts';
+import { type Summary, summarizeRecoveries } from './summary.ts';
 
 export interface Timeline {
   readonly format: 'record/1';
+  /** One for each recovery in the logs. */
+  readonly summaries: readonly Summary[];
   readonly runs: readonly Run[];
-  /** Each statement of loss, with its host and the time it was first recorded. */
+  /** Each statement of loss and each dropped node, with its host and the time it was first recorded. */
   readonly losses: readonly Statement[];
   /** Each set of hosts that a person confirmed as stopped. */
   readonly confirmations: readonly Statement[];
@@ -46,35 +32,53 @@ export function buildTimeline(entries: readonly Entry[]): Timeline {
     .sort((a, b) => compareText(a.time, b.time));
   const ends = new Map<string, (typeof sorted)[number]>();
   for (const each of sorted) if (each.entry.event === 'end') ends.set(keyOf(each.entry), each);
-  const runs = sorted.flatMap(({ entry, time }) => {
+  const facts = sorted.flatMap(({ entry, time }) =>
+    entry.event === 'fact' ? { ...entry, time } : [],
+  );
+  const errors = new Map(
+    facts.flatMap((fact) => (fact.kind === 'failure' ? [[keyOf(fact), fact.text]] : [])),
+  );
+  const started = sorted.flatMap(({ entry, time }) => {
     if (entry.event !== 'start') return [];
-    const end = ends.get(keyOf(entry));
+    const key = keyOf(entry);
+    const end = ends.get(key);
     const { host, plan, incident, script, sha256 } = entry;
     const ended = end?.entry.event === 'end' ? end.entry : null;
-    return [
-      {
-        ...{
-          began: findStartTime(time, end?.time, ended?.seconds),
-          host,
-          plan,
-          incident,
-          script,
-          sha256,
-        },
-        ...{ arguments: entry.arguments, login: normalizeLogin(entry.login) },
-        ended: end?.time ?? null,
-        status: ended?.status ?? null,
-        step: ended?.step ?? null,
-        seconds: ended?.seconds ?? null,
-        changes: ended?.changes ?? null,
-      },
-    ];
+    const run: Run = {
+      began: findStartTime(time, end?.time, ended?.seconds),
+      ...{ host, plan, incident, script, sha256 },
+      ...{ arguments: entry.arguments, login: normalizeLogin(entry.login) },
+      ended: end?.time ?? null,
+      status: ended?.status ?? null,
+      step: ended?.step ?? null,
+      seconds: ended?.seconds ?? null,
+      changes: ended?.changes ?? null,
+      failure: describeFailure(ended?.status ?? null, errors.get(key)),
+    };
+    return [[key, run] as const];
   });
+  const runs = started.map(([, run]) => run);
+  const origins = new Map(started);
+  const summaries = summarizeRecoveries(
+    runs.filter(({ script }) => !routineScript.test(script)),
+    facts.map((fact) => ({ ...fact, origin: origins.get(keyOf(fact)) })),
+  );
+  const drops = summaries
+    .flatMap(({ events }) => events.filter(({ kind }) => kind === 'drop'))
+    .map(({ time, host, text }) => ({ time, host, login: null, text }));
+  const read = (kind: 'loss' | 'fenced') => (entry: Entry) => {
+    if (entry.event === 'end') return entry[kind];
+    const isCutOff = !ends.has(keyOf(entry));
+    return isCutOff && entry.event === 'fact' && entry.kind === kind ? entry.text : null;
+  };
   return {
     format: 'record/1',
+    summaries,
     runs,
-    losses: statements(sorted, (entry) => (entry.event === 'end' ? entry.loss : null)),
-    confirmations: statements(sorted, (entry) => (entry.event === 'end' ? entry.fenced : null)),
+    losses: [...statements(sorted, read('loss')), ...drops].sort((a, b) =>
+      compareText(a.time, b.time),
+    ),
+    confirmations: statements(sorted, read('fenced')),
   };
 }
 
@@ -123,7 +127,12 @@ function normalizeLogin(login: string): string | null {
 /** Backups and rehearsals share the log, but are not part of an incident. */
 const routineScript = /^(?:before\/)?(?:snapshot|rehearse|install-timer)-on-/u;
 
-export function formatTimeline({ runs: allRuns, losses, confirmations }: Timeline): string {
+export function formatTimeline({
+  summaries,
+  runs: allRuns,
+  losses,
+  confirmations,
+}: Timeline): string {
   const runs = allRuns.filter(({ script }) => !routineScript.test(script));
   const omitted = allRuns.length - runs.length;
   const plans = [...new Set(runs.map(({ plan, incident }) => `${plan}, incident ${incident}`))];
@@ -134,6 +143,9 @@ export function formatTimeline({ runs: allRuns, losses, confirmations }: Timelin
     .at(-1);
   const lines = [
     '# Recovery timeline',
+    '',
+    ...summaries.flatMap((summary) => formatSummary(summary, summaries.length > 1)),
+    '## Runs',
     '',
     ...plans.map((plan) => `- Plan ${plan}`),
     first === undefined
@@ -157,11 +169,52 @@ export function formatTimeline({ runs: allRuns, losses, confirmations }: Timelin
         run.arguments.join(' '),
       ]),
     ),
+    ...section('Runs that did not succeed', runs.flatMap(describeFailedRun)),
     ...section('Reported data loss', losses),
     ...section('Hosts the operator confirmed as fenced', confirmations),
     ...digests(runs),
   ];
   return `${lines.join('\n')}\n`;
+}
+
+function formatSummary({ plan, incident, began, events, verdict }: Summary, isOneOfMany: boolean) {
+  const hasQuorum = events.some(({ kind }) => kind === 'quorum');
+  const absent = Object.entries({
+    promotion: 'promotion',
+    drop: 'dropped node',
+    repair: 'repaired table',
+  })
+    .filter(([kind]) => !events.some((event) => event.kind === kind))
+    .map(([, words]) => `no ${words}`);
+  const missing = [...(hasQuorum ? [] : ['no return of quorum']), ...absent];
+  return [
+    `## Summary${isOneOfMany ? ` of plan ${cell(plan)}, incident ${incident}` : ''}`,
+    '',
+    `- ${began}: The first script began`,
+    ...events.map(({ time, host, text }) => `- ${time} on ${cell(host)}: ${cell(text)}`),
+    ...(missing.length === 0 ? [] : [`- These logs show ${missing.join(', ')}`]),
+    '',
+    `**Verdict:** ${cell(verdict.text)}`,
+    '',
+    ...verdict.databases.map(({ database, time, status, work }) => {
+      const left = work.length === 0 ? '' : `. Left to do: ${work.join('; ')}`;
+      return cell(`- Database ${database} at ${time}: ${status}${left}`);
+    }),
+    ...(verdict.databases.length === 0 ? [] : ['']),
+  ];
+}
+
+function describeFailedRun({
+  began,
+  ended,
+  host,
+  login,
+  script,
+  failure,
+}: Run): readonly Statement[] {
+  return failure === null
+    ? []
+    : [{ time: ended ?? began, host, login, text: `${script} ${failure}` }];
 }
 
 /** Only record.jsonl includes script digests. */
@@ -186,9 +239,9 @@ function countSessions(runs: readonly Run[]): number {
 }
 
 function formatResult({ status, step }: Run): string {
-  if (status === null) return 'interrupted';
-  if (status === 0) return 'done';
-  return `exit status ${status}${step ? ` in step ${step}` : ''}`;
+  const words = describeStatus(status);
+  if (status === null || status === 0) return words;
+  return `${words} (exit status ${status}${step ? ` in step ${step}` : ''})`;
 }
 
 function number(value: number | null): string {

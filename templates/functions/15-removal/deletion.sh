@@ -95,6 +95,7 @@ delete_database() {
   forget_instance_resources "${database}"
   delete_database_entry "${database}"
   add_to_summary "Dropped: database ${database}"
+  log "Dropped: database ${database}"
   nodes=$(jq -r '[.spec.nodes[].name] | join(",")' "${directory}/request.json")
   drop_holds "${database}" "${nodes}"
   if ! is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then

@@ -307,6 +307,7 @@ send_removal() {
   # Irreversible: POST ${RECOVERY_API}/v1/databases/${database}?remove_host=... (drops the nodes on the lost hosts)
   update_database "${database}" removal "${hosts:+remove_host=}${hosts//,/'&remove_host='}"
   add_to_summary "Dropped: ${dropped//$'\n'/$'\n'Dropped: }"
+  log "Dropped: ${dropped//$'\n'/; }"
   if [[ -n "${rebuilt}" ]]; then run touch -- "${RUN_DIR}/dropped.${database}.${rebuilt}"; fi
   edit_removal_record "${database}" 'del(.update)'
   # Rarely: Spock spells the database's name differently

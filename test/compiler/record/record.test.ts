@@ -119,7 +119,7 @@ describe('the timeline', () => {
     expect(text).toContain('3 runs in 2 sessions');
     expect(text).toContain('| done | 40 | 7 | --apply |');
     expect(text).toContain('| interrupted | - | - | --also a\\|\\`b |');
-    expect(text).toContain('| exit status 78 in step 6.1a | 40 | 7 | --apply |');
+    expect(text).toContain('| refused (exit status 78 in step 6.1a) | 40 | 7 | --apply |');
   });
 });
 
@@ -168,7 +168,7 @@ test('a log with two incidents, an overlapping backup and an interactive confirm
   });
   expect(formatTimeline(result)).toContain('- From 2026-01-01T00:00:11Z');
   expect(formatTimeline(result)).toContain('- 2 runs in 1 session\n');
-  expect(formatTimeline(result)).toContain('| exit status 69 |');
+  expect(formatTimeline(result)).toContain('| a tool is missing (exit status 69) |');
 });
 
 test.each([

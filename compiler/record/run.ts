@@ -1,0 +1,49 @@
+// One run of a script, and its result in words.
+
+/** One run with --apply. The result fields are null if it was interrupted. */
+export interface Run {
+  /** UTC, ISO 8601. Without an end it is the time of the first change, which comes after the checks. */
+  readonly began: string;
+  readonly host: string;
+  readonly plan: string;
+  readonly incident: number;
+  readonly script: string;
+  readonly sha256: string | null;
+  readonly arguments: readonly string[];
+  readonly login: string | null;
+  readonly ended: string | null;
+  readonly status: number | null;
+  readonly step: string | null;
+  readonly seconds: number | null;
+  readonly changes: number | null;
+  /** Why it did not succeed, in words. Null if it did. */
+  readonly failure: string | null;
+}
+
+const statusWords: Readonly<Record<number, string>> = {
+  3: 'changes are pending',
+  64: 'wrong usage',
+  69: 'a tool is missing',
+  75: 'stopped for now',
+  77: 'not run as root',
+  78: 'refused',
+  130: 'interrupted',
+  143: 'terminated',
+};
+
+export function describeStatus(status: number | null): string {
+  if (status === null) return 'interrupted';
+  return status === 0 ? 'done' : (statusWords[status] ?? 'failed');
+}
+
+/** `detail` is the error that the script has logged, or the last step of one that never ended. */
+export function describeFailure(status: number | null, detail: string | undefined): string | null {
+  if (status === 0) return null;
+  if (status !== null) return `${describeStatus(status)}${detail ? `: ${detail}` : ''}`;
+  return `interrupted${detail ? ` in the step "${detail}"` : ''}: the log has no end, so it was killed, lost power or is still running`;
+}
+
+/** Returns the name without folder, number and host, such as `prepare` or `remove-host-2`. */
+export function getAction({ script, host }: Pick<Run, 'script' | 'host'>): string {
+  return script.replace(/^(?:.*\/)?(?:\d+-)?/u, '').replace(`-on-${host}.sh`, '');
+}

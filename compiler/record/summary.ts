@@ -1,0 +1,249 @@
+// Condenses the runs and facts of each recovery into the summary with which a post-mortem begins.
+
+import { compareText } from '../text/characters.ts';
+import { pluralize } from '../text/pluralize.ts';
+import type { Fact } from './entry.ts';
+import { getAction, type Run } from './run.ts';
+
+export interface Milestone {
+  readonly time: string;
+  readonly host: string;
+  readonly kind: 'quorum' | 'decision' | 'promotion' | 'drop' | 'repair' | 'rollback';
+  readonly text: string;
+}
+
+export interface Summary {
+  readonly plan: string;
+  readonly incident: number;
+  readonly began: string;
+  readonly events: readonly Milestone[];
+  readonly verdict: {
+    /** Whether the last verification of the cluster passed. False if there was none. */
+    readonly isVerified: boolean;
+    readonly text: string;
+    /** The last that any verification has said about each. */
+    readonly databases: readonly {
+      readonly database: string;
+      readonly time: string;
+      readonly status: string;
+      readonly work: readonly string[];
+    }[];
+  };
+}
+
+/** A fact whose time is in UTC. recover.sh logs decisions outside any run. */
+export type PlacedFact = Fact & { readonly origin: Run | undefined };
+
+/** Both lists are in the order of time. */
+export function summarizeRecoveries(
+  runs: readonly Run[],
+  facts: readonly PlacedFact[],
+): readonly Summary[] {
+  const groups = splitRecoveries(runs);
+  return groups.map((group, index) => {
+    const [from, until] = [index === 0 ? '' : group[0].began, groups[index + 1]?.[0].began];
+    const own = facts.filter(({ origin, time }) =>
+      origin === undefined
+        ? time >= from && (until === undefined || time < until)
+        : group.includes(origin),
+    );
+    const { plan, incident, began } = group.find(isPhaseOne) ?? group[0];
+    const events = [
+      ...listDecisions(group, own),
+      ...findQuorumReturn(group, own),
+      ...listDataChanges(own),
+      ...listDrops(group, own),
+      ...group
+        .filter((run) => isRollback(run) && run.status === 0)
+        .map((run) =>
+          createMilestone('rollback', getEnd(run), 'The recovery was rolled back on this host'),
+        ),
+    ].sort((a, b) => compareText(a.time, b.time));
+    return { plan, incident, began, events, verdict: findVerdict(group, own) };
+  });
+}
+
+const isPhaseOne = (run: Run) => getAction(run) === 'prepare';
+const isRollback = (run: Run) => getAction(run) === 'undo';
+const isRemoval = (run: Run) => getAction(run).startsWith('remove-');
+const getEnd = ({ host, began, ended }: Run) => ({ host, time: ended ?? began });
+
+function createMilestone(
+  kind: Milestone['kind'],
+  { time, host }: Pick<Milestone, 'time' | 'host'>,
+  text: string,
+): Milestone {
+  return { time, host, kind, text };
+}
+
+/** Only phase 1 begins a recovery. The other scripts do not always log which one they belong to. */
+function splitRecoveries(runs: readonly Run[]): readonly (readonly [Run, ...Run[]])[] {
+  const groups: [Run, ...Run[]][] = [];
+  for (const run of runs) {
+    const current = groups.at(-1);
+    const first = current?.find(isPhaseOne) ?? run;
+    const isNew = isPhaseOne(run) && (first.plan !== run.plan || first.incident !== run.incident);
+    if (current === undefined || isNew) groups.push([run]);
+    else current.push(run);
+  }
+  return groups;
+}
+
+/** etcd runs inside the Control Plane, so quorum and the API come back together. */
+function findQuorumReturn(
+  runs: readonly Run[],
+  facts: readonly PlacedFact[],
+): readonly Milestone[] {
+  const started = runs.find((run) => getAction(run) === 'start' && run.status === 0);
+  const at = facts.find(({ kind }) => kind === 'api') ?? (started && getEnd(started));
+  if (at === undefined) return [];
+  const first = runs.find(isPhaseOne);
+  const seconds = first && (Date.parse(at.time) - Date.parse(first.began)) / 1000;
+  const after = seconds === undefined ? '' : `, ${seconds} s after phase 1 began`;
+  return [createMilestone('quorum', at, `Quorum and the API were back${after}`)];
+}
+
+/** The options with which an operator takes responsibility, and what each one says. */
+const decidingOptions: Readonly<Record<string, string>> = {
+  '--from': 'restore the backup',
+  '--promote': 'promote',
+  '--reattach': 'reattach',
+  '--rebuild': 'rebuild',
+  '--approve': 'approve the repair plan',
+  '--source-of-truth': 'take the rows of',
+  '--accept-divergence': 'accept differing rows in',
+  '--skip-verification': 'skip the verification of',
+  '--restore-database': 'restore the database',
+  '--delete-database': 'delete the database',
+  '--cancel-task': 'cancel the task of',
+};
+
+function listDecisions(runs: readonly Run[], facts: readonly PlacedFact[]): readonly Milestone[] {
+  const fates = listFates(runs, facts);
+  // Older scripts log no decisions. Their options still say which hosts were given up.
+  const options = fates.length > 0 ? decidingOptions : { ...decidingOptions, '--also': 'give up' };
+  const chosen = runs.flatMap((run) => {
+    const words = run.arguments.flatMap((word) => word.split(/(?<=^--[a-z-]+)=/u));
+    return words.flatMap((word, index) => {
+      if (!Object.hasOwn(options, word)) return [];
+      const value = (words[index + 1] ?? '').split(',').filter(Boolean).join(', ');
+      const at = { host: run.host, time: run.began };
+      return createMilestone('decision', at, `The operator decided to ${options[word]} ${value}`);
+    });
+  });
+  const fenced = facts.flatMap((fact) =>
+    fact.kind === 'fenced'
+      ? createMilestone(
+          'decision',
+          fact,
+          `The operator confirmed as fenced: ${fact.text.replaceAll(' ', ', ')}`,
+        )
+      : [],
+  );
+  const isFirst = ({ text }: Milestone, index: number, all: readonly Milestone[]) =>
+    all.findIndex((each) => each.text === text) === index;
+  return [...[...fenced, ...chosen].filter(isFirst), ...fates];
+}
+
+/** Each line of the log has all decisions that are still open, so only the differences are news. */
+function listFates(runs: readonly Run[], facts: readonly PlacedFact[]): readonly Milestone[] {
+  const lines = facts.filter((fact) => fact.kind === 'decisions');
+  return lines.flatMap((line, index) => {
+    const earlier = lines[index - 1]?.fates;
+    const isRemoved = (host: string) =>
+      runs.some(
+        (run) => getAction(run) === `remove-${host}` && run.began <= line.time && run.status === 0,
+      );
+    const changes = [
+      ...Object.entries(line.fates)
+        .filter(([host, fate]) => earlier?.[host] !== fate)
+        .map(([host, fate]) => `${fate} ${host}`),
+      ...Object.keys(earlier ?? {})
+        .filter((host) => !Object.hasOwn(line.fates, host) && !isRemoved(host))
+        .map((host) => `keep ${host} after all`),
+    ];
+    if (changes.length === 0 && earlier !== undefined) return [];
+    const text = changes.join(', ') || 'wait for the lost hosts to return';
+    return createMilestone('decision', line, `The operator decided to ${text}`);
+  });
+}
+
+function listDataChanges(facts: readonly PlacedFact[]): readonly Milestone[] {
+  const hosts = new Map(
+    facts.flatMap((fact) =>
+      fact.kind === 'candidate' ? [[fact.instance, fact.instanceHost]] : [],
+    ),
+  );
+  return facts.flatMap((fact) => {
+    if (fact.kind === 'repair') return createMilestone('repair', fact, fact.text);
+    if (fact.kind !== 'promotion') return [];
+    const where = hosts.has(fact.instance) ? ` on ${hosts.get(fact.instance)}` : '';
+    return createMilestone(
+      'promotion',
+      fact,
+      `Promoted ${fact.instance}${where} to primary of ${fact.node}`,
+    );
+  });
+}
+
+/** The Control Plane goes on with an update after its script has died, so a drop that was begun is never left out. */
+function listDrops(runs: readonly Run[], facts: readonly PlacedFact[]): readonly Milestone[] {
+  const removals = facts.filter((fact) => fact.kind === 'removal');
+  const logged = facts.filter((fact) => fact.kind === 'dropped');
+  const targets = new Set([
+    ...removals.flatMap(({ targets }) => targets),
+    ...logged.map(({ target }) => target),
+  ]);
+  return [...targets].flatMap((target) => {
+    const subject = target.includes(':')
+      ? `node ${target}, with any rows that only it had`
+      : `database ${target}, which had no node left`;
+    const certain = logged.filter((fact) => fact.target === target);
+    if (certain.length > 0)
+      return certain.map((fact) => createMilestone('drop', fact, `Dropped ${subject}`));
+    const last = removals.filter((fact) => fact.targets.includes(target)).at(-1);
+    if (last?.origin === undefined) return [];
+    const { origin } = last;
+    // A later run that plans another removal from this database says nothing about this one.
+    const isReplaced = removals
+      .slice(removals.indexOf(last) + 1)
+      .some(({ database }) => database === last.database);
+    const attempts =
+      isRemoval(origin) && !isReplaced
+        ? runs.slice(runs.indexOf(origin)).filter((run) => getAction(run) === getAction(origin))
+        : [origin];
+    const finished = attempts.find(({ status }) => status === 0);
+    return finished === undefined
+      ? createMilestone('drop', last, `Possibly dropped, by a run that did not finish: ${subject}`)
+      : createMilestone('drop', getEnd(finished), `Dropped ${subject}`);
+  });
+}
+
+function findVerdict(runs: readonly Run[], facts: readonly PlacedFact[]): Summary['verdict'] {
+  const rows = facts.flatMap((fact) => {
+    if (fact.kind !== 'database') return [];
+    const { database, time, status, work } = fact;
+    return [[database, { database, time, status, work }] as const];
+  });
+  const databases = [...new Map(rows).values()];
+  const last = runs.filter((run) => getAction(run) === 'verify').at(-1);
+  if (last === undefined) {
+    const text = 'These logs contain no verification of the cluster.';
+    return { isVerified: false, text, databases };
+  }
+  const { time, host } = getEnd(last);
+  const [tolerance] = facts.flatMap((fact) =>
+    fact.kind === 'tolerance' && fact.origin === last ? fact.text : [],
+  );
+  const later = last.ended === null ? [] : runs.filter((run) => run !== last && run.began >= time);
+  const failed = later.filter(({ status }) => status !== 0).length;
+  const sentences = [
+    last.status === 0
+      ? `The cluster passed its last verification, at ${time} on ${host}.`
+      : `The cluster did NOT pass its last verification, at ${time} on ${host} (${last.failure}).`,
+    tolerance && `${tolerance}.`,
+    later.length > 0 &&
+      `${pluralize(later.length, 'run')} followed it${failed > 0 ? `, of which ${failed} did not succeed` : ''}.`,
+  ];
+  return { isVerified: last.status === 0, text: sentences.filter(Boolean).join(' '), databases };
+}
