@@ -11,8 +11,8 @@ import {
 import { setHelp } from './help.ts';
 import {
   type InventoryOptions,
+  lostOption,
   parseIdList,
-  parseLostIds,
   strictOption,
   toolsOption,
 } from './inventory-options.ts';
@@ -29,7 +29,7 @@ export function chooseCommand(): Command {
     .description('Choose the recovery host from triage.sh reports.')
     .argument('<files...>', 'triage.sh --json reports, followed by the inventory')
     .option('--out <directory>', "compile the chosen host's bundle into this directory")
-    .option('--lost <ids>', 'comma-separated ids of the lost hosts', parseLostIds)
+    .option(...lostOption)
     .option('--without <ids>', 'exclude hosts whose data is unreadable', parseIdList)
     .option(...toolsOption)
     .option(...strictOption);

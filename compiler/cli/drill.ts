@@ -3,6 +3,7 @@
 import { Command, Option } from 'commander';
 import type { DrillOptions } from '../drill/drill.ts';
 import { setHelp } from './help.ts';
+import { parseIdList, parseOutputPath } from './inventory-options.ts';
 import { exitWithUsage, print, printReport } from './output.ts';
 
 export function drillCommand(): Command {
@@ -17,16 +18,20 @@ export function drillCommand(): Command {
         .choices(['return', 'destroyed', 'backup'])
         .default('return'),
     )
+    .option('--lost <ids>', 'comma-separated hosts or zones to lose', parseIdList)
+    .option('--logs <directory>', "save the hosts' logs there, for plan record", parseOutputPath)
     .option('--play', 'let a scripted operator do it, and print the transcript');
   return setHelp(command.action(run), {
     examples: {
       'plan drill inventory.json': 'get a shell on a simulated survivor',
       'plan drill inventory.json --situation destroyed': 'practise replacing hosts',
+      'plan drill inventory.json --lost frankfurt --logs drill-logs':
+        'practise the loss of a zone, and keep the logs',
       'plan drill recovery --play': 'watch the scripts of a reviewed bundle run',
     },
     exits: { 0: 'recovered safely', 1: 'not recovered, or not safely', 2: 'could not run' },
     remark:
-      'It needs Linux. It cannot reach the network, services or data of this computer, and leaves nothing behind.',
+      'It needs Linux. It cannot reach the network, services or data of this computer, and leaves nothing behind but the logs that you ask for.',
   });
 }
 

@@ -10,8 +10,14 @@ export function inventoryCommand(name: string, description: string): Command {
   return new Command(name)
     .description(description)
     .argument('<inventory>', 'inventory file in JSON (see: plan schema)')
-    .option('--lost <ids>', 'comma-separated ids of the lost hosts', parseLostIds);
+    .option(...lostOption);
 }
+
+export const lostOption = [
+  '--lost <ids>',
+  'comma-separated lost hosts or zones',
+  parseLostIds,
+] as const;
 
 export const strictOption = ['--strict', 'treat warnings as errors'] as const;
 
@@ -30,7 +36,7 @@ export function parseIdList(ids: string, before: readonly string[] = []): readon
 }
 
 /** Passes an empty --lost through, so that the inventory rules can warn about it. */
-export function parseLostIds(ids: string, before: readonly string[] = []): readonly string[] {
+function parseLostIds(ids: string, before: readonly string[] = []): readonly string[] {
   const given = ids.split(',').filter((id) => id.trim() !== '');
   return given.length === 0 ? [...before, ''] : parseIdList(given.join(), before);
 }

@@ -10,13 +10,15 @@ import { type OutputOptions, outputOptions, print, printReport } from './output.
 export function quorumCommand(): Command {
   const command = inventoryCommand(
     'quorum',
-    'Show whether the cluster has quorum, given its lost hosts.',
+    'Show whether quorum survives the loss of hosts, or of each zone.',
   );
   return setHelp(outputOptions(command).action(run), {
     examples: {
-      'plan quorum inventory.json': 'show how many server failures the cluster tolerates',
+      'plan quorum inventory.json':
+        'show how many server failures the cluster tolerates, and what the loss of each zone does',
       'plan quorum inventory.json --lost host-2,host-3':
         'check whether losing these hosts loses quorum',
+      'plan quorum inventory.json --lost frankfurt,host-5': 'the same for a zone and one more host',
     },
     exits: {
       0: 'success, with or without quorum',
@@ -34,20 +36,18 @@ async function run(file: string, options: OutputOptions & InventoryOptions): Pro
     print(formatQuorum(found.result));
 }
 
-function formatQuorum({
-  words: sum,
-  servers,
-  lost,
-  alive,
-  spare,
-  ...quorum
-}: QuorumReport): string {
+function formatQuorum(report: QuorumReport): string {
+  const { words: sum, servers, lost, alive, spare, ...quorum } = report;
+  const down = new Set([...lost, ...quorum.lostClients]);
   const lines = [sum, `server hosts: ${servers.join(', ')}`];
   if (lost.length > 0) {
     lines.push(`lost: ${lost.join(', ')}`, `alive: ${alive.join(', ') || 'none'}`);
   }
+  if (quorum.lostClients.length > 0)
+    lines.push(`lost client hosts: ${quorum.lostClients.join(', ')}`);
   if (spare === null) {
     lines.push(`recovery host: ${quorum.recoveryHost ?? 'none is alive or replaced'}`);
+    lines.push(`Next: ${quorum.next}`);
   } else {
     const more = lost.length > 0 ? 'more server host' : 'server host';
     lines.push(
@@ -55,6 +55,34 @@ function formatQuorum({
         ? 'One more server failure would lose quorum.'
         : `The cluster tolerates the loss of ${pluralize(spare, more)}.`,
     );
+    // A zone whose hosts are all down already has nothing left to lose.
+    for (const loss of quorum.zones.filter(({ hosts }) => !hosts.every((id) => down.has(id))))
+      lines.push('', ...formatZoneLoss(loss, report));
   }
   return `${lines.join('\n')}\n`;
+}
+
+function formatZoneLoss(
+  { zone, hosts, alive, verdict, candidates, next }: QuorumReport['zones'][number],
+  { servers, lost, threshold, withoutZone }: QuorumReport,
+): readonly string[] {
+  const outcome = { kept: 'quorum holds', lost: 'QUORUM IS LOST', unknown: 'unknown' }[verdict];
+  const unplaced = alive.filter((id) => withoutZone.includes(id));
+  const clients = hosts.filter((id) => !servers.includes(id));
+  const gone = [
+    hosts.filter((id) => servers.includes(id)).join(', ') || 'no server',
+    ...(clients.length === 0 ? [] : [`client hosts: ${clients.join(', ')}`]),
+  ];
+  return [
+    `If zone ${zone} is lost${lost.length > 0 ? ' too' : ''}: ${outcome}`,
+    `  goes down: ${gone.join('; ')}`,
+    `  stays up: ${alive.join(', ') || 'no server'} (${alive.length} of ${servers.length}, quorum needs ${threshold})`,
+    ...(unplaced.length === 0 ? [] : [`  may go down too, having no zone: ${unplaced.join(', ')}`]),
+    ...(next === null
+      ? []
+      : [
+          `  can lead the recovery: ${candidates.join(', ') || 'only a new machine'}`,
+          `  Next: ${next}`,
+        ]),
+  ];
 }

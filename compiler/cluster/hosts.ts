@@ -52,6 +52,8 @@ export const resolvedHost = z.strictObject({
   /** Null only in a pre-incident inventory, where no host has a state. */
   state: hostState.nullable(),
   notes: z.string().nullable(),
+  /** The hosts of a zone can fail together. Left out unless it is set, so that other plans keep their bytes. */
+  zone: id.optional(),
 });
 export type Host = ValueOf<typeof resolvedHost>;
 export type HostId = Host['id'];

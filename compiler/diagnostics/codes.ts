@@ -97,6 +97,10 @@ export const codes = {
     'invalid proxy URL',
     'before.proxy is an http, https or socks5 URL with a host and an optional port. It must not contain credentials, because it is written into the scripts.',
   ),
+  INV017: error(
+    'malformed zone name',
+    'A zone is named like a host: 1 to 63 lower-case letters, digits and hyphens. Upper case is refused, so that "FRA" and "fra" cannot pass for two zones.',
+  ),
   INV020: error(
     'duplicate host id',
     'The Control Plane and the scripts identify a host by its id. Two hosts with the same id are usually one host that was pasted twice.',
@@ -192,8 +196,8 @@ export const codes = {
     'If the only server host is lost, so is all etcd data. Schedule backups and copy them to another machine.',
   ),
   INV042: error(
-    '--lost names a host that is not in the inventory',
-    '"--lost" takes a comma-separated list of host ids from the inventory and sets their state to "lost".',
+    '--lost names a host or zone that is not in the inventory',
+    '"--lost" takes a comma-separated list of host ids and zones from the inventory, and sets the state of those hosts to "lost".',
   ),
   INV043: warning(
     '--lost names no host',
@@ -267,6 +271,23 @@ export const codes = {
   INV066: error(
     'the cluster is too large',
     'An inventory may have up to 1,000 hosts, of which up to 32 are servers. Every host has its own scripts, and a pre-incident bundle has all of them once for each server.',
+  ),
+  INV067: error(
+    'a name is both a host and a zone',
+    '"--lost" accepts both hosts and zones, so each name must mean one thing. Rename the zone: no script depends on its name.',
+  ),
+  INV068: note(
+    'only some hosts have a zone',
+    '"--lost ZONE" leaves out a host without a zone. A server without one may be in any zone, so "plan quorum" answers "unknown" wherever that decides the outcome.',
+  ),
+  INV069: note(
+    'the loss of one zone loses quorum',
+    'Quorum needs more than half of the servers, so it survives the loss of a zone only if that zone has fewer than half of them: 1+1+1 or 2+2+1, for example. Client hosts do not count.',
+    'Two zones can never be safe, because one of them always has at least half of the servers. If a third is not available, practise that loss with "plan drill --lost ZONE".',
+  ),
+  INV070: note(
+    'every backup stays in one zone',
+    'Every server keeps its own backups, so servers in several zones protect each other. Here all servers are in one zone, and neither before.rsync nor before.rclone leads out of it. plan cannot tell where a target outside the cluster is, so check that yourself.',
   ),
   PLAN001: error(
     'the plan file is not JSON',
@@ -561,6 +582,14 @@ export const codes = {
   DRL002: error(
     'a drill needs the complete bundle',
     'The archive that "plan pack" makes for one host lacks scripts of the others. Unpack CLUSTER-all.tar.gz, or give "plan drill" the inventory.',
+  ),
+  DRL003: error(
+    'a drill cannot simulate this loss',
+    'A drill practises the recovery from a lost quorum. "--lost" must therefore take quorum away, and leave a server for which the bundle has scripts. "plan quorum" shows what each loss does.',
+  ),
+  DRL004: error(
+    'the logs of a drill cannot be saved',
+    '"--logs" needs a new or empty directory that you can write to, so that the logs of two drills are never mixed.',
   ),
   RCD001: error(
     'invalid log entry',

@@ -1,7 +1,7 @@
 // The bundle that a drill uses: a reviewed one, or that of an inventory.
 
 import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { emitBundle, getFileBytes } from '../bundle/bundle.ts';
 import { isDirectory } from '../bundle/tree.ts';
 import { compareIds } from '../cluster/hosts.ts';
@@ -16,25 +16,44 @@ import { buildPlans } from '../pipeline/compile.ts';
 import type { Plan } from '../plan/ir.ts';
 import { readPlan } from '../plan/read.ts';
 import { describeFindings, openBundle } from '../review/open.ts';
+import { resolveLoss } from './loss.ts';
 
 export interface DrillBundle {
   readonly files: readonly Entry[];
-  /** That of the first recovery host. */
+  /** That of the first recovery host that survives. */
   readonly plan: Plan;
+  /** The ids of the hosts that `--lost` stands for. */
+  readonly lost: readonly string[];
   /** Whether this release has compiled it. The simulation knows only the commands of its own scripts. */
   readonly isCurrent: boolean;
 }
 
-export async function loadBundle(path: string): Promise<Result<DrillBundle>> {
+export async function loadBundle(
+  path: string,
+  names: readonly string[],
+): Promise<Result<DrillBundle>> {
   const loaded = isDirectory(`${path}/`) ? readBundle(path) : await compileBundle(path);
   if (!loaded.ok) return loaded;
-  const [first] = loaded.files
+  const plans = loaded.files
     .filter((file) => file.path.endsWith('plan.json'))
     .sort((a, b) => compareIds(a.path, b.path));
-  const text = new TextDecoder().decode(first?.bytes);
-  const read = readPlan(text, join(path, first?.path ?? 'plan.json'));
-  if (!read.ok) return read;
-  return { ...loaded, plan: read.plan, isCurrent: JSON.parse(text).compiler === getRelease() };
+  const first = readPlanEntry(path, plans[0]);
+  if (!first.ok) return first;
+  if (names.length === 0) return { ...loaded, ...first, lost: [] };
+  const loss = resolveLoss(first.plan, names, path);
+  if (!loss.ok) return loss;
+  const survivor = plans.find((file) => !loss.lost.includes(dirname(file.path)));
+  const chosen = readPlanEntry(path, survivor);
+  return chosen.ok ? { ...loaded, ...chosen, lost: loss.lost } : chosen;
+}
+
+function readPlanEntry(
+  path: string,
+  entry: Entry | undefined,
+): Result<Pick<DrillBundle, 'plan' | 'isCurrent'>> {
+  const text = new TextDecoder().decode(entry?.bytes);
+  const read = readPlan(text, join(path, entry?.path ?? 'plan.json'));
+  return read.ok ? { ...read, isCurrent: JSON.parse(text).compiler === getRelease() } : read;
 }
 
 async function compileBundle(path: string): Promise<Result<Pick<DrillBundle, 'files'>>> {

@@ -4,6 +4,7 @@ import { createDiagnostic } from '../diagnostics/diagnostic.ts';
 import { type Report, reportCannotRun } from '../diagnostics/result.ts';
 import { getErrorMessage } from '../io/read.ts';
 import { type DrillBundle, loadBundle } from './bundle.ts';
+import { createLogDirectory, saveLogs } from './logs.ts';
 import { playDrill } from './play.ts';
 import { openSandbox } from './sandbox.ts';
 import { runShells } from './shell.ts';
@@ -22,6 +23,10 @@ import { readWorld } from './world.ts';
 export interface DrillOptions {
   readonly situation: Situation;
   readonly play?: true;
+  /** Hosts and zones. */
+  readonly lost?: readonly string[];
+  /** The directory for the hosts' logs. */
+  readonly logs?: string;
 }
 
 const opening = `This is a drill. The scripts are your real ones, but the hosts, etcd, Docker, systemd and Postgres are simulated.
@@ -50,11 +55,18 @@ export async function runDrill(
     ]);
   }
   try {
-    const bundle = await loadBundle(path);
+    const bundle = await loadBundle(path, options.lost ?? []);
     if (!bundle.ok) return reportCannotRun(bundle.diagnostics);
+    const obstacle = options.logs === undefined ? null : createLogDirectory(options.logs);
+    if (obstacle !== null) return reportCannotRun([obstacle]);
     const verdict = await conductDrill(bundle, options, print);
     const isInDoubt = !bundle.isCurrent && !hasPassed(verdict);
     print(`\n${formatVerdict(verdict)}\n\n${isInDoubt ? otherRelease : closing}\n`);
+    if (options.logs !== undefined) {
+      const saved = saveLogs(bundle.plan.cluster.hosts, options.logs);
+      if (!saved.ok) return reportCannotRun(saved.diagnostics);
+      print(`\n${saved.message}\n`);
+    }
     return { exit: hasPassed(verdict) ? 0 : 1, diagnostics: [], result: verdict };
   } finally {
     sandbox.close();
@@ -63,12 +75,16 @@ export async function runDrill(
 
 async function conductDrill(
   bundle: DrillBundle,
-  { situation, play }: DrillOptions,
+  { situation, play, logs }: DrillOptions,
   print: (text: string) => void,
 ): Promise<Verdict> {
-  const incident = chooseIncident(bundle.plan, situation);
+  const incident = chooseIncident(bundle.plan, situation, bundle.lost);
   const obstacles: string[] = [];
-  print(`${opening}\nBuilding the cluster...\n\n`);
+  const hint =
+    logs === undefined
+      ? 'To keep the logs for plan record, start the drill with --logs DIRECTORY.\n'
+      : '';
+  print(`${opening}\n${hint}Building the cluster...\n\n`);
   stageDrill(bundle, incident);
   print(`${describeIncident(incident).join('\n')}\n`);
   if (play) {

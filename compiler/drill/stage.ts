@@ -26,18 +26,20 @@ export const getPlanFolder = ({ quorum, recovery }: Plan): string =>
 
 export const backupFile = '/drill/files/backup.tar';
 
-/** Loses the hosts that the inventory names, or else just enough servers. */
+/** Loses the hosts that `--lost` or the inventory names, or else just enough servers. */
 export function chooseIncident(
   { cluster, recovery, quorum }: Plan,
   situation: Situation,
+  lost: readonly string[],
 ): Incident {
   const others = cluster.hosts.filter(({ id, mode }) => mode === 'server' && id !== recovery.host);
   const majority = others.slice(-Math.ceil((others.length + 1) / 2));
+  const victims = lost.length > 0 ? lost : majority.map(({ id }) => id);
   const getFate = (host: Host): Fate => {
     const state =
       quorum.verdict === 'lost'
         ? (host.state ?? 'alive')
-        : majority.includes(host)
+        : victims.includes(host.id)
           ? 'lost'
           : 'alive';
     // Another survivor would make the backup needless.

@@ -65,7 +65,7 @@ function listHostSettings(host: Host, reported: HostFacts): readonly Setting[] {
   const [address] = host.addresses;
   const peers = reported.peerAddresses?.map((peer) => canonicalAddress(peer) ?? peer);
   const peer = peers?.includes(address) ? address : peers?.join(' or ');
-  const { ports, machineId } = host;
+  const { ports, machineId, zone } = host;
   const etcdPorts = [
     { name: 'ports.etcdClient', expected: ports.etcdClient, actual: reported.etcdClientPort },
     { name: 'ports.etcdPeer', expected: ports.etcdPeer, actual: reported.etcdPeerPort },
@@ -78,5 +78,6 @@ function listHostSettings(host: Host, reported: HostFacts): readonly Setting[] {
     ...(host.mode === 'server' ? etcdPorts : []),
     { name: 'service', expected: host.service, actual: undefined },
     ...(machineId === null ? [] : [{ name: 'machineId', expected: machineId, actual: undefined }]),
+    ...(zone === undefined ? [] : [{ name: 'zone', expected: zone, actual: undefined }]),
   ];
 }

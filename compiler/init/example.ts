@@ -32,6 +32,8 @@ export const exampleInventory = `{
       // The remaining keys are optional and show their defaults.
       "dataDirectory": "/data/pgedge/control-plane",
       "ports": { "api": 3000, "etcdClient": 2379, "etcdPeer": 2380 },
+      // Its rack, room or region, such as "frankfurt": "plan quorum" then shows what the loss of each does.
+      "zone": null,
       // /etc/machine-id in quotes: scripts then refuse to run on another machine.
       "machineId": null
     },

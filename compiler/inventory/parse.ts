@@ -66,7 +66,7 @@ export type ParseResult = Result<ParsedInventory>;
  * nothing else can be checked then; all other problems are reported together, ordered by position.
  *
  * @param file name for the diagnostics; nothing is read from it
- * @param lost host ids given with `--lost`
+ * @param lost host ids and zones given with `--lost`
  * @param irrelevant problems between fields that do not matter to the caller
  */
 export function parseInventory(
@@ -163,6 +163,7 @@ function resolve(text: InventoryText, lost: readonly string[], isKept: boolean):
       machineId: host.machineId,
       state: isKept ? null : host.state,
       notes: host.notes,
+      ...(host.zone === null ? {} : { zone: host.zone }),
     }),
   );
   const { revisionBump: bump, because, ...asked } = recovery;
@@ -449,6 +450,7 @@ const malformedRemedies: Partial<Readonly<Record<Code, string>>> = {
   INV010: 'Use the absolute path that "realpath" prints on the host.',
   INV011: 'Copy it from the output of sha256sum, or from /etc/machine-id.',
   INV015: 'Copy the output of "age-keygen -y KEYFILE", or the line in an SSH .pub file.',
+  INV017: 'Choose a name such as "eu-central-1a" or "rack-12".',
 };
 
 const missingRemedies: Readonly<Record<string, string>> = {

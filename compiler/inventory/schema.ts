@@ -241,6 +241,18 @@ export const hostObject = strict({
         'alive; returning (down, comes back with its disk); replaced (a new machine takes its place); retired (never comes back; formerly gone); lost (down, outcome unknown). If no host has a state, a pre-incident bundle is compiled. Otherwise hosts without one are alive.',
       examples: ['returning'],
     }),
+  zone: orNull(
+    text(
+      'INV017',
+      '1 to 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen',
+      hostId,
+      {
+        description:
+          'The rack, room or region whose hosts can fail together. "plan quorum" shows what its loss does, and --lost accepts its name. No script depends on it.',
+        examples: ['frankfurt'],
+      },
+    ),
+  ),
   notes,
 }).meta({
   description: 'One host of the cluster.',

@@ -1,6 +1,7 @@
 // Inventory checks that need no plan: validity and quorum.
 
 import { assessQuorum, chooseRecoveryHost, type Quorum } from '../cluster/quorum.ts';
+import { assessZones, listHostsWithoutZone, type ZoneLoss } from '../cluster/zones.ts';
 import type { Code } from '../diagnostics/codes.ts';
 import {
   applyStrict,
@@ -33,11 +34,24 @@ export async function validateInventoryFile(
   });
 }
 
-export interface QuorumReport extends Quorum {
+interface WayBack {
+  /** The servers that could lead the recovery. Empty unless quorum is lost. */
+  readonly candidates: readonly string[];
+  /** What to do, or null unless quorum is lost. */
+  readonly next: string | null;
+}
+
+export interface QuorumReport extends Quorum, WayBack {
   /** How many more server failures the cluster tolerates, or null if quorum is lost. */
   readonly spare: number | null;
   /** Where a recovery would start, if the quorum is lost and a host is known. */
   readonly recoveryHost: string | null;
+  /** Client hosts in any state but alive. `lost` has only servers. */
+  readonly lostClients: readonly string[];
+  /** What the loss of each zone would do, in addition to the hosts that are lost already. */
+  readonly zones: readonly (ZoneLoss & WayBack)[];
+  /** Empty if no host has a zone. */
+  readonly withoutZone: readonly string[];
 }
 
 /** Diagnostics that do not affect the quorum calculation. */
@@ -61,8 +75,38 @@ export async function reportQuorum(
       ...quorum,
       spare: isLost ? null : quorum.alive.length - quorum.threshold,
       recoveryHost: host?.state === 'alive' || host?.state === 'replaced' ? host.id : null,
+      ...findWayBack(inventory, quorum),
+      lostClients: inventory.hosts
+        .filter(({ mode, state }) => mode === 'client' && (state ?? 'alive') !== 'alive')
+        .map(({ id }) => id),
+      zones: assessZones(inventory.hosts).map((loss) => ({
+        ...loss,
+        ...findWayBack(inventory, loss),
+      })),
+      withoutZone: listHostsWithoutZone(inventory.hosts),
     };
   });
+}
+
+function findWayBack(
+  { recovery }: Inventory,
+  { verdict, alive }: Pick<Quorum, 'verdict' | 'alive'>,
+): WayBack {
+  if (verdict !== 'lost') return { candidates: [], next: null };
+  if (alive.length === 0) {
+    const next =
+      'Start the servers again if they can run. Otherwise restore a backup on a new machine: see whole-site.md in the manual.';
+    return { candidates: [], next };
+  }
+  const recompile =
+    recovery.host === null || alive.includes(recovery.host)
+      ? ''
+      : `compile without recovery.host, which names ${recovery.host}, and `;
+  const where = alive.length === 1 ? 'there' : 'on the one with the newest data';
+  return {
+    candidates: alive,
+    next: `Unless the lost servers can be started, make sure that they are off. Then ${recompile}run "bash triage.sh" on ${alive.join(', ')}, and "bash recover.sh" ${where}.`,
+  };
 }
 
 async function inspect<Summary>(

@@ -1,6 +1,7 @@
 // The digests of an inventory. They are kept outside plan, in reports and on hosts, so an unchanged
 // inventory must keep them in every release: leave a new setting out unless it is set.
 
+import type { Host } from '../cluster/hosts.ts';
 import type { Inventory } from '../inventory/schema.ts';
 import { digestJson } from './digest.ts';
 import type { Plan } from './ir.ts';
@@ -22,16 +23,20 @@ export function digestRun(inventory: Inventory): string {
 
 /** The same for plans that differ only in their deadlines, which may continue each other's recoveries. */
 export function digestFamily({ cluster, recovery }: Plan): string {
-  const hosts = cluster.hosts.map((host) => ({ ...host, notes: null }));
+  const hosts = cluster.hosts.map(omitLabels);
   return digestJson({
     cluster: { ...cluster, hosts, notes: null, before: null },
     recovery: { ...recovery, because: null, deadlines: null },
   }).slice(0, 8);
 }
 
-/** Notes and backup settings may change during a recovery. */
+function omitLabels({ zone: _, ...host }: Host) {
+  return { ...host, notes: null };
+}
+
+/** Notes, zones and backup settings may change during a recovery. */
 function omitChangeable({ before: _, ...inventory }: Inventory) {
   const { because: __, ...recovery } = inventory.recovery;
-  const hosts = inventory.hosts.map((host) => ({ ...host, notes: null }));
+  const hosts = inventory.hosts.map(omitLabels);
   return { ...inventory, notes: null, hosts, recovery };
 }

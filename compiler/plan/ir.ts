@@ -132,8 +132,8 @@ export const planObject = z.strictObject({
   /** `<cluster>-<recovery host>`: names data that scripts set aside on hosts. */
   name: id,
   /**
-   * Digest of the inventory as understood (defaults filled, hosts sorted), not of its text. Notes are
-   * not part of it.
+   * Digest of the inventory as understood (defaults filled, hosts sorted), not of its text. Notes and
+   * zones are not part of it.
    */
   inventory: sha256,
   /** Names the directories of this plan's recoveries on the hosts. */

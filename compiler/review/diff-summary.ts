@@ -1,9 +1,12 @@
 // The lines with which `plan diff` begins: the change in the inventory's terms, and whether any code has changed.
 
 import { emitBundle } from '../bundle/bundle.ts';
+import { quorumSize } from '../cluster/quorum.ts';
+import { assessPlacement, countTolerated } from '../cluster/zones.ts';
 import { abbreviateList } from '../emit/review/summary.ts';
 import { loadTemplates } from '../emit/templates.ts';
 import type { HostText, InventoryText } from '../inventory/schema.ts';
+import { findBackupZone } from '../inventory/zone-risks.ts';
 import { sha256 } from '../io/sha256.ts';
 import { getRelease } from '../package/version.ts';
 import { readPlan } from '../plan/read.ts';
@@ -68,6 +71,8 @@ function describeChanges(old: InventoryText, now: InventoryText): readonly strin
     ...old.hosts.filter(({ id }) => !newIds?.has(id)).flatMap(describeFormerHost),
     ...settings,
     ...describeQuorumChange(old, now),
+    ...describeZoneChange(old, now),
+    ...describeBackupZoneChange(old, now),
     ...listWarnings(now).filter((line) => !known.includes(line)),
   ];
 }
@@ -96,12 +101,56 @@ function describeFormerHost({ id, mode }: HostText): readonly string[] {
   return [`${id}, a ${mode}, is removed`, `  If it is still in the cluster, ${danger}.`];
 }
 
-function describeQuorumChange(...inventories: readonly InventoryText[]): readonly string[] {
-  const [before, after] = inventories.map(({ hosts }) => {
-    const servers = hosts.filter(({ mode }) => mode === 'server').length;
-    return `${Math.floor(servers / 2) + 1} of ${servers}`;
-  });
-  return before === after ? [] : [`quorum needs ${after} servers, instead of ${before}`];
+function describeQuorumChange(old: InventoryText, now: InventoryText): readonly string[] {
+  const countServers = ({ hosts }: InventoryText) =>
+    hosts.filter(({ mode }) => mode === 'server').length;
+  const [before, after] = [countServers(old), countServers(now)];
+  if (before === after) return [];
+  const tolerance = `  An even number of servers adds no fault tolerance: ${after} tolerate the loss of ${countTolerated(after)}, the same as ${after - 1}.`;
+  return [
+    `quorum needs ${quorumSize(after)} of ${after} servers, instead of ${quorumSize(before)} of ${before}`,
+    ...(after % 2 === 0 ? [tolerance] : []),
+  ];
+}
+
+/** Compares how many zones are fatal, and not which, so that renaming a zone is neither better nor worse. */
+function describeZoneChange(old: InventoryText, now: InventoryText): readonly string[] {
+  const [before, after] = [listFatalZones(old), listFatalZones(now)];
+  const describe = (zones: readonly string[]) =>
+    zones.length === 0
+      ? 'quorum survives the loss of any one zone'
+      : `losing zone ${zones.join(' or ')} loses quorum`;
+  if (after === null)
+    return before === null ? [] : ['plan can no longer tell what the loss of each zone does'];
+  if (before === null) return after.length === 0 ? [describe(after)] : [];
+  if (before.length === after.length) return [];
+  const trend = after.length < before.length ? 'Better' : 'Worse';
+  const earlier =
+    before.length === 0
+      ? 'quorum survived the loss of any one zone'
+      : `losing zone ${before.join(' or ')} lost quorum`;
+  return [`${trend}: ${describe(after)}`, `  Before this change, ${earlier}.`];
+}
+
+/** Returns the zones whose loss loses quorum, or null if that cannot be told. */
+function listFatalZones({ hosts }: InventoryText): readonly string[] | null {
+  const losses = assessPlacement(hosts);
+  const fatal = losses.filter(({ verdict }) => verdict === 'lost').map(({ zone }) => zone);
+  const isKnown = losses.length > 0 && losses.every(({ verdict }) => verdict !== 'unknown');
+  return isKnown ? fatal : null;
+}
+
+function describeBackupZoneChange(old: InventoryText, now: InventoryText): readonly string[] {
+  const isPlaced = ({ hosts }: InventoryText) =>
+    hosts.every(({ mode, zone }) => mode === 'client' || zone !== null);
+  if (!isPlaced(old) || !isPlaced(now)) return [];
+  const [before, after] = [findBackupZone(old), findBackupZone(now)];
+  if (!before?.isCertain)
+    return after?.isCertain ? [`Worse: every backup now stays in zone ${after.zone}`] : [];
+  if (after === null) return [`Better: backups are no longer only in zone ${before.zone}`];
+  return after.isCertain
+    ? []
+    : [`Better, if the target of the backups is outside zone ${after.zone}`];
 }
 
 function listTools({ files }: DiffInput): string {

@@ -27,7 +27,7 @@ export interface NamedDigest {
   readonly lines: number;
   readonly scripts: readonly string[];
   /** Only for a client host. */
-  readonly values?: Omit<Host, 'id' | 'notes'>;
+  readonly values?: Omit<Host, 'id' | 'notes' | 'zone'>;
 }
 
 export const scriptsSubject = 'scripts';
@@ -76,7 +76,7 @@ export function listDigests(
     lines,
     scripts,
   }));
-  const hosts = (standIns?.clients ?? []).map(({ id, notes: _, ...values }) => {
+  const hosts = (standIns?.clients ?? []).map(({ id, notes: _, zone: __, ...values }) => {
     const digest = digestJson({ id, ...values });
     return {
       sha256: digest,

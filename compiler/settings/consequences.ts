@@ -2,6 +2,7 @@
 
 import { findOwnHost, getRemote } from '../inventory/off-host.ts';
 import { type InventoryText, recoveryObject } from '../inventory/schema.ts';
+import { findBackupZone, formatZoneRisk, listZoneRisks } from '../inventory/zone-risks.ts';
 import { pluralize } from '../text/pluralize.ts';
 import type { Setting } from './list.ts';
 
@@ -57,6 +58,7 @@ export const consequences: Readonly<Record<string, Describe>> = {
   'hosts[].state': always(
     note('The bundle is for one incident, in which this has become of the host.'),
   ),
+  'hosts[].zone': noEffect,
   'hosts[].notes': noEffect,
   'recovery.host': always(note('The recovery can begin only there.')),
   'recovery.because': noEffect,
@@ -157,7 +159,9 @@ export function listGaps(inventory: InventoryText): readonly Consequence[] {
   const { hosts, recovery, before } = inventory;
   const isIncident = hosts.some(({ state }) => state !== null);
   const programs = (['rsync', 'rclone'] as const).filter((name) => before[name] !== null);
+  const backupZone = findBackupZone(inventory);
   const gaps = [
+    ...listZoneRisks(inventory).map((risk) => warning(formatZoneRisk(risk))),
     (isIncident || recovery.host !== null) &&
       warning(
         `This bundle works only if ${recovery.host ?? 'its recovery host'} survives, or a new machine gets its backup. For any survivor, compile it without recovery.host, --lost and the hosts' states.`,
@@ -170,6 +174,10 @@ export function listGaps(inventory: InventoryText): readonly Consequence[] {
       before.recipients.length === 0 &&
       warning(
         "The copies are not encrypted, and hold the cluster's CA key and database passwords. Set before.recipients.",
+      ),
+    backupZone?.isCertain === false &&
+      note(
+        `Every server is in zone ${backupZone.zone}. plan cannot tell where the copies of the backups are, so check that they are outside it.`,
       ),
     note(
       'Postgres data is not backed up. A database that loses every node needs its own pgBackRest repository.',

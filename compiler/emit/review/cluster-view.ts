@@ -1,6 +1,7 @@
 // The values that review.md.hbs reads: what a colleague needs to sign for one cluster.
 
 import type { Host } from '../../cluster/hosts.ts';
+import { assessPlacement, type ZoneLoss } from '../../cluster/zones.ts';
 import { apiUrl } from '../../plan/addresses.ts';
 import { describeSetting, listGaps } from '../../settings/consequences.ts';
 import { formatValue, listSettings, readInventory, type Setting } from '../../settings/list.ts';
@@ -10,8 +11,8 @@ import { createViewBuilder } from '../scripts/view.ts';
 import type { Review } from './audit-view.ts';
 import { abbreviateList } from './summary.ts';
 
-/** The table of hosts has the first two, and the runbook the others. */
-const shownElsewhere = /^hosts\[\]\.(?:state|dataDirectory)$|notes$|^recovery\.because$/u;
+/** The table of hosts has the first three, and the runbook the others. */
+const shownElsewhere = /^hosts\[\]\.(?:state|dataDirectory|zone)$|notes$|^recovery\.because$/u;
 
 export function buildClusterView({ plan, folder }: Review) {
   const inventory = readInventory(plan);
@@ -21,13 +22,15 @@ export function buildClusterView({ plan, folder }: Review) {
   const isForAnySurvivor = recovery.chosen === 'each';
   const covered = { ...inventory.recovery, host: isForAnySurvivor ? null : recovery.host };
   const { planView } = createViewBuilder(plan);
+  const zones = assessPlacement(cluster.hosts).map(describeZoneLoss);
   return {
     ...planView,
     offHost: [code(planView.backup.offHost)],
     folder,
     isForAnySurvivor,
     apiUrl: apiUrl(cluster.api, host),
-    hostRows: cluster.hosts.map(describeHost),
+    hostRows: cluster.hosts.map((each) => describeHost(each, zones.length > 0)),
+    zones,
     settings: describeSettings(inventory),
     gaps: listGaps({ ...inventory, recovery: covered }).map((gap) => ({
       ...gap,
@@ -38,9 +41,24 @@ export function buildClusterView({ plan, folder }: Review) {
   };
 }
 
-function describeHost({ id, addresses, mode, state, dataDirectory }: Host) {
+function describeZoneLoss({ zone, hosts, alive, verdict }: ZoneLoss) {
+  return {
+    zone,
+    hosts: abbreviateList(hosts),
+    alive: alive.join(', ') || 'none',
+    outcome: { kept: 'Holds', lost: 'Is lost', unknown: 'Depends on the servers without a zone' }[
+      verdict
+    ],
+  };
+}
+
+function describeHost(
+  { id, addresses, mode, state, dataDirectory, zone }: Host,
+  hasZones: boolean,
+) {
   return {
     id,
+    zone: zone ?? (hasZones ? 'not set' : null),
     address: [code(addresses.join(', '))],
     role: state === null ? mode : `${mode}, ${state.replace('gone', 'retired')}`,
     directory: [dataDirectory],

@@ -142,8 +142,8 @@ function describeOutcome(host: Host, recoveryHost: string, findScripts: FindScri
   };
 }
 
-function describeFencing({ id, addresses, state }: Host): string {
-  const name = `${id} (${addresses.join(', ')})`;
+function describeFencing({ id, addresses, state, zone }: Host): string {
+  const name = `${id} (${addresses.join(', ')})${zone === undefined ? '' : ` in ${zone}`}`;
   const fence = 'keep it off or disconnected';
   if (state === null) return `${name}: if it is up, leave it on; otherwise ${fence}`;
   return state === 'alive' ? `${name} is up: leave it on` : `${name} is down: ${fence}`;

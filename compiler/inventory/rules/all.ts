@@ -8,6 +8,7 @@ import { pathRules } from './paths.ts';
 import { quorumRules } from './quorum.ts';
 import { sizeRules } from './size.ts';
 import { snapshotRules } from './snapshot.ts';
+import { zoneRules } from './zones.ts';
 
 const rules = [
   ...sizeRules,
@@ -17,6 +18,7 @@ const rules = [
   ...pathRules,
   ...quorumRules,
   ...snapshotRules,
+  ...zoneRules,
 ];
 
 /** All problems that concern several fields, unordered. Linear in the number of hosts. */

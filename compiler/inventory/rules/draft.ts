@@ -1,7 +1,7 @@
 // The partly valid inventory that rules inspect, and the queries they share.
 
-import type { Host } from '../../cluster/hosts.ts';
 import { chooseRecoveryHost, hasHostStates, type Voter } from '../../cluster/quorum.ts';
+import type { PlacedHost } from '../../cluster/zones.ts';
 import type { Code } from '../../diagnostics/codes.ts';
 import type { Diagnostic } from '../../diagnostics/diagnostic.ts';
 import { canonicalAddress } from '../address.ts';
@@ -26,7 +26,7 @@ export interface Draft {
   };
   /** Null if it is invalid. */
   readonly api: InventoryText['api'] | null;
-  /** Ids given by --lost. */
+  /** Host ids and zones given by --lost. */
   readonly lost: readonly string[];
 }
 
@@ -35,20 +35,26 @@ export type Reporter = (code: Code, path: Path | null, words: Message) => Diagno
 export type Rule = (draft: Draft, report: Reporter) => readonly Diagnostic[];
 
 /**
- * Applies `--lost`: these hosts become `lost`, unless their state is already more precise. If any host
- * has a state then, hosts without a state are alive.
+ * Applies `--lost`: these hosts, and those of these zones, become `lost`, unless their state is already more precise.
+ * If any host has a state then, hosts without a state are alive.
  */
-export function markHostsLost<H extends Partial<Pick<Host, 'id' | 'state'>>>(
+export function markHostsLost<H extends Partial<Pick<PlacedHost, 'id' | 'state' | 'zone'>>>(
   hosts: readonly H[],
   lost: readonly string[],
 ): readonly H[] {
-  const ids = new Set(lost);
+  const names = new Set(lost);
   const declared = hosts.map((host) => {
-    if (host.id === undefined || !ids.has(host.id)) return host;
+    if (![host.id, host.zone].some((name) => name && names.has(name))) return host;
     return host.state === null || host.state === 'alive' ? { ...host, state: 'lost' } : host;
   });
   if (declared.every(({ state }) => (state ?? null) === null)) return declared;
   return declared.map((host) => (host.state === null ? { ...host, state: 'alive' } : host));
+}
+
+/** Returns what `--lost` names that is neither a host nor a zone. */
+export function listUnknownLost({ hosts, lost }: Draft): readonly string[] {
+  const known = new Set(hosts.flatMap(({ id, zone }) => [id, zone]));
+  return [...new Set(lost)].filter((name) => name !== '' && !known.has(name));
 }
 
 /** Pairs each duplicate with the first host that has the same key. */

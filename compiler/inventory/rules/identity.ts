@@ -1,11 +1,13 @@
 // Rules for host ids and machine ids.
 
+import { listZones } from '../../cluster/zones.ts';
 import type { Diagnostic } from '../../diagnostics/diagnostic.ts';
 import {
   type Draft,
   findDuplicates,
   hostLabel,
   listHostIds,
+  listUnknownLost,
   normalizeAddress,
   type Reporter,
   type Rule,
@@ -45,10 +47,8 @@ function checkUniqueMachineIds(draft: Draft, report: Reporter): readonly Diagnos
 }
 
 function checkLostOption(draft: Draft, report: Reporter): readonly Diagnostic[] {
-  const ids = draft.hosts.map(({ id }) => id);
-  // A host with an invalid id may be the one that is meant.
-  if (ids.includes(undefined)) return [];
-  const known = new Set(ids);
+  // An invalid id or zone may be the one that is meant.
+  if (draft.hosts.some(({ id, zone }) => id === undefined || zone === undefined)) return [];
   if (draft.lost.includes('')) {
     return [
       report('INV043', null, {
@@ -58,13 +58,13 @@ function checkLostOption(draft: Draft, report: Reporter): readonly Diagnostic[] 
       }),
     ];
   }
-  return [...new Set(draft.lost)]
-    .filter((id) => !known.has(id))
-    .map((id) =>
-      report('INV042', null, {
-        what: `--lost names "${id}", which is not in "hosts"`,
-        why: 'Only hosts in the inventory can be marked as lost.',
-        remedy: `Use a comma-separated list of these ids: ${listHostIds(draft)}.`,
-      }),
-    );
+  const zones = listZones(draft.hosts);
+  const orZones = zones.length === 0 ? '' : `; or of these zones: ${zones.join(', ')}`;
+  return listUnknownLost(draft).map((name) =>
+    report('INV042', null, {
+      what: `--lost names "${name}", which is ${zones.length === 0 ? 'not in "hosts"' : 'neither a host nor a zone'}`,
+      why: 'Only hosts in the inventory can be marked as lost.',
+      remedy: `Use a comma-separated list of these ids: ${listHostIds(draft)}${orZones}.`,
+    }),
+  );
 }

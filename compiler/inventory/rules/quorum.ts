@@ -7,6 +7,7 @@ import {
   type DraftHost,
   hostLabel,
   listHostIds,
+  listUnknownLost,
   listVoters,
   type Reporter,
   type Rule,
@@ -123,8 +124,7 @@ function checkQuorumLost(draft: Draft, report: Reporter): readonly Diagnostic[] 
   const voters = listVoters(draft);
   if (voters === null) return [];
   // A misspelled --lost may be the deciding vote.
-  const ids = new Set(voters.map(({ id }) => id));
-  if (draft.lost.some((id) => id !== '' && !ids.has(id))) return [];
+  if (listUnknownLost(draft).length > 0) return [];
   const quorum = assessQuorum({ hosts: voters });
   if (quorum.servers.length === 0) return [];
   if (quorum.verdict === 'kept') {

@@ -1,0 +1,108 @@
+// Decides what the loss of a zone does to quorum, and how to place the servers so that it does no harm.
+
+import { compareIds, type Host } from './hosts.ts';
+import { assessQuorum, type Quorum, quorumSize } from './quorum.ts';
+
+/** An inventory's text has null for a missing zone, and a plan leaves the key out. */
+export type PlacedHost = Pick<Host, 'id' | 'mode' | 'state'> & {
+  readonly zone?: string | null | undefined;
+};
+
+export interface ZoneLoss {
+  readonly zone: string;
+  /** Its servers, and then its client hosts. */
+  readonly hosts: readonly string[];
+  /** The servers that are still up afterwards, including those without a zone. */
+  readonly alive: readonly string[];
+  /** `unknown` if it depends on whether the servers without a zone are in this one. */
+  readonly verdict: Quorum['verdict'];
+}
+
+export function listZones(hosts: readonly Pick<PlacedHost, 'zone'>[]): readonly string[] {
+  return [...new Set(hosts.flatMap(({ zone }) => zone ?? []))].sort(compareIds);
+}
+
+/** Returns nothing if no host has a zone, because such an inventory does not use zones. */
+export function listHostsWithoutZone(hosts: readonly PlacedHost[]): readonly string[] {
+  const missing = hosts.filter(({ zone }) => !zone);
+  return missing.length === hosts.length ? [] : sortIds(missing);
+}
+
+/** Assesses the loss of each zone, in addition to the hosts that are down already. */
+export function assessZones(hosts: readonly PlacedHost[]): readonly ZoneLoss[] {
+  const { alive: up, threshold } = assessQuorum({ hosts });
+  const zoneOf = new Map(hosts.map(({ id, zone }) => [id, zone]));
+  return listZones(hosts).map((zone) => {
+    const alive = up.filter((id) => zoneOf.get(id) !== zone);
+    const isSurelyKept = alive.filter((id) => zoneOf.get(id)).length >= threshold;
+    const inside = hosts.filter((host) => host.zone === zone);
+    return {
+      zone,
+      hosts: ['server', 'client'].flatMap((mode) =>
+        sortIds(inside.filter((host) => host.mode === mode)),
+      ),
+      alive,
+      verdict: alive.length < threshold ? 'lost' : isSurelyKept ? 'kept' : 'unknown',
+    };
+  });
+}
+
+/** Like {@link assessZones}, for a cluster whose hosts are all up. */
+export function assessPlacement(hosts: readonly PlacedHost[]): readonly ZoneLoss[] {
+  return assessZones(hosts.map((host) => ({ ...host, state: null })));
+}
+
+/** How many servers a cluster of this size can lose, which is also the most that one zone may have. */
+export function countTolerated(servers: number): number {
+  return servers - quorumSize(servers);
+}
+
+/** A change after which quorum survives the loss of any one zone. */
+export interface Placement {
+  /** A zone for each server that leaves it. */
+  readonly from: readonly string[];
+  /** A zone for each server that is put there. Null is a zone that the cluster does not use yet. */
+  readonly to: readonly (string | null)[];
+  /** How many such zones it takes. */
+  readonly newZones: number;
+  /** The number of servers in each zone afterwards, largest first. */
+  readonly counts: readonly number[];
+}
+
+/** Returns the smallest changes that lead to a safe, odd number of servers. Every server must have a zone. */
+export function proposePlacements(hosts: readonly PlacedHost[]): readonly Placement[] {
+  const servers = hosts.filter(({ mode }) => mode === 'server').length;
+  const sizes = servers < 3 ? [3] : servers % 2 === 1 ? [servers] : [servers + 1, servers - 1];
+  const placements = sizes.map((size) => placeServers(hosts, size));
+  const countSteps = ({ from, to }: Placement) => Math.max(from.length, to.length);
+  const fewest = Math.min(...placements.map(countSteps));
+  return placements.filter((placement) => countSteps(placement) === fewest);
+}
+
+function placeServers(hosts: readonly PlacedHost[], size: number): Placement {
+  const limit = countTolerated(size);
+  const zones: { readonly name: string | null; count: number }[] = listZones(hosts).map((name) => ({
+    name,
+    count: hosts.filter(({ mode, zone }) => mode === 'server' && zone === name).length,
+  }));
+  const countServers = () => zones.reduce((sum, { count }) => sum + count, 0);
+  const from: string[] = [];
+  const to: (string | null)[] = [];
+  for (const zone of zones) {
+    for (; zone.count > limit; zone.count -= 1) from.push(String(zone.name));
+  }
+  while (countServers() < size) {
+    const [emptiest] = zones.filter(({ count }) => count < limit).sort((a, b) => a.count - b.count);
+    const zone = emptiest ?? { name: null, count: 0 };
+    if (emptiest === undefined) zones.push(zone);
+    zone.count += 1;
+    to.push(zone.name);
+  }
+  const counts = zones.map(({ count }) => count).filter((count) => count > 0);
+  const newZones = zones.filter(({ name }) => name === null).length;
+  return { from, to, newZones, counts: counts.sort((a, b) => b - a) };
+}
+
+function sortIds(hosts: readonly PlacedHost[]): readonly string[] {
+  return hosts.map(({ id }) => id).sort(compareIds);
+}

@@ -1,0 +1,44 @@
+// Rules for the hosts' zones.
+
+import { assessQuorum } from '../../cluster/quorum.ts';
+import type { Diagnostic } from '../../diagnostics/diagnostic.ts';
+import { listZoneRisks } from '../zone-risks.ts';
+import { type Draft, findDuplicates, type Reporter, type Rule } from './draft.ts';
+
+export const zoneRules: readonly Rule[] = [checkZoneNames, checkZoneRisks];
+
+/** The inventory is refused, rather than the option, so that the clash is found before an incident. */
+function checkZoneNames({ hosts }: Draft, report: Reporter): readonly Diagnostic[] {
+  const ids = new Set(hosts.map(({ id }) => id));
+  const clashing = hosts.filter(({ zone }) => zone && ids.has(zone));
+  const repeated = new Set(
+    findDuplicates(clashing, ({ zone }) => zone ?? undefined).map(({ host }) => host),
+  );
+  return clashing
+    .filter((host) => !repeated.has(host))
+    .map(({ index, zone }) =>
+      report('INV067', ['hosts', index, 'zone'], {
+        what: `"${zone}" is both a host and a zone`,
+        why: `--lost ${zone} could mean either.`,
+        remedy: 'Rename the zone. No script depends on its name.',
+      }),
+    );
+}
+
+function checkZoneRisks(draft: Draft, report: Reporter): readonly Diagnostic[] {
+  const hosts = draft.hosts.flatMap(({ id, mode, state, zone, addresses }) =>
+    id && mode && addresses && state !== undefined && zone !== undefined
+      ? { id, mode, state, zone, addresses }
+      : [],
+  );
+  const { rsync, rclone } = draft.before;
+  if (hosts.length < draft.hosts.length || rsync === undefined || rclone === undefined) return [];
+  // Advice on the design would distract during an incident, but a missing zone changes what --lost means.
+  const isIncident = assessQuorum({ hosts }).verdict === 'lost';
+  return listZoneRisks({ hosts, before: { rsync, rclone } })
+    .filter(({ code }) => !isIncident || code === 'INV068')
+    .map(({ code, host, ...words }) => {
+      const index = hosts.findIndex(({ id }) => id === host);
+      return report(code, ['hosts', index, code === 'INV068' ? 'id' : 'zone'], words);
+    });
+}

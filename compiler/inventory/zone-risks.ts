@@ -1,0 +1,134 @@
+// Puts the dangers of a cluster's zones into words, for the diagnostics, the review and `plan diff` alike.
+
+import { quorumSize } from '../cluster/quorum.ts';
+import {
+  assessPlacement,
+  countTolerated,
+  listHostsWithoutZone,
+  listZones,
+  type PlacedHost,
+  type Placement,
+  proposePlacements,
+} from '../cluster/zones.ts';
+import type { Diagnostic } from '../diagnostics/diagnostic.ts';
+import { pluralize } from '../text/pluralize.ts';
+import { findOwnHost, getRemote } from './off-host.ts';
+
+export interface ZonedCluster {
+  readonly hosts: readonly (PlacedHost & { readonly addresses: readonly string[] })[];
+  readonly before: { readonly rsync: string | null; readonly rclone: string | null };
+}
+
+export interface ZoneRisk extends Pick<Diagnostic, 'what' | 'why' | 'remedy'> {
+  readonly code: 'INV068' | 'INV069' | 'INV070';
+  /** The host at which a diagnostic points. */
+  readonly host: string;
+}
+
+/** Returns nothing for an inventory without zones. */
+export function listZoneRisks(cluster: ZonedCluster): readonly ZoneRisk[] {
+  return [
+    ...describeMissingZones(cluster),
+    ...describeQuorumRisk(cluster),
+    ...describeBackupRisk(cluster),
+  ];
+}
+
+function describeMissingZones({ hosts }: ZonedCluster): readonly ZoneRisk[] {
+  const missing = listHostsWithoutZone(hosts);
+  const [host] = missing;
+  if (host === undefined) return [];
+  const more = missing.length > 8 ? ` and ${missing.length - 8} more` : '';
+  const hasServer = hosts.some(({ mode, zone }) => mode === 'server' && !zone);
+  return [
+    {
+      code: 'INV068',
+      host,
+      what: `only some hosts have a zone: it is missing from ${missing.slice(0, 8).join(', ')}${more}`,
+      why: `--lost ZONE leaves such a host out${hasServer ? ', and plan cannot tell which zone takes such a server with it' : ''}.`,
+      remedy: 'Set "zone" on every host.',
+    },
+  ];
+}
+
+function describeQuorumRisk({ hosts }: ZonedCluster): readonly ZoneRisk[] {
+  const servers = hosts.filter(({ mode }) => mode === 'server');
+  const fatal = assessPlacement(hosts).filter(({ verdict }) => verdict === 'lost');
+  const [first] = fatal;
+  if (first === undefined || servers.length === 0) return [];
+  const isComplete = servers.every(({ zone }) => zone);
+  const zones = listZones(servers).length;
+  const reasons = [
+    `That leaves ${first.alive.length} of ${pluralize(servers.length, 'server')}, and quorum needs ${quorumSize(servers.length)}.`,
+    isComplete && zones === 1 && 'Every server is in that zone.',
+    isComplete &&
+      zones === 2 &&
+      'Two zones can never be safe: one of them always has at least half of the servers, and quorum needs more than half.',
+  ];
+  const limit = Math.max(1, countTolerated(servers.length));
+  return [
+    {
+      code: 'INV069',
+      host: first.hosts[0] ?? '',
+      what: `losing zone ${fatal.map(({ zone }) => zone).join(' or ')} loses quorum`,
+      why: reasons.filter(Boolean).join(' '),
+      remedy: isComplete
+        ? `${capitalize(proposePlacements(hosts).map(describePlacement).join(', or '))}.`
+        : `Use at least three zones, with at most ${pluralize(limit, 'server')} in each.`,
+    },
+  ];
+}
+
+/** Returns text such as `move 1 server from fra to a new zone (1+1+1)`. */
+function describePlacement({ from, to, newZones, counts }: Placement): string {
+  const elsewhere = newZones > 1 ? 'new zones' : 'a new zone';
+  const steps = Array.from({ length: Math.max(from.length, to.length) }, (_, index) => {
+    const [source, target] = [from[index], to[index] === null ? elsewhere : to[index]];
+    if (source === undefined) return `add # in ${target}`;
+    return target === undefined ? `remove # from ${source}` : `move # from ${source} to ${target}`;
+  });
+  const phrases = [...new Set(steps)].map((step) =>
+    step.replace('#', pluralize(steps.filter((each) => each === step).length, 'server')),
+  );
+  return `${phrases.join(' and ')} (${counts.join('+')})`;
+}
+
+/**
+ * Every server keeps backups of its own, so they can only be confined to a zone that has all servers. Returns null if
+ * there is no such zone, or if copies go to a host in another one. It is not `isCertain` if plan cannot place a target.
+ */
+export function findBackupZone({ hosts, before: { rsync, rclone } }: ZonedCluster) {
+  const servers = hosts.filter(({ mode }) => mode === 'server');
+  const zone = servers[0]?.zone;
+  if (!zone || servers.some((host) => host.zone !== zone)) return null;
+  const isCopiedTo = (isWanted: (host: PlacedHost) => boolean) =>
+    rsync !== null && findOwnHost({ hosts: hosts.filter(isWanted) }, rsync) !== null;
+  const isInside = isCopiedTo((host) => host.zone === zone);
+  if (!isInside && isCopiedTo((host) => Boolean(host.zone))) return null;
+  const targets = [isInside ? null : rsync, rclone];
+  return { zone, isCertain: targets.every((target) => getRemote(target ?? '') === null) };
+}
+
+function describeBackupRisk(cluster: ZonedCluster): readonly ZoneRisk[] {
+  const found = findBackupZone(cluster);
+  if (!found?.isCertain) return [];
+  const targets = [cluster.before.rsync, cluster.before.rclone];
+  const mayBeShare = targets.some((target) => target?.startsWith('/'));
+  return [
+    {
+      code: 'INV070',
+      host: cluster.hosts.find(({ mode }) => mode === 'server')?.id ?? '',
+      what: `every backup stays in zone ${found.zone}${mayBeShare ? ', unless the target directory is mounted from elsewhere' : ''}`,
+      why: 'Losing that zone loses the servers and their backups at once, and then nothing can restore the Control Plane.',
+      remedy: `Set before.rsync or before.rclone to a place outside ${found.zone}, or move a server to another zone.`,
+    },
+  ];
+}
+
+export function formatZoneRisk({ what, why, remedy }: ZoneRisk): string {
+  return `${capitalize(what)}. ${why} ${remedy}`;
+}
+
+function capitalize(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}

@@ -1,0 +1,60 @@
+// @module-tag slow
+
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, expect, test } from 'vitest';
+import { readRecord } from '../../compiler/record/read.ts';
+import { buildTimeline } from '../../compiler/record/timeline.ts';
+import { drill } from './play.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'drill-zones-'));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+const inventory = join(folder, 'inventory.json');
+const hosts = ['frankfurt', 'frankfurt', 'london'].map((zone, index) => ({
+  id: `host-${index + 1}`,
+  addresses: [`192.168.104.${index + 1}`],
+  mode: 'server',
+  zone,
+}));
+writeFileSync(inventory, JSON.stringify({ cluster: 'acme', hosts }));
+
+test('the record of a destroyed zone has the decision, the promotion, the dropped node and the verdict', async () => {
+  const logs = join(folder, 'logs');
+  const { exitCode, stdout, stderr } = await drill(
+    inventory,
+    '--lost',
+    'frankfurt',
+    '--situation',
+    'destroyed',
+    '--play',
+    '--logs',
+    logs,
+  );
+  expect(exitCode, stdout + stderr).toBe(0);
+  const texts = readdirSync(logs).map((name) => readFileSync(join(logs, name), 'utf8'));
+  expect(texts).toHaveLength(3);
+  expect(texts.join()).toMatch(/ {2}Dropped: .*app:n\d on host-2/u);
+  const { summaries, losses } = buildTimeline(
+    texts.flatMap((text) => readRecord(text, 'log').entries),
+  );
+  expect(summaries).toMatchObject([
+    { verdict: { isVerified: true, databases: [{ database: 'app', status: 'ok' }] } },
+  ]);
+  expect(summaries[0]?.events.map(({ text }) => text).join('\n')).toMatch(
+    /replace host-1, replace host-2\nQuorum and the API were back.*\nPromoted \S+ on host-3 .*\nDropped node app:n\d/u,
+  );
+  expect(losses.map(({ text }) => text)).toContainEqual(expect.stringContaining('Dropped node'));
+});
+
+test.each([
+  [['--lost', 'london'], 'DRL003'],
+  [['--logs', folder], 'DRL004'],
+])('plan drill %s does not start', async (args, code) => {
+  expect(await drill(inventory, '--play', ...args)).toMatchObject({
+    exitCode: 2,
+    stdout: '',
+    stderr: expect.stringContaining(code),
+  });
+});
