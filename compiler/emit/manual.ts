@@ -14,6 +14,8 @@ const workstationPages = [
   'set-up.md',
   'review.md',
   'practice.md',
+  'zones.md',
+  'post-mortem.md',
   'limits.md',
   'inventory.md',
   'measurements.md',
