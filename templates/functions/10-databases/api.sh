@@ -1,16 +1,17 @@
 # Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
 
-# Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
+# Prints the databases as a JSON array, or fails. Control Plane 0.6 responds with {} if there are none.
 get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
 
 list_databases() { get_databases | jq -r '.[].id'; }
 
-# Prints the databases that --restore-database has named. The API does not list them until they are created again.
+# Prints the databases that --restore-database has named. The API does not list such a database until its restore has
+# created it again.
 list_requested_restorations() {
   etcdctl_timed get --prefix --keys-only plan-recovery/restore/ | sed -n 's|^plan-recovery/restore/||p'
 }
 
-# Requires a database that an option names to exist, or to await its restore.
+# Requires that a database named in an option exists, or is waiting to be restored from its backups.
 require_known_database() {
   local database="$1" option="$2"
   local known requested
@@ -35,8 +36,9 @@ get_database_resources() {
     | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
 }
 
-# Prints how to reach an instance, or fails: ID HOST PORT, the superuser's CA, certificate and key in base64, and their
-# paths. That stays in memory until a task may have changed it, because logging in to etcd takes as long as a query.
+# Prints the connection details of an instance, or fails: ID HOST PORT, then the superuser's CA, certificate and key in
+# base64, then the paths of those three files. The details are cached in memory until a Control Plane task may have
+# changed them, because logging in to etcd takes as long as the query itself.
 get_instance_access() (
   local database="$1" instance="$2"
   local lock records access
@@ -85,17 +87,19 @@ list_stopped_instances() {
   get_database_tasks "${database}" | jq_list_stopped_instances -nr
 }
 
-# Prints what earlier scripts recorded about a database, or an empty record:
+# Prints a database's removal record, or an empty one. In that record, these scripts track their progress in removing
+# the database's lost hosts and adding them again:
 #   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor.
-#                   One that is_postponed is back, and gets the rest of what it had when the new nodes are opened
+#                   A host marked is_postponed has rejoined, and gets the rest of its instances and services in the
+#                   update that opens the new nodes to clients
 #   size            the bytes of the largest surviving instance at the removal
 #   copied          the nodes that these scripts have added, and not yet completed and verified
 #   closed          the nodes that reject clients, until the update that opens them has succeeded
-#   voters          the etcd members at the last update, which are the only ones in patroni.yaml
+#   voters          the etcd members at the time of the last update; patroni.yaml lists no others
 #   moved           the hosts whose new addresses that update has put into patroni.yaml
 #   update          the update that these scripts have sent, until it has succeeded
 #   first_backups   the nodes that have a new backup repository, and no backup in it yet
-#   backup_tasks    for each of them, the backup that these scripts have started
+#   backup_tasks    for each of those nodes, the backup that these scripts have started
 #   deleted         the complete spec of a database that had no node left, from the moment its deletion began
 # The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
 get_removal_record() {
@@ -105,7 +109,7 @@ get_removal_record() {
       | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
 }
 
-# Applies a jq program to a database's record, in memory and in etcd.
+# Edits a database's removal record with a jq program, and saves the result both in etcd and in this script's copy.
 edit_removal_record() {
   local database="$1" jq_arguments=("${@:2}")
   local directory record
@@ -116,13 +120,14 @@ edit_removal_record() {
   echo "${record}" >"${directory}/record.json"
 }
 
-# Prints the directory in memory where load_database keeps a database's files. It is also the SCRATCH of its job.
+# Prints the in-memory directory in which load_database keeps a database's files. A background job that works on the
+# database uses the same directory as its SCRATCH.
 get_database_directory() {
   local database="$1"
   echo "${SCRATCH%%/databases/*}/databases/${database}"
 }
 
-# Sets DATABASES to all ids, HOST_ENTRIES and KEY_ROOT, and loads each database.
+# Sets DATABASES to the ids of all databases, sets HOST_ENTRIES and KEY_ROOT, and loads each database.
 load_databases() {
   load_database_list || return
   load_listed_databases
@@ -165,13 +170,15 @@ die_unreadable() {
   die 75 "could not read what etcd stores about database ${database}" 'run this script again'
 }
 
-# Turns the API's response into an update request, with the help of the stored spec on standard input.
+# Turns the API's description of a database into an update request that changes nothing. The API omits secrets and
+# rounds sizes, so those values come from the spec in etcd, which is read from standard input.
 build_update_request() {
   local database_file="$1"
   jq_build_update_request -nc --slurpfile database "${database_file}" --arg user "${OPTIONS['--connect-as']:-}"
 }
 
-# An update would wait forever for a host that is down, and would be rejected if a service has no user.
+# Exits if an update request cannot succeed. The Control Plane would wait forever for a host that is down, and would
+# reject a service (such as PostgREST) that has no database user to connect as.
 require_valid_update() {
   local database="$1" request_file="$2" removed_hosts="$3" fix="$4"
   local directory down host silent users
@@ -196,14 +203,15 @@ is_cancelling() {
   is_listed "${database}" "${OPTIONS['--cancel-task']:-}"
 }
 
-# Prints NODE, the number that pgBackRest gives the repository, whether this host has an instance of the node, and the
-# repository's endpoint or its path on the host.
+# Prints a line for each backup repository of each node: the node, pgBackRest's number for the repository, whether this
+# host has an instance of the node, and the repository's endpoint or its path on the host.
 list_repositories() {
   local entry="$1"
   jq_list_repositories -r --arg host "${HOST}" <<<"${entry}"
 }
 
-# Records the databases and instances that had already failed, so that they do not fail verification.
+# Records which databases and instances the Control Plane already lists as failed, so that the final verification does
+# not blame those failures on the recovery.
 record_database_state() {
   local file="${RUN_DIR}/failed-before"
   if [[ -e "${file}" ]]; then return 0; fi

@@ -1,5 +1,6 @@
--- How much pgBackRest has backed up on an instance. It keeps that in its lock file, and logs nothing until the end.
--- Before Control Plane 0.9, an instance has no directory of its own for that.
+-- Returns the megabytes that a running pgBackRest backup has completed on an instance. pgBackRest logs nothing until
+-- the end, so the figure comes from its lock file. That file is in a directory of the instance's own since Control
+-- Plane 0.9, and in a shared directory before that.
 SELECT coalesce(floor(max(substring(content FROM '"szCplt":(\d+)')::bigint) / 1e6), 0)
 FROM unnest(ARRAY['/tmp/pgbackrest', '/tmp/pgbackrest/' || :'instance']) AS directory,
   pg_ls_dir(directory, true, false) AS file,

@@ -1,7 +1,9 @@
-# Compares the nodes of a database with what they were. Replication sets and sequences belong to each node, and are lost
-# with its disk, so every backup records them in etcd as the database's baseline.
+# Replication sets and sequences are not replicated: each Spock node has its own, and loses them with its disk. This
+# per-node metadata is called the node's profile. Every backup of the Control Plane saves the profiles in etcd as the
+# database's baseline, so that a rebuilt node can be compared with the node that it replaces.
 
-# Prints {NODE: PROFILE} for each primary that answers, with its `instance`. See sql_node_profile.
+# Prints {NODE: PROFILE} for each node whose primary answers, and adds that primary's id as `instance`. sql_node_profile
+# describes the fields.
 get_profiles() {
   local database="$1" database_file="$2"
   local name instances sql
@@ -12,13 +14,14 @@ get_profiles() {
     | jq -c 'INDEX(to_entries[] | (.value.profile | values) + {instance: .key}; .node)'
 }
 
-# Prints {NODE: PROFILE} as of the last backup, or {}.
+# Prints the baseline, which is {NODE: PROFILE} as of the last backup, or {} if there is none.
 get_baseline() {
   local database="$1"
   get_record "plan-recovery/baselines/${database}" | base64 -d | gzip -cdf | jq -sc 'add // {}'
 }
 
-# Stores the baseline on standard input. Compressed, one with thousands of tables fits into an etcd request.
+# Stores the baseline from standard input in etcd. The baseline is compressed so that it fits into one etcd request even
+# if the database has thousands of tables.
 save_baseline() {
   local database="$1"
   local value
@@ -27,8 +30,9 @@ save_baseline() {
   run etcdctl_timed put "plan-recovery/baselines/${database}" <<<"${value}"
 }
 
-# Reads profiles, and prints them with the baseline as {profiles, baseline, rebuilt}. A node that was restored from its
-# own backups looks like an original one, so it has to be named as rebuilt.
+# Reads the current profiles, and prints them together with the baseline as {profiles, baseline, rebuilt}. A node that
+# was restored from pgBackRest keeps its system identifier and so looks like a survivor. The caller therefore has to
+# name such a node as rebuilt.
 add_baseline() {
   local database="$1" rebuilt="${2:-}"
   { cat && get_baseline "${database}" </dev/null; } \

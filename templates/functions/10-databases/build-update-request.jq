@@ -1,5 +1,6 @@
-# Reads the spec in etcd, and prints the API's description of that $database as an update request that changes nothing.
-# GET omits secrets and rounds 8589934592 bytes to 8.6GB, which POST would reject or treat as a change.
+# Builds an update request that changes nothing, from the API's description of a $database and its spec in etcd (the
+# input). The API's description alone is not enough: it omits secrets, and rounds 8589934592 bytes to 8.6GB, which the
+# API would then reject or treat as a change.
 def complete($stored):
   if type == "object" and ($stored | type) == "object" then
     ($stored | with_entries(select(.value | IN(null, "", 0) | not))) + .

@@ -1,4 +1,5 @@
-# Reads a task as etcd stores it, and prints it as cancelled. Prints nothing if it has a result by now.
+# Reads a task as etcd stores it, and prints the task marked as cancelled. Prints nothing if the task has already
+# finished.
 select(.task.status | IN("pending", "running", "canceling"))
 | .task += {
   status: "canceled",

@@ -1,6 +1,8 @@
-# Reads profiles with their objects, and prints what the copied node lacks or has differently, as {name, text, sql}. It
-# should be as its baseline says, unless the other nodes show that the object has been changed since. Then, or without
-# a baseline, it should be like its source.
+# Reads the nodes' profiles, including their `objects` (such as roles and settings). Prints {name, text, sql} for each
+# object that is missing or different on the rebuilt node.
+# The expected definition is the one that the lost node had at the last backup (the baseline). If the object has changed
+# on a surviving node since that backup, or if there is no baseline, the expected definition is the one on the node that
+# the rebuilt node was copied from.
 include "expectations";
 
 drop_foreign_baseline | .rebuilt as $node | .profiles as $profiles | .baseline as $baseline

@@ -1,6 +1,8 @@
--- Begins every session of these scripts, so that no setting of the user's applies to it. With the user's search path, a
--- function of theirs could also take the place of a built-in one, and run as the superuser.
--- Its own commits wait for no synchronous standby, which may be lost. Those of applications and of a row repair still do.
+-- Runs at the start of every Postgres session of these scripts, and overrides the user's settings that could disturb
+-- them. In particular, the user's search path could let a user-defined function shadow a built-in one and run as the
+-- superuser.
+-- Commits in this session do not wait for a synchronous standby, because that standby may be lost. The commits of
+-- applications and of a row repair still wait.
 SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
 SET ROLE NONE;
 SET search_path = pg_catalog, pg_temp;

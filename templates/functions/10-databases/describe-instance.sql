@@ -1,6 +1,7 @@
--- What this instance has outside the database's schema, as {OBJECT: {definition, sql}}. `sql` gives a new node the same,
--- where that is safe. A setting of an application or an extension may be a secret, or belong to one node, so only a
--- hash of it leaves the server.
+-- Returns what a copy of the schema does not include, such as roles, settings and privileges on the database, as
+-- {OBJECT: {definition, sql}}. `definition` is only a hash, because a setting of an application or an extension may be
+-- a secret. `sql` recreates the object on a new node. It is omitted where that would be unsafe, as for those settings,
+-- which may also be specific to one node.
 WITH own AS (SELECT * FROM pg_database WHERE datname = current_database()),
   roles AS (SELECT * FROM pg_roles WHERE rolname !~ '^pg_'),
   settings AS (
@@ -37,7 +38,7 @@ WITH own AS (SELECT * FROM pg_database WHERE datname = current_database()),
     FROM roles
     UNION ALL SELECT format('the membership of %s in %s', member::regrole, roleid::regrole), bool_or(admin_option)::text, NULL
     FROM pg_auth_members WHERE member IN (SELECT oid FROM roles) GROUP BY member, roleid
-    -- pgBackRest, the Control Plane and these scripts write to that file too.
+    -- pgBackRest, the Control Plane and these scripts also write to this file, so their settings are left out.
     UNION ALL SELECT format('the ALTER SYSTEM setting %s', name), setting, NULL FROM pg_file_settings
     WHERE sourcefile LIKE '%/postgresql.auto.conf'
       AND name !~ '^(recovery_|restore_command|primary_|archive_mode|spock.readonly|default_transaction_read_only)')

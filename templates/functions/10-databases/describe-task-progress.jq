@@ -1,6 +1,6 @@
-# Reads a task's log and the result of get_node_copies. Prints the latest step, how much has arrived on each new node,
-# and the lines of $amounts.
-# Only the names of resources are shown, because other messages quote the command lines of pgBackRest.
+# Reads a task's log and the result of get_node_copies. Prints one line of progress: the task's latest step, how much
+# data each new node has received, and the lines of $amounts. The step is described only by its type of resource,
+# because the log's messages can quote pgBackRest command lines.
 def describe_resource: {
     postgres_service: "a Postgres service", unit: "a systemd unit", instance: "an instance", node: "a node's primary",
     patroni_config: "Patroni's configuration", postgres_database: "the Postgres database",
@@ -23,7 +23,8 @@ def describe_step:
   else "last message at" end;
 
 (input.entries // []) as $entries | $entries[-1] as $entry | input as $copies
-# Once its copy is over, a node that follows a busy source keeps writing, even if the task hangs.
+# The amounts count as progress only while a copy step is running. After the copy, a new node keeps applying the
+# changes of a busy source, so its amounts would grow even if the task hangs.
 | [$entries[].fields | select(.resource_type | IN("database.subscription", "database.wait_for_sync_event",
   "database.peer_catchup"))]
 | any(group_by([.resource_type, .resource_id])[]; last.duration_ms == null) as $is_copying

@@ -1,4 +1,5 @@
-# After a restore from a backup, finds the databases that were created or deleted since. Deletes nothing.
+# A backup of the Control Plane does not reflect databases that were created or deleted after it was taken. Once such a
+# backup has been restored, these functions find and report those databases. They delete nothing.
 
 # Prints the databases that are deployed but unknown to the Control Plane.
 list_unknown_databases() {
@@ -8,7 +9,7 @@ list_unknown_databases() {
   jq -Rsr --rawfile known /dev/fd/4 '. / "\n" - $known / "\n" - [""] | unique[]' 4<<<"${known}" <<<"${deployed}"
 }
 
-# Prints the database of each instance on this host. A scope is DATABASE:NODE.
+# Prints the database of each instance on this host. A Patroni scope (cluster name) has the form DATABASE:NODE.
 list_patroni_databases() { list_local_instances | sed 's/:.*//'; }
 
 # Prints SCOPE NAME for each instance that has a patroni.yaml on this host.
@@ -21,7 +22,9 @@ list_local_instances() {
   done
 }
 
-# A replica that was added after the backup cannot log in to etcd, so its node goes on without asking it.
+# Records and prints a warning for each instance on this host that was added to its node after the backup. The restored
+# etcd has no login for such an instance, so the node picks a primary without considering it, even though it may have
+# the newest commits.
 note_unknown_instances() {
   local instances unknown scope instance note
   instances=$(read_records | jq -c .instances)
@@ -46,7 +49,8 @@ describe_created_database() {
 its original id and spec to ${RECOVERY_API}/v1/databases"
 }
 
-# Only warns, because the recovery must continue either way. Verification looks again when all hosts are back.
+# Warns about differences between the restored backup and the databases that are really deployed. A difference is not an
+# error, because the recovery must continue either way. Verification compares them again when all hosts are back.
 report_database_drift() {
   local unknown known database lost advice
   set_marker from-backup
@@ -70,13 +74,14 @@ Verification will show the remedy"
   fi
 }
 
-# Succeeds if nothing is left of a database but its entry in the restored backup.
+# Succeeds if a database seems to have been deleted after the backup: the restored backup lists it, but it is not
+# deployed, and its instances are stopped although no operator has stopped them.
 is_deleted_since_backup() {
   local database="$1"
   local directory created restored deployed stopped
   directory=$(get_database_directory "${database}") || abort
   has_marker from-backup || return 1
-  # One that is newer than the recovery, such as one that it has restored from its repository, is not in the backup.
+  # A database that was created after etcd was restored, for example from pgBackRest, cannot be in the backup.
   created=$(jq -r .created_at "${directory}/database.json") || abort
   created=$(date -d "${created}" +%s) || abort
   restored=$(stat -c %Y -- "${RUN_DIR}/from-backup") || abort

@@ -1,23 +1,26 @@
-# Reads profiles (see add_baseline), and prints what the nodes lack, as an array in the order to fix it:
-#   node, kind, text   where and what it is
+# Reads the nodes' current profiles and their baseline (see add_baseline). Prints an array of gaps, in the order in
+# which to fix them. A gap is a replication set, table, subscription, sequence, view or extension that is not as
+# expected. Each has these fields:
+#   node, kind, text   the node that has the gap, the kind of object, and a description
 #   sql                the statement that closes the gap, on that node
-#   is_certain         the statement needs no decision
+#   is_certain         the statement is known to be right, so no operator has to decide about it
 #   is_of_rebuilt      the gap comes from rebuilding a node
-#   repair             which rows may be missing because of it
+#   repair             a description of the rows that may be missing because of the gap
 include "expectations";
 
 def literal: if . == null then "NULL" else "\u0027\(gsub("\u0027"; "\u0027\u0027"))\u0027" end;
 def locally: "SET spock.enable_ddl_replication = off; \(.)";
 
-# Spock chooses either default set for a partitioned table, depending on how it was created. What is replicated
-# depends only on the sets of its partitions, but they are copied only if the parent is in some set.
+# Spock puts a partitioned table into either of the two default sets, depending on how the table was created, so
+# both count as the same set here. Replication depends only on the sets of the partitions. The parent must still
+# be in some set, or Spock does not copy the partitions to a new node.
 def membership($table): . as $profile | .tables[$table] | values
   | if $profile.parents[$table] then map(.set |= sub("^default_insert_only$"; "default")) | unique else . end;
 
 def expect_table($node; $table): .profiles as $profiles | ($profiles[$node] | membership($table)) as $now
   | if is_rebuilt($node) then
       first((recorded($node; .tables[$table]) | {sets: ., is_certain: true}),
-        # A row filter often names the node that it is on.
+        # A row filter is often specific to its node, so a filter taken from another node is only a suggestion.
         ($profiles[models($node)].tables[$table] | values | {sets: ., is_certain: all(.filter == null)}))
     else
       [$profiles[originals] | membership($table)] as $all
@@ -53,7 +56,8 @@ def set_gaps: rebuilt_nodes as $node | .profiles[$node].sets as $now
   | {$node, kind: "set", is_certain: true, text: "the replication set \($set) on \($node) is missing or differs",
     sql: "SELECT spock.repset_\(if $now[$set] then "alter" else "create" end)(\($set | literal), \($actions | map(tostring) | join(", ")));"};
 
-# The Control Plane subscribes only to the default sets, both on a new node and to it.
+# The Control Plane subscribes only to the default sets when it adds a node, in both directions. Whether another
+# set is needed follows from the baseline, or else from the subscriptions between the original nodes.
 def should_subscribe($node; $provider; $set):
   if .baseline[$node].subscriptions[$provider] and .baseline[$provider].sets[$set] then
     any(.baseline[$node].subscriptions[$provider].sets[]; . == $set)
@@ -70,7 +74,9 @@ def subscription_gaps: nodes as $node | (.profiles[$node].subscriptions | to_ent
     sql: "SELECT spock.sub_add_repset(\($value.name | literal), \($set | literal));",
     repair: "\($node) may be missing rows of \($provider), because it did not subscribe to the set \($set)"};
 
-# Without a baseline, the range of a lost node is unknown. The statement gives it one far above all others.
+# Nodes usually draw from separate ranges of a sequence, and the copy on a rebuilt node starts from the
+# beginning. Without a baseline the range of the lost node is unknown, so the suggested statement starts a new
+# range far above all values in use.
 def sequence_gaps: rebuilt_nodes as $node | (.profiles[$node].sequences | to_entries[]) as {key: $name, value: $now}
   | [expected_sequence($node; $name)][0] as $before
   | [.profiles[].sequences[$name] | select(.is_called).next] as $used

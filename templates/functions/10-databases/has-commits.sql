@@ -1,5 +1,7 @@
--- Whether this instance has all the commits of another, given as {XID: TIME}. Some of Spock's own commits lose their time
--- when they are replayed, so those only need to be committed. Ids wrap around, so each is counted back from the next.
+-- Returns whether this instance has all of the given commits, {XID: TIME}, which were read from another instance of the
+-- same node. A commit matches if its timestamp is the same. Some of Spock's own commits lose their timestamp in WAL
+-- replay, so a transaction without one only has to be committed. That check needs a 64-bit transaction id, which is
+-- found by counting back from the next id, because the given 32-bit ids wrap around.
 SELECT to_jsonb(bool_and(CASE
     WHEN time IS NOT NULL THEN time::text = value
     WHEN age BETWEEN 1 AND least(2147483647, next - 3) THEN

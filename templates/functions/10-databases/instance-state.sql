@@ -1,8 +1,11 @@
 -- The state of an instance:
---   is_primary, timeline, position   where it is in its WAL
---   history      a checksum of its timeline's history, because two instances can give one number to different timelines
---   is_replaying it has WAL left to apply, so it may hold more than it shows. `replay_wait` is what that waits for
---   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
+--   is_primary, timeline, position   its role, and its timeline and position in the WAL
+--   history      a checksum of its timeline history file. Two instances that were promoted separately can have the
+--                same timeline number, but different WAL
+--   is_replaying it still has WAL to replay, so it may have more commits than it shows. `replay_wait` is the wait
+--                event of its startup process
+--   commits      {XID: TIME} of its latest commits, both by transaction id and by time. The two orders differ, because
+--                a transaction that Spock applies keeps the commit time of the node where it originated
 --   replicas     the instances that stream from it
 --   slots        the number of its logical replication slots
 --   is_read_only refuse-writes.sql is in force
@@ -18,7 +21,8 @@ WITH xids AS (
     (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20)),
   place AS (
     SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0' AS lsn),
-  -- The control file keeps the old timeline for minutes after a switchover. The last segment has the new one.
+  -- The control file keeps the old timeline for minutes after a switchover, but the name of the current WAL
+  -- segment already has the new timeline.
   segment AS (
     SELECT max(('x' || left(name, 8))::bit(32)::int) AS segment_timeline
     FROM place, CAST(lsn - 1 AS bigint) AS byte, pg_control_init(), pg_ls_dir('pg_wal') AS name

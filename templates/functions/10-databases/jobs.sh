@@ -1,7 +1,8 @@
-# Changes several databases or nodes at a time. Questions go through ask_each instead.
+# Runs changes to several databases or nodes in parallel, as background jobs. Read-only queries use ask_each instead.
 
-# Runs a function for one of them in the background. The job has its own scratch directory, and its failure stops no other.
-# A script that takes no --parallel sets no limit.
+# Runs a function in the background, for the database or node that is the function's first argument. The job has its own
+# scratch directory, and its failure does not stop other jobs. The number of jobs is limited only in scripts that accept
+# --parallel.
 start_job() {
   local subject="$2"
   local job_directory
@@ -24,7 +25,8 @@ is_at_job_limit() {
   ((running >= ${OPTIONS[--parallel]:-4}))
 }
 
-# Exits if a job has failed. A refusal becomes status 75, because other databases may have changed by then.
+# Waits for all jobs, and exits if any has failed. If a job refused its work (status 78, which promises that nothing has
+# changed), the script exits 75 (retry) instead, because other jobs may already have made changes.
 wait_for_jobs() {
   local database directory status failed='' result=75
   wait
@@ -37,7 +39,7 @@ wait_for_jobs() {
       report_error "could not finish the work on ${database}, whose process has ended unexpectedly" 'run this script again'
     fi
     failed+="${failed:+, }${database}"
-    if ! is_one_of "${status}" 75 78; then result=70; fi # see `die`
+    if ! is_one_of "${status}" 75 78; then result=70; fi # `die` explains the exit statuses
   done
   if [[ -n "${failed}" ]]; then
     info "Not finished: ${failed}. The errors are above"

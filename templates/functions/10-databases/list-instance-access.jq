@@ -1,5 +1,6 @@
-# Reads the result of read_records, and prints a line for each instance: see get_instance_access. Only Patroni knows those
-# that a running update has created. Any instance's certificate admits the superuser there.
+# Reads the result of read_records, and prints the connection details of each instance: see get_instance_access.
+# An instance that a running update has just created is not in the Control Plane's records yet. Its address comes from
+# its Patroni member key, and the superuser certificate of any other instance of the database is valid for it.
 .patroni as $keys | .resources | to_entries[] | .key as $database | .value.state.resources
 | .["common.postgres_certs"] as $certificates
 | [.["database.instance"] // {} | to_entries[]

@@ -1,8 +1,9 @@
 # Reads the result of read_records, and prints each node that has replicas or is held:
 #   leader        the name in Patroni's leader key, or null
-#   timeline      the highest that Patroni knows of
+#   timeline      the highest timeline that Patroni knows of
 #   position      the last WAL position that a primary published
-#   synchronous   with synchronous_mode, the instances that have every acknowledged commit. No one standby of a quorum does
+#   synchronous   with synchronous_mode, the instances that have every acknowledged commit. If a commit needs only
+#                 some of the listed standbys (quorum mode), no single standby is sure to, so only the primary is listed
 #   instances     each with is_registered: its Patroni has a member key, and so can act on the leader key
 . as {$instances, $holds, patroni: $keys}
 | [$keys | to_entries[] | (.key / "/") as [$scope, $kind, $id] | select($kind == "members")

@@ -1,5 +1,6 @@
-# Reads a database's tasks, oldest first, and prints the instances that were stopped and not started again. A crashed
-# instance has the same state, so only this history tells them apart. An update or an upgrade starts every instance.
+# Reads a database's tasks, oldest first, and prints the instances that an operator has stopped and not started again.
+# The API also reports a crashed instance as stopped, so only the task history tells the two apart. An update or an
+# upgrade starts every instance.
 reduce (input[] | select(.status == "completed")) as $task ([];
   if $task.type == "stop_instance" then . + [$task.instance_id]
   elif $task.type == "start_instance" then . - [$task.instance_id]

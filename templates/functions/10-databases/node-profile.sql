@@ -1,12 +1,15 @@
--- What a Spock node keeps for itself, so that no other node can be relied on to have the same. A replica returns nothing.
---   system          identifies its Postgres cluster. A copied node has a new one, and a restored node keeps it
---   source          the node that it was copied from, if that is still subscribed to
+-- Returns a node's profile: the replication metadata that is local to each Spock node, and may therefore differ on
+-- every other node. A replica returns nothing.
+--   system          its system identifier. A copied node gets a new one, but a restore from a backup keeps the old one
+--   source          the node that it was copied from, if it still subscribes to that node
 --   sets            {SET: [insert, update, delete, truncate]}
---   tables          {TABLE: [{set, columns, filter}]}; `parents` and `partitions` are {TABLE: true} for those of these kinds
+--   tables          {TABLE: [{set, columns, filter}]}. `parents` has {TABLE: true} for each partitioned table, and
+--                   `partitions` the same for each partition
 --   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
---   copied_mb       what the running copies have received, or null
+--   copied_mb       the megabytes that running table copies have received, or null
 --   slots           its valid replication slots; `idle_slots` are those of Spock that no subscriber is using
---   sequences       {SEQUENCE: {...}} with the next value and the column that takes it. Numbers are text, which jq cannot round
+--   sequences       {SEQUENCE: {...}} with the next value and the column that the sequence feeds. The numbers are
+--                   strings, because jq would round 64-bit integers
 --   views           [{name, is_populated}] of the materialized views, in the order of their creation
 DO $$ DECLARE sequence regclass; state jsonb; states jsonb[] := '{}';
 BEGIN
@@ -29,7 +32,8 @@ WITH relations AS (
       'columns', CASE WHEN set_att_list[1] = set_att_list[2] THEN NULL ELSE set_att_list END, -- see set-column-lists.sql
       'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
     FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
-    -- Baselines spell a filter for the user's search path. This query has been parsed by the time that it is set.
+    -- Saved baselines have row filters as printed under the search path of the user, so the same path is set
+    -- here. That is safe, because this query has already been parsed when the setting takes effect.
     WHERE (SELECT set_config(name, reset_val, true) FROM pg_settings WHERE name = 'search_path') IS NOT NULL
     GROUP BY 1),
   consumers AS (

@@ -1,5 +1,6 @@
-# Reads profiles, and prints a line for each sequence of the rebuilt node that restore-sequence.sql can put right.
-# That takes a baseline and, if the sequence was in use, a column that shows how far it has got since.
+# Reads the nodes' profiles, and prints a line for each sequence of the rebuilt node that restore-sequence.sql can
+# restore. The sequence must be in the baseline. If it had been used by then, it must also feed a column, whose values
+# show how far the lost node advanced it after the backup.
 include "expectations";
 
 drop_foreign_baseline | .rebuilt as $node | (.profiles[$node].sequences | to_entries[]) as {key: $name, value: $now}

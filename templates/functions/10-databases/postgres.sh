@@ -1,11 +1,13 @@
-# Asks a Postgres instance what it holds.
+# Runs SQL on the Postgres instances of a database.
 
-# Runs statements on an instance, and prints their results. A change goes through `run`.
+# Runs statements on an instance, and prints their results. If the statements change anything, the caller logs the call
+# through `run`.
 query_instance() { query_within 30 "$@"; }
 
-# Takes a time limit, a database, its name in Postgres, and INSTANCES SUBJECT SQL for each question. Prints
-# {INSTANCE: {SUBJECT: ANSWER}}, without the questions that have failed. A connection costs more than a query, so each
-# instance gets its questions in one session, side by side with the others.
+# Runs several queries on several instances. The arguments are a time limit, a database id, the database's name in
+# Postgres, and then three for each query: INSTANCES, a SUBJECT that labels the result, and the SQL. Prints {INSTANCE:
+# {SUBJECT: ANSWER}}, leaving out the queries that have failed. Connecting takes longer than a query, so each instance
+# gets a single session, and the sessions run in parallel.
 ask_instances() {
   local index instances answers
   instances=$(for ((index = 4; index <= $#; index += 3)); do echo "${!index}"; done | tr ' ' '\n' | sort -u) || return
@@ -13,7 +15,9 @@ ask_instances() {
   echo "{${answers}}"
 }
 
-# In psql's output, "answer SUBJECT HAS_FAILED" follows each result. As raw input, jq would garble long lines.
+# Runs one instance's queries in a single psql session, and prints their results as a member of a JSON object. psql
+# prints "answer SUBJECT HAS_FAILED" after each result. awk parses that output, because jq garbles long lines of raw
+# input.
 ask_in_session() {
   local seconds="$1" database="$2" database_name="$3" instance="${*: -1}"
   local error_file="${SCRATCH}/error.${BASHPID}" output
@@ -30,7 +34,8 @@ ask_in_session() {
     END { print "\"" instance "\":{" substr(answers, 2) "}" }' <<<"${output}"
 }
 
-# Like ask_instances, for one question. Prints the answer, which is null only if Postgres says so, or fails.
+# Like ask_instances, but for one query on one instance. Prints the result. If the query fails, this function fails too
+# instead of printing null.
 ask_instance() {
   local database="$1" instance="$2" database_name="$3" sql="$4" seconds="${5:-30}"
   local answers
@@ -43,7 +48,8 @@ die_unanswered() {
   die_timed_out "could not query ${instance}, so ${undone}" 'plan-recovery/log says why. Run this script again'
 }
 
-# Waits until a subscriber has applied all that a provider has committed so far, or fails. `from` and `to` are their primaries.
+# Waits until a subscriber has applied everything that a provider has committed so far, or fails. `from` is the
+# provider's primary, and `to` is the subscriber's primary.
 catch_up() {
   local database="$1" database_name="$2" provider="$3" from="$4" to="$5"
   local sql position
@@ -62,16 +68,18 @@ probe_received() {
     | jq --arg provider "${provider}" --argjson position "${position}" '.[].progress[$provider].lsn >= $position'
 }
 
-# Some steps of a copy end only at the next commit on a node. An idle one makes none until autovacuum happens to.
+# While the Control Plane copies a node, some of its steps wait for the next commit on another node. An idle node would
+# commit nothing until autovacuum happens to run, so this function commits a transaction that changes no data.
 commit_empty_transaction() {
   local database="$1" instance="$2" database_name="$3"
   local sql
   sql=$(sql_commit_empty_transaction) || return
   # Change: psql SELECT pg_logical_emit_message(...) (an empty transaction, which a copy waits for)
-  ask_instance "${database}" "${instance}" "${database_name}" "${sql}" >/dev/null || true # the wait repeats it
+  ask_instance "${database}" "${instance}" "${database_name}" "${sql}" >/dev/null || true # retried while the task waits
 }
 
-# A copy begins with a replication slot, which waits for every open transaction. Prints a clause about them, or nothing.
+# Prints a suffix for a message that lists the open transactions, if there are any. They block the creation of the
+# replication slot that is needed to copy a node.
 describe_open_transactions() {
   local database="$1"
   local instances sql
@@ -81,9 +89,9 @@ describe_open_transactions() {
     | "\(.value.open[]?) on \(.key)"] | select(. != []) | ". A copy cannot begin until you end \(join(", and "))"'
 }
 
-# The Control Plane never syncs an instance's certificates, its patroni.yaml or pgBackRest's configuration, and Patroni
-# cannot start if a power cut empties them. Only Postgres can run a command on every host, so each instance flushes its
-# own disk. Prints the instances that have not done so.
+# Flushes each instance's files to disk, and prints the instances where that has failed. The Control Plane never syncs
+# an instance's certificates, its patroni.yaml or pgBackRest's configuration, and Patroni cannot start if a power cut
+# leaves those files empty. This script has no shell on the other hosts, so it has Postgres run sync there.
 flush_instance_files() {
   local database="$1"
   local instances sql
@@ -94,7 +102,8 @@ flush_instance_files() {
     | jq -r '[to_entries[] | select(.value.flushed | not).key] | join(", ")'
 }
 
-# Flushes the files that a completed task has written. An instance that does not answer is reported by the verification.
+# Flushes the files that a completed task has written. An instance that does not answer only causes a warning, because
+# the verification will report that instance.
 flush_after_task() {
   local database="$1"
   local unflushed

@@ -1,14 +1,14 @@
--- What a node has received from each provider, as {PROVIDER: {...}}:
---   slot           its slot on the provider
---   is_listening   its worker has been running for a while, and is waiting for data
+-- Returns how far this node has applied the commits of each provider, as {PROVIDER: {...}}:
+--   slot           the name of the subscription's slot on the provider
+--   is_listening   the apply worker has been running for at least 30 s, and is waiting for data
 --   is_down        Spock reports the subscription as down
---   lsn            the position in the provider's WAL at which its subscription would resume. WAL replay does not move
---                  it, so on a replica and after a crash it is too low until the next change arrives
---   replayed_lsn   the highest position that WAL replay has seen, even of a node that has since been replaced
---   recorded_lsn   the position according to spock.progress, which keeps that of a node that has since been replaced
---   committed_at   the last commit according to spock.progress, which can miss the final second
---   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
---   received_until, received_at_least   the same, or else an upper and a lower bound for it
+--   lsn            the position in the provider's WAL at which the subscription would resume. WAL replay does not
+--                  advance this position, so on a replica or after a crash it is too low until the next change arrives
+--   replayed_lsn   the highest position that WAL replay has seen. It may refer to an earlier provider of the same name
+--   recorded_lsn   the position according to spock.progress. It too may refer to an earlier provider of that name
+--   committed_at   the time of the last applied commit according to spock.progress, which can miss the final second
+--   last_applied   the exact time of that commit, or null if the commit is not among the node's recent transactions
+--   received_until, received_at_least   last_applied if that is known, or else an upper and a lower bound for it
 WITH applied AS (
     SELECT c.roident, max(c.timestamp) AS at
     FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,

@@ -1,14 +1,16 @@
-# Reads a workflow's history, and prints the resource state that it would have saved had it failed at that point. Prints
-# nothing if it has changed no resource.
-#
-# Each step starts with a copy of the state so far. The steps that have the last copy ran side by side, and are applied to
-# it. One without a result counts as failed: what it has created or was deleting may exist, and an update is repeated.
+# The Control Plane saves its list of a database's resources (the resource state) only at the end of a workflow, so a
+# cancelled workflow leaves that list out of date. This program reads the workflow's history, and prints the state that
+# the workflow would have saved had it failed at that point. Prints nothing if no resource has changed.
+# The input of each step includes the state so far. The steps that share the latest state ran in parallel, and their
+# results are applied to that state. A step without a result counts as failed: a resource that it was creating or
+# deleting may exist, and a resource that it was updating has to be updated again.
 def decode: @base64d | fromjson;
 
 def record($change): ["resources", ($change.resource.identifier | .type, .id)] as $path
   | if $change.type == "delete" then delpaths([$path]) else setpath($path; $change.resource) end;
 
-# A wait creates nothing. If it were recorded, the next update would begin by repeating it, forever.
+# A step that only waits creates no resource. If it were recorded as failed, the next update would begin by
+# repeating the wait, which would never end.
 def as_failed: select(.type != "delete" and .resource.identifier.type != "database.wait_for_sync_event")
   | .resource += {error: "plan-recovery: its task was cancelled", needs_recreate: (.type == "create")};
 

@@ -1,12 +1,14 @@
-# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, or scope.
+# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
 
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
 die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints one revision of these scripts' keys, Patroni's keys and the instances, or exits: see jq_decode_records. The
-# arguments are further prefixes. The key root is usually empty, and looking it up would take another login.
+# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
+# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
+# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
+# login, so it is looked up only if the first read fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_records() {
   local records root

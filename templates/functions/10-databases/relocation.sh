@@ -1,4 +1,4 @@
-# What a host needs when it, or the recovery host, has a new address.
+# Updates a host's certificates and configuration when that host, or the recovery host, has moved to a new address.
 
 # Requires that a host that has moved does not have the address of another. Another host may have moved to this address,
 # or have been added at it.
@@ -12,15 +12,18 @@ require_free_address() {
   fi
 }
 
-# Other servers get a new certificate when they rejoin.
+# Signs the recovery host's etcd server certificate for its new address. Other servers get a new certificate when they
+# rejoin.
 # Change: write certificates/etcd-server.crt... (signed for the new address; the original is kept)
 reissue_server_certificate() { reissue_certificate certificates/etcd-server; }
 
-# Patroni cannot find etcd if the recovery host has moved, nor its own node if this host has.
+# Succeeds if the instances on this host need new addresses. If the recovery host has moved, Patroni cannot reach etcd.
+# If this host has moved, Patroni advertises an address at which its instance cannot be reached.
 must_repoint_instances() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
 
-# The Control Plane corrects an instance's files only in an update, which needs a primary, which needs etcd. Patroni
-# reads the etcd members only when it starts.
+# Writes the new addresses into each patroni.yaml on this host. The Control Plane would correct those files only in a
+# database update, but an update needs a primary, and there is no primary until Patroni can reach etcd. Running
+# instances are restarted, because Patroni reads the etcd endpoints only at startup.
 repoint_instances() {
   local files file
   files=$(list_patroni_configs)
@@ -45,7 +48,7 @@ repoint_instance() {
   run rm -- "${marker}"
 }
 
-# Prints a client host's configuration with the servers' new addresses, or nothing if it has them.
+# Prints a client host's configuration with the servers' new addresses, or nothing if the configuration is up to date.
 get_corrected_client_config() {
   if ! has_moves || [[ ! -s generated.config.json ]]; then return 0; fi
   jq -r '.etcd_client.endpoints[]?' generated.config.json | replace_former_addresses . \

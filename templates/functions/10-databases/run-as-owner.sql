@@ -1,7 +1,10 @@
--- Defines `run_as_owner`, for a statement on an application's table. Even planning one can call the owner's functions.
--- Postgres refreshes a materialized view as its owner, in the same restricted mode in which Spock applies a change. Such
--- a function can then neither leave that role nor leave anything behind in the session. The statements of a transaction
--- return the same columns, and `close_sandbox` has to follow them.
+-- Defines `run_as_owner`, which runs a statement on an application's table with the privileges of the table's owner.
+-- Even planning such a statement can call functions that the owner wrote, and those must not run as the superuser.
+-- The statement runs inside the refresh of a materialized view. Postgres runs a refresh as the view's owner, in the
+-- same security-restricted mode in which Spock applies changes, so the owner's functions can neither switch roles nor
+-- leave anything behind in the session.
+-- All statements in one transaction share that view, so they must return the same columns, and the transaction must
+-- call `close_sandbox` after the last of them.
 -- Writes: CREATE SCHEMA plan_sandbox and ALTER ROLE, which are never committed
 SET session_replication_role = replica;
 CREATE FUNCTION pg_temp.open_sandbox(columns text) RETURNS void LANGUAGE plpgsql AS $$
@@ -27,8 +30,8 @@ CREATE FUNCTION pg_temp.run_as_owner(relation regclass, columns text, statement 
 LANGUAGE plpgsql AS $$
 DECLARE owner regrole; needs_bypass boolean; paths text[];
 BEGIN
-  -- As under Spock, the owner's functions run with the usual search path. A superuser's statement is parsed without it,
-  -- so that nobody else's function can take the place of a built-in one.
+  -- The functions of the owner run with the usual search path, as they do under Spock. If the owner is a
+  -- superuser, the statement itself is parsed without that path, so that no other user can shadow a built-in.
   SELECT relowner, relforcerowsecurity AND NOT (rolbypassrls OR rolsuper),
     ARRAY[CASE WHEN rolsuper THEN 'pg_catalog, pg_temp' ELSE usual END, usual] INTO owner, needs_bypass, paths
   FROM pg_class JOIN pg_roles ON pg_roles.oid = relowner, pg_settings,

@@ -26,8 +26,8 @@ run_api_task() {
   jq -r '.task.task_id // empty' "${response_file}"
 }
 
-# Waits for as long as the task makes progress. It is stalled after DEADLINE_TASK seconds without any. The
-# watcher is a function that looks at each report of progress, and may exit.
+# Waits for a task for as long as it makes progress, and exits if there has been none for DEADLINE_TASK seconds. The
+# optional watcher is a function that is called at each progress report, and may exit the script.
 wait_for_task() {
   local subject="$1" path="$2" database="${3:-}" watcher="${4:-true}"
   local period remedy="cancel it with GET ${path}/cancel"
@@ -40,8 +40,8 @@ wait_for_task() {
   debug "The Control Plane ran ${subject} ${period}"
 }
 
-# Fails if the task stalls, and says why in LAST_STATE. A copy that never catches up with a busy source seems to make
-# progress, so it also fails after a day.
+# Polls a task until it finishes. Fails if the task stalls, and describes its state in LAST_STATE. Also fails after a
+# day, because a copy that never catches up with a busy source would appear to make progress forever.
 follow_task() {
   local subject="$1" path="$2" database="$3" watcher="$4"
   local started elapsed status sample progress='' progressed=0 next_report=5 limit=$((DEADLINE_TASK * WAIT_FACTOR))
@@ -51,7 +51,8 @@ follow_task() {
     elapsed=$(($(get_uptime) - started)) || abort
     if ((elapsed >= next_report || elapsed - progressed >= limit)); then
       if sample=$(get_task_progress "${path}" "${database}"); then progress="${sample}"; fi
-      # An amount is left out whenever its query fails, so a mere change is no progress.
+      # Only a report that has not been seen before counts as progress. A report omits an amount whenever the query for
+      # that amount fails, so the reports of a stalled task can still differ from one to the next.
       if ! is_one_of "${progress}" '' "${earlier_samples[@]}"; then
         earlier_samples+=("${progress}")
         progressed="${elapsed}"
@@ -78,8 +79,8 @@ follow_task() {
   done
 }
 
-# Prints the task's latest step, and how far it has got with whatever it copies. Fails if that could not
-# be read. Saves the end of its log, and the state of the new nodes, to files.
+# Prints the task's latest step and how much data it has copied, or fails if those could not be read. Also saves the end
+# of the task's log, and the state of the new nodes, to files.
 get_task_progress() {
   local path="$1" database="$2"
   local keys amounts
@@ -95,8 +96,8 @@ get_task_progress() {
   jq_describe_task_progress -nr --arg amounts "${amounts}" "${SCRATCH}"/{task-log,copies}.json 2>/dev/null
 }
 
-# Reads the Patroni keys of a database, and prints an array with each `node` of a running addition that answers: see
-# sql_copy_state.
+# Reads a database's Patroni keys, and prints an array with the copy progress of each node that is being added. A node
+# that does not answer is left out. Each element has `node` and the fields of sql_copy_state.
 get_node_copies() {
   local database="$1"
   local directory name sql node primary copy
@@ -105,7 +106,7 @@ get_node_copies() {
   sql=$(sql_copy_state) || return
   jq -nr '[input | select(.update.kind == "addition").copied[]?] as $nodes
     | input | $nodes[] as $node | "\($node) \(.["\($node)/leader"] | values)"' "${directory}/record.json" - | while read -r node primary; do
-    copy=$(ask_instance "${database}" "${primary}" "${name}" "${sql}") || continue # it may not have started yet
+    copy=$(ask_instance "${database}" "${primary}" "${name}" "${sql}") || continue # Postgres may not be running yet
     jq -c --arg node "${node}" 'objects | .node = $node' <<<"${copy}" || exit
   done | jq -sc .
 }
@@ -148,16 +149,18 @@ describe_backup_progress() {
   if [[ "${megabytes}" != 'null' ]]; then echo "${megabytes} MB backed up"; fi
 }
 
-# Postgres does not run yet, so only an instance in this host's data directory can be measured.
+# Prints how much pgBackRest has restored. Postgres is not running yet and cannot be asked, so this measures the
+# instance's directory, which works only if the instance is on this host.
 describe_restore_progress() {
   local database="$1"
   local instance size
   instance=$(get_database "${database}" | jq -er '.instances[0].id') || return 0
-  size=$(timeout 30 du -s --block-size=MB -- "instances/${instance}" 2>/dev/null) || true # files come and go
+  size=$(timeout 30 du -s --block-size=MB -- "instances/${instance}" 2>/dev/null) || true # fails if a file vanishes
   if [[ -n "${size}" ]]; then echo "${size%%MB*} MB restored"; fi
 }
 
-# A copy can take hours, so the files of each new node are flushed as soon as its Postgres answers.
+# Flushes the configuration files to disk as soon as a new node's Postgres answers. Waiting for the end of the copy
+# would leave those files exposed to a power cut for what can be hours.
 flush_new_nodes() {
   local database="$1"
   local nodes
@@ -167,7 +170,8 @@ flush_new_nodes() {
   FLUSHED_NODES="${database} ${nodes}"
 }
 
-# While it copies a node, the Control Plane twice waits for a commit on each other node.
+# While it copies a node, the Control Plane twice waits for a commit on each other node. If the task is at such a step,
+# this function commits an empty transaction on each node, so that an idle database does not stall the task.
 end_wait_for_commit() {
   local database="$1"
   local answer directory name instances instance
@@ -179,7 +183,8 @@ end_wait_for_commit() {
   for instance in ${instances}; do commit_empty_transaction "${database}" "${instance}" "${name}" || return; done
 }
 
-# The copy of a replica begins with a Postgres checkpoint that is spread over as much as 13 minutes, and would look stalled.
+# The base backup for a new replica begins with a checkpoint that Postgres spreads over as much as 13 minutes, during
+# which the task would look stalled. This function completes that checkpoint at once.
 end_wait_for_checkpoint() {
   local database="$1"
   local primaries sql
@@ -190,7 +195,8 @@ end_wait_for_checkpoint() {
   ask_instances 30 "${database}" postgres "${primaries}" result "${sql}" >/dev/null
 }
 
-# Checks the task that wait_for_task saw finish. Most errors only show up there.
+# Exits unless the task that wait_for_task saw finish has succeeded. The API reports most errors only in the task's
+# result, not in its response to the request.
 require_completed_task() {
   local subject="$1"
   local failure

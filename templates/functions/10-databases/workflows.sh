@@ -1,5 +1,6 @@
-# The Control Plane runs each task as a workflow, whose history it keeps in etcd. Only the workflow's last steps save the
-# resources that it has created, and the task's result. These functions do that for one that never got there.
+# The Control Plane runs each task as a workflow, whose history it keeps in etcd. The task's result and the list of
+# resources that it has created are saved only in the workflow's last steps. These functions save both for a workflow
+# that crashed or was cancelled before it reached those steps.
 
 # Prints the etcd key of the task at an API path, such as /v1/databases/ID/tasks/TASK.
 get_task_key() {
@@ -17,7 +18,8 @@ get_task_workflow() {
   get_stored_value "${key}" | jq -r '.task | select(.workflow_id > "") | "\(.workflow_id)/\(.workflow_execution_id)"'
 }
 
-# It fails too if etcd does not answer, because the wait asks again.
+# Succeeds if the task's workflow has ended. Also returns failure if etcd does not answer, which is harmless because the
+# caller keeps waiting and checks again.
 has_workflow_ended() {
   local path="$1"
   local workflow entry
@@ -26,8 +28,9 @@ has_workflow_ended() {
   is_true -s '.[0].finished_at' <<<"${entry}"
 }
 
-# A workflow of Control Plane 0.10 can crash, and its task then stays running forever. The API cannot cancel that, because
-# cancelling is up to the workflow. Fails if etcd could not be read or written.
+# Marks a task as cancelled directly in etcd. A workflow of Control Plane 0.10 can crash, which leaves its task in the
+# running state forever. The API cannot cancel such a task, because the workflow itself has to carry out a cancellation.
+# Fails if etcd could not be read or written.
 cancel_abandoned_task() {
   local path="$1"
   local key entry database
@@ -40,7 +43,8 @@ cancel_abandoned_task() {
   run etcdctl_timed put "${KEY_ROOT}${key}" <<<"${entry}"
 }
 
-# A failed database accepts a new operation.
+# Marks a database as failed in etcd. The Control Plane rejects new operations on a database that it considers busy, but
+# accepts them on a failed one.
 mark_database_failed() {
   local database="$1"
   local entry
@@ -49,8 +53,9 @@ mark_database_failed() {
   run etcdctl_timed put "${KEY_ROOT}/databases/${database}" <<<"${entry}"
 }
 
-# If the last task that changed a database was cancelled, adds what it has done to the resource state. Otherwise nothing
-# would ever delete its instances and slots, which keep their ports and retain WAL.
+# If the last task that changed a database was cancelled, adds the resources that the task created to the Control
+# Plane's list of the database's resources. Otherwise the Control Plane would never delete those instances and slots,
+# which would go on occupying ports and retaining WAL.
 save_cancelled_work() {
   local database="$1"
   local task workflow revision state

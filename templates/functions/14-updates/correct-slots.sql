@@ -1,6 +1,7 @@
--- The Control Plane puts the database's name into a slot's as it is, while Spock shortens it and replaces characters. So
--- it leaves the slot of a node that it removes, and gives a new node one that its subscription does not ask for. For
--- these nodes, this drops the first kind and renames the second. A replica returns false.
+-- The Control Plane uses the database's name verbatim in slot names, but Spock truncates that name and replaces some
+-- characters. If the two spellings differ, the Control Plane leaves an orphaned slot behind when it removes a node, and
+-- creates a slot that the subscription cannot find when it adds one. For the given peer nodes, this drops the orphaned
+-- slots and renames the misnamed ones. Returns false on a replica.
 -- Writes: pg_copy_logical_replication_slot and pg_drop_replication_slot
 SELECT set_config('plan.peers', :'peers', false);
 DO $$ DECLARE slot record;

@@ -1,4 +1,5 @@
--- The bytes that this instance holds, that are free on the disk of its WAL, and that it has lately written to it per second.
+-- Returns the size of this instance's databases, the free space on the disk that holds its WAL, and its average WAL
+-- volume per second since the statistics were reset, all in bytes.
 -- Writes: a temporary table, for the output of df, which it runs
 CREATE TEMP TABLE disk (line text);
 COPY disk FROM PROGRAM 'df -Pk pg_wal/';

@@ -1,6 +1,7 @@
--- What would keep a new node from being copied from this one, as `obstacles`: [{text, is_blocking}]. One that is not
--- blocking may not strike. It reads only the catalogs. `needs` is what the new node's host has to have installed,
--- and `offset` that of the session's time zone.
+-- Checks whether a new node could be copied from this one, by reading only the catalogs. Returns:
+-- `obstacles`, as [{text, is_blocking}]. A blocking obstacle is certain to cause a failure, and the others only may.
+-- `needs`, the versions of Postgres and of the extensions that the new node's host must have installed.
+-- `offset`, the UTC offset of the session's time zone.
 WITH members AS (
     SELECT set_reloid::oid AS id, coalesce(pg_partition_root(set_reloid), set_reloid)::oid AS root,
       every(set_row_filter IS NOT NULL) AS has_filter
@@ -8,7 +9,8 @@ WITH members AS (
     WHERE set_name IN ('default', 'default_insert_only', 'ddl_sql') GROUP BY 1, 2),
   -- Spock copies partitions only through their root.
   copied AS (SELECT id, has_filter FROM members WHERE id = root),
-  -- It creates the foreign keys as soon as it has copied these tables. Two filters may happen to agree.
+  -- Spock creates the foreign keys right after copying these tables, which fails if a referenced row was not
+  -- copied. If both tables have row filters, the filters may select matching rows, so the key may still hold.
   open_keys AS (
     SELECT format('the foreign key %I of %s refers to %s, which is not copied whole: add all of that table to the set '
       'default, or create the key as NOT VALID', conname, conrelid::regclass, confrelid::regclass) AS text,
@@ -45,7 +47,8 @@ WITH members AS (
     UNION SELECT text FROM open_keys WHERE may_hold
     UNION SELECT format('%s is not copied, because %s is in no default set: add it', id::regclass, root::regclass)
     FROM members WHERE root NOT IN (SELECT id FROM copied)
-    -- The copy checks each row again: later, without the database's settings, and while other tables are empty.
+    -- The copy checks each row against its constraints again, but under different conditions: at a later time,
+    -- without the settings of the database, and while other tables are still empty.
     UNION SELECT format('the constraint %I of %s calls %s, and may reject rows while they are copied: create it as NOT VALID',
       conname, coalesce(nullif(conrelid, 0)::regclass::text, contypid::regtype::text), pg_proc.oid::regproc)
     FROM pg_constraint, regexp_matches(conbin::text, ':funcid ([0-9]+)', 'g') AS call
@@ -63,7 +66,7 @@ WITH members AS (
     WHERE current_setting('sync_replication_slots', true) = 'on'
     UNION SELECT format('with Spock %s, no replica can be promoted with a check for lost rows', extversion)
     FROM pg_extension WHERE extname = 'spock' AND extversion !~ '^[1-5][.]'
-    -- lolor creates its tables empty, and needs them replicated.
+    -- The lolor extension is exempt: it creates its tables empty, and needs them to be replicated.
     UNION SELECT format('%s cannot be copied if creating the extension %I puts rows into it: check that in an empty database',
       id::regclass, extname)
     FROM copied JOIN pg_depend ON (classid, objid, deptype) = ('pg_class'::regclass, id, 'e')

@@ -1,6 +1,6 @@
-# Reads a database, the host entries, and the answers of its instances to sql_find_obstacles. Prints the same for the
-# database, if a node is added next to $survivors others. $has_scripts is false before Control Plane 0.8, and
-# $offset is that of its time zone.
+# Reads a database, the host entries, and each instance's result of sql_find_obstacles. Prints the combined obstacles to
+# adding a node to that database while it has $survivors other nodes, including obstacles that come from its spec and
+# its hosts. $has_scripts is false before Control Plane 0.8, and $offset is the UTC offset of the Control Plane.
 include "slot-names";
 
 def blocking($text): {$text, is_blocking: true};
@@ -22,7 +22,9 @@ input as {$id, $spec} | input as $hosts | [input[].result] as $results | [$resul
   def judge_control_plane: select($has_scripts == false)
     | risk("before 0.8, the Control Plane copies only the roles in database_users, and restores no partitioned table or row filter: upgrade it");
 
-  # It tells a third node where to resume by a local time without its zone.
+  # With two or more survivors, the Control Plane uses a timestamp to say where replication from each further
+  # node to the new node begins. That timestamp has no time zone, so Postgres misreads it if its own zone
+  # differs.
   def judge_time_zone: select($survivors > 1) | $answers[].offset | select(. != null and . != $offset)
     | risk("the time zone of Postgres is \(.) and that of the Control Plane \($offset), so a copy can wait for hours: "
       + "give all hosts one time zone, and run ALTER ROLE pgedge SET timezone to it on each node");

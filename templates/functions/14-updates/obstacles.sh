@@ -1,7 +1,7 @@
-# Could a node of this database be rebuilt? The rehearsal asks that before an incident, the removal before it
-# drops a node, and the addition before it copies one.
+# Checks whether a node of a database could be rebuilt by copying another node. The check runs in the rehearsal (a
+# restore test before any incident), before a node is dropped, and before a new node is copied.
 
-# Prints {obstacles, needs}: see sql_find_obstacles. Only the instances on the hosts of the request are asked.
+# Prints {obstacles, needs}: see sql_find_obstacles. Only the existing instances that the request keeps are queried.
 get_obstacles() {
   local database_file="$1" request_file="$2" survivors="$3"
   local database name instances='' sql has_scripts offset accepts_any_name
@@ -23,7 +23,7 @@ get_obstacles() {
     --arg offset "${offset}" --arg host "${HOST}" --argjson accepts_any_name "${accepts_any_name}"
 }
 
-# Reads the result of get_obstacles.
+# Reads the result of get_obstacles, and prints a warning for each of the first ten obstacles.
 warn_of_obstacles() {
   local database="$1"
   local text
@@ -32,7 +32,7 @@ warn_of_obstacles() {
     | while read -r text; do warn "database ${database} ${text}"; done
 }
 
-# Refuses unless a node could be copied from those that the request keeps.
+# Exits unless a new node could be copied from the existing nodes that the update request keeps.
 require_copyable_database() {
   local database="$1" request_file="$2" fix="$3"
   local directory survivors result

@@ -1,6 +1,7 @@
-# Changes every node of a database where an update of the Control Plane falls short.
+# Makes changes directly on each node's primary, where the Control Plane's update leaves something undone.
 
-# Runs SQL on each instance. It has to return true on a primary, and do nothing on a replica. Fails if a node has none.
+# Runs SQL on every instance of a database. The SQL must return true on a primary, and do nothing on a replica. Fails if
+# some node has no instance that returned true. Does nothing if this host cannot query the database.
 change_primaries() {
   local database="$1" sql="$2"
   local database_file="${SCRATCH}/primaries.json" name instances answers
@@ -14,7 +15,9 @@ change_primaries() {
     "${database_file}" - <<<"${answers}"
 }
 
-# The nodes, separated by commas or lines, have just been removed or added.
+# Drops orphaned slots and renames misnamed ones, after the given nodes (separated by commas or newlines) have been
+# removed or added. That is needed only if Spock and the Control Plane spell the database's name differently in slot
+# names.
 correct_slots() {
   local database="$1" nodes="$2"
   local directory is_respelled peers sql

@@ -1,6 +1,7 @@
-# Says what a replacement has left unfinished. A new node is closed to clients until it has been verified.
+# Records which new nodes are still closed to clients, so that monitoring can report an unfinished replacement.
 
-# triage.sh and watch.sh read this file, which needs no etcd.
+# Writes a database's closed nodes to a local file, or removes the file if there are none. triage.sh and watch.sh read
+# that file, so they can report closed nodes without etcd.
 show_closed_nodes() {
   local database="$1" nodes="$2"
   if [[ -n "${nodes}" ]]; then

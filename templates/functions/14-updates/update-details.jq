@@ -1,5 +1,5 @@
-# Reads what was observed of a database, and returns the lines that describe the update with a $request and a
-# $query.
+# Reads the observed state of a database, and returns the lines with which the plan describes an update. $request is the
+# body of the update, and $query is the query string of its URL.
 include "closing-rule";
 include "slot-names";
 
@@ -9,7 +9,7 @@ def describe_update($request; $query):
       | (.nodes[] | "\(.name) on \(.host_ids | join(" and "))" + if has_closing_rule then " (closed)" else "" end),
         (.services[]? | "service \(.service_id) on \(.host_ids | join(" and "))")] | join(", "))];
 
-# See correct_slots.
+# Returns the line of the plan that announces what correct_slots will do for these nodes, if anything.
 def describe_slot_correction($nodes):
   [select($nodes != [] and (.request.spec.database_name | is_respelled_by_spock))
     | "! Renames or drops the slots of \($nodes | join(", ")) that the Control Plane has misnamed"];

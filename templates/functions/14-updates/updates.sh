@@ -6,8 +6,9 @@ update_database() {
   require_completed_task "the update of ${database}"
 }
 
-# Sends the request in KIND.json and waits for its task. An update can outlast the script, so the next run waits for the
-# same one. The kind is removal, addition, withdrawal or opening. The note stays in the record until the caller deletes it.
+# Sends the update request in KIND.json and waits for its task. KIND is removal, addition, withdrawal or opening.
+# An update can outlast the script, so it is recorded in the database's removal record, and the next run waits for the
+# same task instead of sending the request again. The caller deletes that entry when it is no longer needed.
 attempt_update() {
   local database="$1" kind="$2" query="$3" watcher="${4:-}"
   local directory task
@@ -34,7 +35,8 @@ attempt_update() {
   edit_removal_record "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
 }
 
-# An update fails unless each of its nodes has a primary, and no amount of waiting gives a held node one.
+# Exits if a node in the request is held. An update fails unless each of its nodes has a primary, and waiting would not
+# help, because a held node gets a primary only when these scripts promote one.
 require_no_hold() {
   local database="$1" request_file="$2"
   local held
@@ -46,7 +48,8 @@ require_no_hold() {
   fi
 }
 
-# An update replaces the whole spec, and deletes the data of any node that it leaves out.
+# Exits if somebody has changed the spec since this script read it. An update replaces the whole spec, so a request
+# built from the older spec would undo that change, and would delete the data of any node that has been added.
 require_unchanged_spec() {
   local database="$1"
   local directory current
@@ -58,7 +61,8 @@ require_unchanged_spec() {
   fi
 }
 
-# This comes before the request, whose response may never arrive. Task ids sort by time.
+# Records an update before its request is sent, because the response with the task's id may never arrive. The record has
+# the id of the latest existing task. Task ids sort by time, so a later run can find the first update after it.
 note_update() {
   local database="$1" kind="$2"
   local latest cancelling=false
@@ -69,10 +73,12 @@ note_update() {
     '.update = {$kind, $after, released: $cancelling}'
 }
 
-# Prints the note on the last update that these scripts sent, with its task and one of these outcomes, or nothing:
-#   running, completed   it only needs to be waited for
-#   failed               this includes one that --cancel-task gives up, unless --cancel-task itself sent it
-#   superseded           it failed, and somebody else has updated the database since
+# Prints the record of the last update that these scripts sent, or nothing if that update has no task. Adds the task's
+# id and one of these outcomes:
+#   running, completed   the update does not have to be sent again
+#   failed               the update failed, or --cancel-task is about to cancel it. An update that was itself sent with
+#                        --cancel-task is left to run
+#   superseded           the update failed, and somebody else has updated the database since
 get_noted_update() {
   local database="$1"
   local directory note updates task is_superseded cancelling=false
@@ -90,7 +96,8 @@ get_noted_update() {
       --argjson is_superseded "${is_superseded}" --argjson cancelling "${cancelling}"
 }
 
-# Prints the task of an earlier run that sent the same request, unless it has failed. The API stores a spec at once.
+# Prints the task of an earlier run that sent the same request, unless that task has failed. The API stores a spec as
+# soon as it accepts the request, so the current spec shows what the earlier run has sent.
 find_update_to_resume() {
   local database="$1" kind="$2"
   local directory update
@@ -100,8 +107,9 @@ find_update_to_resume() {
     "${directory}/request.json" "${directory}/${kind}.json"
 }
 
-# An operation that waits for a lost host would resume on its replacement, so it is cancelled. It cannot finish
-# cancelling without that host either, but a database that is marked as failed accepts a new operation.
+# Cancels a database's unfinished tasks, because a task that is waiting for a lost host would otherwise resume on that
+# host's replacement. The cancellation cannot complete without the lost host either, so the database is also marked as
+# failed, which lets it accept a new operation.
 cancel_stuck_tasks() {
   local database="$1"
   local tasks task

@@ -1,11 +1,13 @@
-# All that depends on the Control Plane's version number. The manual's versions.md also lists what is detected otherwise.
+# Holds every decision that depends on the Control Plane's version number. The manual's versions.md also lists the
+# differences between versions that are detected in other ways.
 
-# Prints true if the running Control Plane behaves in this way, or false. A development build counts as an old one.
+# Prints true if the running Control Plane is recent enough to have the named behaviour, or else false. A development
+# build counts as an old version.
 get_behavior() {
   local behavior="$1"
   local version release first
   local -A since=(
-    ['accepts-any-database-name']=0.11 # it lets Spock name the slots
+    ['accepts-any-database-name']=0.11 # the Control Plane lets Spock name the slots
     ['updates-databases-on-host-removal']=1.0
   )
   version=$(api_query /v1/version -r '.version // "unknown"') \

@@ -1,6 +1,8 @@
-# Turns a database's old spec into a request that restores $node from its first repository, on one of the $healthy hosts.
-# The services follow with the other hosts. The user's scripts have already run on this data.
-# If $is_closing, clients are kept out: a restore that fails late starts over, without the rows that they have written.
+# Turns a database's old spec into a request that restores only $node, from its first repository, on one of the $healthy
+# hosts. The services are added later, with the other hosts. The user's scripts are left out, because they have already
+# run on this data.
+# If $is_closing, the node is created closed to clients. A restore that fails at a late step starts over, which would
+# discard any rows that clients had written in the meantime.
 include "closing";
 include "new-repositories";
 

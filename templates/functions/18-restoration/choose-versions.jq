@@ -1,8 +1,11 @@
-# Reads a restoration's order and the host entries. A host accepts only the exact versions that it lists, and a new machine
-# may have a later minor version. Prints the request with the nearest versions that all of its hosts have, or {problem}.
+# Reads the stored request to restore a database, and the host entries. A host accepts only the exact Postgres versions
+# that it lists, and a new machine may have a later minor version than the database had. Prints the request with the
+# lowest version, no older than the original and of the same major version, that all of the database's hosts have.
+# Prints {problem} if there is no such version.
 def parts: split(".") | map(tonumber? // 0);
 
-# From these versions on, Postgres decodes only with the plugins that a setting names.
+# From these minor versions on, logical decoding accepts only the output plugins that are listed in a setting,
+# so the Spock plugin has to be added to that setting.
 def names_plugins: parts as [$major, $minor] | $minor >= ({"16": 15, "17": 11, "18": 6}["\($major)"] // infinite);
 def allow_spock($old):
   if (.postgres_version // "0.0" | names_plugins) and .postgres_version != $old.postgres_version then

@@ -1,4 +1,5 @@
-# Describes a request that restores a database. It names what it may show, so that no new field can reveal a secret.
+# Describes a request that restores a database. The request contains credentials, so only the fields that are named here
+# are shown, and a field that is added later cannot reveal a secret.
 .spec as $spec | .spec.nodes[0] as $node | $node.restore_config.repository as $repository
 | ($repository | [.s3_bucket, .gcs_bucket, .azure_container, .base_path | values] | join("/")) as $location
 | "Restore database \(.id) (\($spec.database_name), Postgres \($node.postgres_version // $spec.postgres_version), "

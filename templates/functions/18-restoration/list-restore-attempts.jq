@@ -1,6 +1,7 @@
-# Reads a database's old spec, and prints the revisions of it to try. Each restores $node from its first repository.
-# A node cannot be created while one of its repositories is lost. So the first revision leaves out those whose numbers
-# start the lines of $unreachable, and the others keep only one repository each.
+# Reads a database's old spec, and prints the variants of that spec to try in turn. Each attempt restores $node from the
+# first repository in its variant. The Control Plane cannot create a node while any of the node's repositories is
+# unavailable. The first variant therefore leaves out the repositories known to be unreachable, whose numbers start the
+# lines of $unreachable, and each further variant keeps only one repository.
 def without($lost):
   (.spec | ., .nodes[] | .backup_config.repositories | arrays) |= (
     map(select(IN(del(.id); $lost[] | del(.id)) | not)) as $kept | if $kept == [] then . else $kept end);

@@ -1,6 +1,8 @@
--- After a restore, the Control Plane reads the replication sets, drops Spock, and adds each table again. That fails halfway
--- for a partition, which it has already added with its parent, and for a row filter, which it reads as a parse tree. This
--- edits Spock's catalog just before it is read and dropped. The parent stays, because Spock copies partitions through it.
+-- After a restore, the Control Plane reads the replication sets, drops and recreates Spock, and adds each table to its
+-- sets again. That fails halfway in two cases: a partition has already been added together with its parent, and a row
+-- filter is read as a parse tree instead of as SQL.
+-- This script edits Spock's catalog just before the Control Plane reads and drops it: it removes the partitions, and
+-- converts the row filters to text. The parent tables stay, because Spock copies partitions through their parent.
 -- Writes: Spock's catalog of replication sets
 DO $$ BEGIN
   SET LOCAL search_path = spock;

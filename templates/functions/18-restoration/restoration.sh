@@ -54,7 +54,8 @@ plan_attempts() {
     >"${directory}/attempts.json"
 }
 
-# Prints a request that restores one node of the spec on standard input, or nothing if none of its hosts is up.
+# Reads a database's old spec from standard input, and prints a request that restores one of its nodes. Prints nothing
+# if none of that node's hosts is up.
 build_creation_request() {
   local database="$1" node="$2"
   local healthy now is_closing=true
@@ -65,7 +66,8 @@ build_creation_request() {
     --arg now "${now}" --argjson is_closing "${is_closing}"
 }
 
-# Prints a request with the script that gets the Control Plane through the replication sets of the restored data.
+# Prints the request with a post_init script added. Without that script, the Control Plane would fail to recreate
+# replication sets that contain partitions or row filters.
 add_restore_script() {
   local request_file="$1"
   local name statements settings script
@@ -111,7 +113,8 @@ restore_from_repository() {
   extend_database "${database}"
 }
 
-# The dry run could not show this plan, because it depends on the restored database.
+# Prints the plan for adding the remaining nodes. The dry run could not show this plan, because it depends on the
+# restored database.
 show_remaining_plan() {
   local database="$1"
   local actions plan line
@@ -121,12 +124,14 @@ show_remaining_plan() {
   while IFS= read -r line; do info "${line}"; done <<<"${plan}"
 }
 
-# This has an update of its own, so that applications need not wait until the other nodes have been copied.
+# Restores the node's replication sets and sequences, then opens the node to clients. The opening is a separate update,
+# so that applications need not wait until the other nodes have been copied.
 open_restored_node() {
   local database="$1" observation="$2"
   local node known
   node=$(jq -r '.spec.nodes[0].name' "${SCRATCH}/request.json")
-  # Completing a node restarts sequences, which clients may be using once its opening has been sent.
+  # Skipped if an earlier run has sent the update that opens the node: completing a node resets its sequences, and
+  # clients may be using those sequences by now.
   if ! is_true '.update.kind == "opening"' "${SCRATCH}/record.json"; then
     complete_nodes "${database}" "${node}"
   fi
@@ -136,7 +141,8 @@ open_restored_node() {
   show_closed_nodes "${database}" '' # an older Control Plane ignores the rule, so there was nothing to open
 }
 
-# Restores from each repository in turn, until one works. After a resumed attempt, it goes on with the next.
+# Tries to restore from each repository in turn, until one works. If this run has resumed an earlier attempt and that
+# attempt has failed, continues with the next repository.
 try_repositories() {
   local database="$1" resumed_task="$2"
   local directory node revised task description
@@ -162,7 +168,8 @@ try_repositories() {
 this script again. To restore the backups of another node, add --database ${database} --source-node NODE"
 }
 
-# Sets RESTORE_FAILURE to the task's error, if any. Exits if the data came back, because no other repository would help.
+# Waits for a restore, and sets RESTORE_FAILURE to the task's error, if any. Exits if the task was cancelled, or if it
+# failed after the data had been restored, because trying another repository would not help then.
 wait_for_restore() {
   local database="$1" task="$2"
   local resources
@@ -210,7 +217,8 @@ end_restoration() {
   run etcdctl_timed del "plan-recovery/restore/${database}"
 }
 
-# Prints the databases that will have other nodes copied from the restored one right away.
+# Prints the databases whose restore will be followed in this run by copying other nodes, because a host of such a node
+# has already joined.
 list_restorations_with_copies() {
   local database directory
   for database in "${RESTORATIONS[@]}"; do
@@ -221,7 +229,7 @@ list_restorations_with_copies() {
   done
 }
 
-# Prints the task that is creating the database, or has done so.
+# Prints the task that is creating the database or has created it, so that the restore is not started twice.
 find_restoration_to_resume() {
   local database="$1"
   local directory
@@ -232,7 +240,8 @@ find_restoration_to_resume() {
     || die_unreadable "${database}"
 }
 
-# Prints the task. What a failed attempt has left is deleted first, unless somebody has repaired it.
+# Starts a restore, and prints its task. A database that an earlier attempt has left in the failed state is deleted
+# first. A database in any other state may have been repaired by somebody, so the script exits instead.
 create_from_repository() {
   local database="$1" revised="$2"
   local directory state order closed
@@ -276,7 +285,8 @@ report_restore_point() {
   fi
 }
 
-# From here on, the other hosts are added like any that were removed. So is this one, if it had other nodes or services.
+# Lists the database's other hosts in its removal record, so that they are added like any host that was removed. The
+# restored node's own host is listed too, if it also had other nodes or services.
 record_missing_hosts() {
   local database="$1" observation="$2"
   local directory

@@ -1,5 +1,6 @@
--- Runs plan_recovery.statements in plan_recovery.database, because a post_init script is connected to postgres. It logs
--- in by trust or certificate, or else as a peer on the socket.
+-- Runs the SQL in the setting plan_recovery.statements in the database that plan_recovery.database names. A post_init
+-- script is connected to the postgres database, so it has to start psql to reach another one. psql first connects over
+-- TCP, with trust or certificate authentication, and falls back to peer authentication on the Unix socket.
 -- Writes: whatever those statements do
 DO $$ DECLARE db text := current_setting('plan_recovery.database');
   certs text := regexp_replace(current_setting('ssl_ca_file'), '[^/]*$', '');

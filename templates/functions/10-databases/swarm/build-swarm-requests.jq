@@ -1,6 +1,7 @@
-# Reads a database's resources, and prints KIND NAME BODY for each network and service that is not in the lines of
-# $networks and $services. A network keeps its subnet, which pg_hba.conf depends on. A service gets its host's new
-# node id from $nodes and the network's name, and no replica if its instance is in the lines of $stopped.
+# Reads a database's resources, and prints a Docker API request, as KIND NAME BODY, for each network and service that is
+# missing from $networks and $services (one name per line). A network keeps its old subnet, because pg_hba.conf depends
+# on the subnet. A service is pinned to its host's new Swarm node id from $nodes, and refers to networks by name instead
+# of by their old ids. The service of an instance listed in $stopped is created with 0 replicas.
 def listed($lines): IN($lines / "\n" | .[]);
 
 [.["swarm.network"][]? | select(.network_id != "")] as $stored

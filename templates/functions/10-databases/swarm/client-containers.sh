@@ -1,7 +1,8 @@
-# Where psql runs. Postgres admits its superuser only from the database's own network, to which only services can attach.
+# Finds or starts a container in which to run psql. Postgres admits its superuser only from the database's own overlay
+# network, and only Swarm services can attach to that network.
 
-# Prints a container on this host that is in the database's network, or nothing if there can be none. Swarm may replace it,
-# so it is remembered only for a few seconds, and until a query fails.
+# Prints a container on this host that is attached to the database's network, or nothing if none can be started. Swarm
+# may replace the container at any time, so the result is cached for only a few seconds, or until a query fails.
 get_client_container() (
   local database="$1" instance="$2"
   local file="${SCRATCH}/client.${database}" lock expiry container
@@ -18,7 +19,9 @@ get_client_container() (
   echo "${container}"
 )
 
-# Prints the container of an idle service, which lasts until this script exits. After one failure, it prints nothing.
+# Prints the container of the client service, and starts that service if necessary. The client service only sleeps, so
+# that psql can run in its container, and is removed when this script exits. If it has failed to start once, later calls
+# print nothing instead of trying again.
 open_client_service() {
   local database="$1" instance="$2"
   local client_file="${SCRATCH%%/databases/*}/client-service.${database}" service container
@@ -33,7 +36,8 @@ open_client_service() {
   echo "${container}"
 }
 
-# A name has at most 63 characters.
+# Prints the name of the client service. The name uses a hash of the host and the database, because Docker limits it to
+# 63 characters.
 get_client_service_name() {
   local database="$1"
   local digest
@@ -46,7 +50,8 @@ find_service_container() {
   docker_retry ps --quiet --latest --filter status=running --filter "label=com.docker.swarm.service.name=${service}"
 }
 
-# Prints the container once it has the superuser's certificates. A calling or a killed script may have started it.
+# Prints the client service's container after installing the superuser's certificates in it. The container may already
+# exist, if the script that called this one, or an earlier run that was killed, has started it.
 start_client_container() {
   local database="$1" instance="$2" service="$3" container="$4"
   if [[ -z "${container}" ]] || ! is_step_of_another_script; then
@@ -79,7 +84,8 @@ install_certificates() {
     mkdir -p "${to%/*}" && echo "$data" | base64 -d >"$to" || exit; done' <<<"${files}"
 }
 
-# Applications may be waiting, so it names the image by its ID. Swarm would ask the registry about a tag.
+# Creates the client service. The service names its image by ID, because Swarm would contact the registry to resolve a
+# tag, and an unreachable registry would delay the recovery while applications are waiting.
 create_client_service() {
   local database="$1" service="$2"
   local option_lines image node
@@ -100,7 +106,7 @@ create_client_service() {
     --mount type=tmpfs,target=/opt/pgedge/certificates,tmpfs-mode=1777 --entrypoint sleep "${options[@]}" 2d >/dev/null
 }
 
-# Prints the first one with a label, or fails.
+# Prints Docker's description of the first Postgres service that has the given label, or fails.
 inspect_postgres_service() {
   local label="$1"
   local services
@@ -109,7 +115,7 @@ inspect_postgres_service() {
   [[ -n "${services}" ]] && docker_retry service inspect "${services%%$'\n'*}"
 }
 
-# Docker cannot remove the database's network while this service is attached to it.
+# Removes the client service. Docker cannot remove the database's network while that service is attached to it.
 disconnect_database() {
   local database="$1"
   local service
@@ -123,8 +129,8 @@ close_client_services() {
   for file in "${SCRATCH}"/own-client-service.*; do disconnect_database "${file##*.}" || return; done
 }
 
-# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
-# and certificates but not its data.
+# Runs a command in a temporary service on an instance's host, and prints the output. The service has the instance's
+# image, networks and certificates, but not its data.
 run_beside_instance() (
   local seconds="$1" database="$2" instance="$3" program="$4" arguments=("${@:5}")
   local service="plan-recovery-query-${database}" ended='Complete|Failed|Rejected'

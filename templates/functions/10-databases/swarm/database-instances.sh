@@ -62,7 +62,8 @@ get_connection() {
   echo "host=${host} port=${port} sslcert=${certificate} sslkey=${key} sslrootcert=${ca} user=pgedge connect_timeout=10"
 }
 
-# Writes a dump in pg_dump's custom format. The log of a temporary service could not carry one.
+# Writes a dump in pg_dump's custom format. This needs a container on this host, because the output of a temporary
+# service is read from its log, which cannot carry binary data.
 dump_instance() {
   local database="$1" instance="$2" database_name="$3" file="$4"
   local connection container
@@ -77,8 +78,9 @@ dump_instance() {
     pg_dump -wFc -d "${connection}" >"${file}"
 }
 
-# Prints those of the instances that Swarm is running, but whose names do not resolve in the database's network. Swarm can
-# fail to publish the name of a container that starts while the Swarm has no leader. psql has no exit status for this.
+# Prints those of the given instances that Swarm is running, but whose DNS names do not resolve in the database's
+# network. Swarm can fail to publish the name of a container that starts while the Swarm has no leader. psql has no
+# distinct exit status for that failure, so its error message is checked.
 list_unresolved_instances() {
   local database="$1" instances="$2"
   local instance error service state

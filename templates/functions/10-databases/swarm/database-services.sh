@@ -19,7 +19,8 @@ restore_database_services() {
   repin_database_services "${nodes}"
 }
 
-# A host that left the Swarm and joined it again has a new node id, while its services still name the old one.
+# Updates the placement constraints of the databases' services. A host that has left the Swarm and joined it again has a
+# new Swarm node id, but its services are still pinned to the old id and cannot start.
 repin_database_services() {
   local nodes="$1"
   local changes service old_constraint new_constraint

@@ -1,6 +1,6 @@
 # Stops and starts the Postgres instances of a Swarm cluster, and reads the WAL of a stopped one.
 
-# A manager controls the instances of every host, even of one that is off.
+# There is nothing to check on Swarm: a manager can scale the instances of every host, even of a host that is off.
 require_instance_control() { :; }
 
 # Prints the host on which a script can restart an instance.

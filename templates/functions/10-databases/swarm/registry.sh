@@ -1,6 +1,8 @@
-# The Control Plane asks the registry before it updates a database, even if every host has the image.
+# Checks that the image registry is reachable. The Control Plane contacts the registry when it updates a database, even
+# if every host already has the image.
 
-# Each host of a database asks about an image that the spec names.
+# If the spec names an image explicitly, each host of the database looks that image up in the registry before it accepts
+# an update. Exits if the registry does not answer.
 require_spec_images() {
   local database="$1" request_file="$2"
   local images hosts
@@ -10,7 +12,8 @@ require_spec_images() {
   require_registry "${images}" "${hosts}" "the Control Plane rejects every update of database ${database}"
 }
 
-# A node that is dropped has to come back, and the host of a new instance pulls its image.
+# Exits unless the registry serves the database's images. A node that is dropped has to be added again later, and the
+# host of the new instance will then pull its image.
 require_node_images() {
   local database="$1" hosts="$2"
   local images
@@ -18,7 +21,8 @@ require_node_images() {
   require_registry "${images}" "${hosts}" "a node of database ${database} could be dropped, but not added again"
 }
 
-# Only this host's view can be checked.
+# Exits unless the registry answers for each image. Only this host's access can be tested, but the error message names
+# all hosts that need the registry.
 require_registry() {
   local images="$1" hosts="$2" consequence="$3"
   local image

@@ -1,2 +1,3 @@
-# Spock's connection strings hold names on the database's own network, which follow a host that moves.
+# There is nothing to do on Swarm: Spock's connection strings use DNS names on the database's own network, and those
+# names stay valid when a host moves to a new address.
 repoint_subscriptions() { :; }

@@ -10,10 +10,10 @@ list_patroni_configs() {
 # Prints the databases that have a Patroni unit on this host.
 list_deployed_databases() { list_patroni_databases; }
 
-# The units of a lost database were lost with its hosts.
+# There is nothing to remove on systemd: the units of a lost database were lost with its hosts.
 remove_database_services() { :; }
 
-# No connection outlasts its query.
+# There is nothing to disconnect on systemd, where no connection outlasts its query.
 disconnect_database() { :; }
 
 describe_stopping_instances() {
@@ -21,7 +21,7 @@ describe_stopping_instances() {
   echo "run \"systemctl stop 'patroni-${database}-n[0-9]*'\" on each of its hosts"
 }
 
-# The superuser may only connect from the database's own hosts.
+# Succeeds if this host is one of the database's hosts. Postgres admits the superuser only from those.
 can_query_database() {
   local database_file="$1"
   # shellcheck disable=SC2016  # a jq variable
@@ -55,7 +55,7 @@ run_client() {
   connection="host=${host} port=${port}"
   if has_moves; then connection=$(replace_former_addresses . <<<"${connection}") || return; fi
   write_certificates "${access}" "${certificates}" || return
-  # The newest comes first, because pg_dump refuses a newer server.
+  # The newest version comes first in the path, because pg_dump refuses to dump a server that is newer than itself.
   for directory in /usr/pgsql-*/bin /usr/lib/postgresql/*/bin; do search_path=":${directory}${search_path}"; done
   PATH="${PATH}${search_path}" PGDATABASE="${database_name}" PGSSLROOTCERT="${certificates}.ca_cert" \
     PGSSLCERT="${certificates}.superuser_cert" PGSSLKEY="${certificates}.superuser_key" \
@@ -65,7 +65,8 @@ run_client() {
   return "${status}"
 }
 
-# Writes the superuser's certificates from get_instance_access to PREFIX.NAME, which has to be in memory.
+# Writes the superuser's certificates and key from get_instance_access to files named PREFIX.NAME. PREFIX must be on a
+# file system in memory, so that the key never reaches a disk.
 write_certificates() {
   local access="$1" prefix="$2"
   local ca certificate key
@@ -74,5 +75,5 @@ write_certificates() {
     && base64 -d <<<"${certificate}" >"${prefix}.superuser_cert" && base64 -d <<<"${key}" >"${prefix}.superuser_key"
 }
 
-# An instance is reached at its host's address, so it has no name of its own that could be missing.
+# Prints nothing on systemd: an instance is reached at its host's address, so it has no DNS name that could be missing.
 list_unresolved_instances() { :; }

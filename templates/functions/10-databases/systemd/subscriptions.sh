@@ -1,8 +1,10 @@
-# Spock finds the other nodes through pg_service.conf, which the Control Plane corrects only in an update. Nodes that have
-# moved must replicate before that: to check a promotion, and to exchange rows before a removal.
+# Spock finds the other nodes through pg_service.conf, which the Control Plane corrects only in a database update. Nodes
+# at new addresses must replicate before any update can run, because both the check of a promotion and the exchange of
+# rows before a removal depend on replication.
 
-# Postgres rewrites the file, because a host's own script cannot know the addresses of hosts that return after it.
-# A node that does not answer is left to the next call, or to the update.
+# Has each primary write the new addresses into its own pg_service.conf. The script that runs on the primary's host
+# cannot do that, because it does not know the addresses of hosts that return later. A node that does not answer is
+# corrected by a later call, or by the next update.
 repoint_subscriptions() {
   local database="$1"
   local database_file="${SCRATCH}/repointed.json" name primaries primary moves sql is_corrected
