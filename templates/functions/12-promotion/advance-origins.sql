@@ -1,6 +1,8 @@
--- Moves each subscription that is not streaming past the last commit that this node has applied, and returns the providers
--- for which that has failed. Spock 5 records a commit under the provider's node id. Postgres keeps the highest position of
--- that id, which may be from before the provider was replaced or promoted, so the last commit record has to say.
+-- Advances the replication origin of each subscription that is not streaming, so that the subscription resumes after
+-- the last commit that this node has applied. Returns the providers for which that has failed.
+-- Spock 5 records an applied commit under the provider's node id, so WAL replay does not advance the subscription's own
+-- origin. Postgres keeps only the highest LSN for that node id, which may date from before the provider was replaced or
+-- promoted. The correct LSN is therefore read from the last commit record in the local WAL.
 -- Writes: pg_replication_origin_advance, and temporary objects
 CREATE TEMP TABLE stale AS
 SELECT node_name, node_id, sub_id, roident, roname, o.xmin AS created_by, NULL::pg_lsn AS target
@@ -15,11 +17,13 @@ CREATE FUNCTION pg_temp.forget_streaming() RETURNS void LANGUAGE sql AS $$
     SELECT FROM pg_stat_activity
     WHERE backend_type = format('spock apply %s:%s', datid, sub_id) AND wait_event_type = 'Extension') $$;
 
--- A subscription that has been moved or created since that commit stays where it is.
+-- Finds each target in the WAL, newest segment first. A subscription that has been moved or created since the
+-- last commit from its provider stays where it is.
 DO $$ DECLARE segment segments; deadline timestamptz := clock_timestamp() + interval '10 s';
 BEGIN
   PERFORM pg_temp.forget_streaming();
-  -- A forwarded commit has its position in the WAL of another node than its origin.
+  -- A commit that one node forwards for another carries a position in the WAL of the forwarding node, which is
+  -- useless for the subscription to the original node. So with forwarding, nothing is moved.
   IF EXISTS (SELECT FROM spock.subscription WHERE sub_forward_origins <> '{}') THEN RETURN; END IF;
   FOR segment IN SELECT * FROM segments ORDER BY first DESC LOOP
     EXIT WHEN clock_timestamp() > deadline OR NOT EXISTS (SELECT FROM stale WHERE target IS NULL);
@@ -36,7 +40,7 @@ BEGIN
   END LOOP;
 END $$;
 
--- A worker holds its origin while it tries to connect, for up to 30 s.
+-- A Spock worker locks its origin for up to 30 s while it tries to connect, so the move is retried.
 DO $$ DECLARE subscription stale; deadline timestamptz := clock_timestamp() + interval '35 s';
 BEGIN
   LOOP

@@ -1,5 +1,7 @@
--- Moves a slot past the last commit that its subscriber has. The subscriber's `position` may be in the WAL of a node that
--- this one has replaced, so the commit's `time` limits it. Spock searches up to a later commit, so there has to be one.
+-- Runs on a provider, and advances a subscriber's slot past the last commit that the subscriber has applied. The
+-- subscriber's `position` may be an LSN of an earlier node that this provider has replaced, so the slot never goes
+-- beyond the commit at `time`. Spock converts a time to an LSN by reading the WAL until it finds a later commit, so an
+-- empty transaction is committed first.
 -- Writes: an empty transaction, and pg_replication_slot_advance
 BEGIN;
 SELECT pg_current_xact_id();

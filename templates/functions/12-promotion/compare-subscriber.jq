@@ -1,7 +1,9 @@
-# Reads the record of the promotion of $node, and the progress of $peer. Prints the state of its subscription:
-#   time       of the last commit that both have, or null if it has applied none recently
-#   position   where it can resume without skipping anything
-#   losses     how far each of the two has got in the commits of $node
+# Compares subscriber $peer with the promoted primary of $node. Reads the record of the promotion, and then the
+# replication progress of $peer. The result includes:
+#   is_ahead   whether $peer has received commits from the old primary that the promoted primary lacks
+#   time       the time of the last commit that both have, or null if $peer has applied none recently
+#   position   an LSN at which $peer can resume without skipping any commit
+#   losses     how far each side has got through the commits of $node, so that a repair can copy the difference
 input.peers[$peer] as $promotion | ($promotion.last_commit | tonumber) as $last_commit | input[$node]
 | ((.last_applied // 0 | tonumber) > $last_commit) as $has_later_commits
 | ($has_later_commits or (.last_applied == null and .lsn > $promotion.position)) as $is_ahead

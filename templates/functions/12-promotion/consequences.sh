@@ -1,4 +1,5 @@
-# What the promote script may do, for its own screen and for those of the scripts that start it.
+# Describes what the promote script may do. These lines appear in the confirmation prompt of that script, and of every
+# script that starts it.
 
 announce_held_nodes() {
   local holds="$1"
@@ -9,7 +10,7 @@ announce_held_nodes() {
   if [[ -n "${holds}" ]]; then add_irreversible 'promoting a replica'; fi
 }
 
-# Names the instances that a promotion goes on without.
+# If a promotion leaves instances out, tells the operator that commits which exist only on their hosts will be missing.
 announce_verdict() {
   local verdict="$1"
   local line

@@ -1,22 +1,29 @@
-# Reads a held node and what its instances have answered, and asks nothing. Prints the node with the `outcome` of the first
-# row that applies, and the instances that it concerns as `missing`. $named is the value of --promote.
+# Decides whether a held node can get a primary, and which instance that is. Promoting an instance that is behind would
+# make Patroni rewind the others and discard their newer commits. So the winner must have the latest commits of every
+# other instance. An absent instance is waited for, unless its host is destroyed, the operator overrides the wait, or
+# its host is fenced and a survivor has all the WAL that the old primary had reported to etcd.
+# Reads the node, and then the query results from its instances. Prints the node with the first `outcome` that applies
+# from the list at the end. `missing` has the instances that cause the outcome. $named is the value of --promote.
 def is_named: IN($named / "," | .[]);
 def is_destroyed: IN(.host; $destroyed / "," | .[]);
 def is_fenced($node): IN(.host; $node.fenced[]);
 def outcome($outcome; condition; $missing): select(condition) | {$outcome, $missing};
 
-# Its Patroni runs, or its data is on this host, so it should answer soon.
+# An instance should answer soon if its Patroni is running, or if its data is on this host.
 def is_expected: .is_registered or .has_data;
 
-# One with WAL left to apply may hold more than it shows, so only the operator can choose it.
+# An instance that is still replaying WAL may have more commits than it reports. It is therefore compared with
+# the others only if the operator names it with --promote.
 def is_comparable: .state and ((.id | is_named) or (.state.is_replaying | not));
 
-# It has all that the old primary had published. A position on another timeline says nothing about that.
+# True if the instance has all the WAL that the old primary had reported to etcd. Positions are comparable only
+# on the same timeline. With synchronous replication, the instance must also have been a synchronous one.
 def has_published_commits($node):
   .state.timeline == $node.timeline and $node.position and .state.position >= $node.position
   and ($node.synchronous == null or IN(.id; $node.synchronous[]));
 
-# The running instances that may have commits which this one lacks.
+# Lists the running instances that may have commits which the input instance lacks, and which its promotion
+# would therefore discard.
 def list_outdated($answered; $others): . as $winner
   | [($answered[] | select(.id != $winner.id and $winner["contains:\(.id)"] != true)),
     ($others[] | select(.is_registered))];
@@ -24,11 +31,11 @@ def list_outdated($answered; $others): . as $winner
 input as $node | (reduce inputs as $round ({}; . * $round)) as $answers
 | [$node.instances[] | . + $answers[.id]] as $instances
 
-# The operator may have named an instance, or the database. Either way, absent instances are not waited for.
+# --promote can name an instance or a whole database. In both cases, absent instances are not waited for.
 | ($instances | map(select(.id | is_named))[0]) as $chosen
 | ($chosen != null or ($node.database | is_named)) as $is_forced
 
-# Every instance has answered, most advanced first, or is one of the others.
+# $answered has the instances that can be compared, most advanced first. $others has all the rest.
 | ($instances | map(select(is_comparable))
   | sort_by(.state | [.timeline, .position, .slots]) | reverse) as $answered
 | ($instances - $answered) as $others
@@ -37,10 +44,12 @@ input as $node | (reduce inputs as $round ({}; . * $round)) as $answers
 | ($starting | map(select(.state))) as $replaying
 | ($others | map(select(is_expected or $is_forced or is_destroyed | not))) as $absent
 
-# As in an ordinary failover, a fenced primary is not waited for if a survivor has all that it had published.
+# As in an ordinary Patroni failover, a fenced primary is not waited for if a surviving instance has all the WAL
+# that the primary had reported to etcd.
 | any($answered[]; (is_fenced($node) | not) and has_published_commits($node)) as $is_failover
 
-# The winner is the chosen instance, or else the first that leaves no other outdated.
+# The winner is the instance that the operator has chosen. Otherwise it is the most advanced instance that has
+# the commits of all the other running instances.
 | [$answered[] | select($chosen == null or .id == $chosen.id)
   | {winner: ., outdated: list_outdated($answered; $others)}] as $candidates
 | first(($candidates[] | select(.outdated == [])), $candidates[0]) as $best

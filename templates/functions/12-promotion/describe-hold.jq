@@ -1,5 +1,6 @@
-# Reads the verdict on a held node, and prints what happens to it and why, or how to go on.
-# $replaceable lists the hosts that are not known to be up.
+# Reads the decision about a held node. Prints messages for the operator: which instance is promoted, or why the node
+# stays read-only and what to do next. $replaceable lists the hosts that are not known to be up, which are the only ones
+# for which --replace is suggested.
 def names: map("\(.id) on \(.host)") | join(", ");
 def hosts: map(.host) | unique | join(",");
 def describe: "\(.id) on \(.host): timeline \(.state.timeline), last commit "

@@ -1,6 +1,8 @@
--- The position after the last commit from before the promotion that a subscriber has applied. Its own position cannot be
--- trusted: after a crash it is too low, and an old copy of the slot would then send rows twice. Spock searches the WAL
--- up to a later commit, so there has to be one. Without a valid slot there is no WAL to search, and no result.
+-- Runs on a promoted primary, and returns the LSN at which subscriber `peer` should resume: just after the commit at
+-- `time`, the last one that both nodes have. The LSN that the subscriber itself reports is too low after a crash, and
+-- an outdated copy of the slot would then send rows twice.
+-- Spock converts a time to an LSN by reading the slot's WAL until it finds a later commit, so an empty transaction is
+-- committed first. Returns no row if the slot is missing or invalid, because there is then no WAL to read.
 -- Writes: an empty transaction
 BEGIN;
 SELECT pg_current_xact_id();

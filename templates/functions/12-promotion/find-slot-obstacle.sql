@@ -1,4 +1,6 @@
--- Why this replica's slots cannot be parked, or an empty string. Postgres lets nobody drop one that it synchronizes.
+-- Returns the reason why this replica's Spock slots cannot be renamed before its promotion, or an empty string.
+-- Renaming means copying and dropping a slot, and Postgres refuses to drop one that is in use or that it synchronizes
+-- itself.
 SELECT to_jsonb(coalesce(
   (SELECT 'it runs Spock ' || extversion FROM pg_extension WHERE extname = 'spock' AND extversion !~ '^[1-5][.]'),
   (SELECT 'Postgres synchronizes them' FROM pg_replication_slots AS slot

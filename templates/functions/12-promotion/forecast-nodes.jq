@@ -1,7 +1,9 @@
-# Reads the instances and Patroni's keys, if they could be read, and foresees what hold_promotions and
-# jq_decide_hold decide. Prints `lines` of SUBJECT OUTCOME, whether phase 4 `promotes` a replica, and whether
-# it `trusts_leaders`, which a failover that this host has missed would make wrong.
-# $silent lists the hosts without a Control Plane, and $off the client hosts among them whose machine does not answer.
+# Predicts what hold_promotions and jq_decide_hold will do with each node. Reads the instances and Patroni's etcd keys,
+# or an empty object if they could not be read. $silent lists the hosts without a running Control Plane, and $off the
+# client hosts whose machine does not answer at all. Prints:
+#   lines            a line of SUBJECT OUTCOME for each node
+#   promotes         whether phase 4 may promote a replica
+#   trusts_leaders   whether the prediction relies on the restored leader keys, which are wrong after a missed failover
 def names: unique | join(", ");
 
 def forecast($leader; $is_paused):
@@ -20,7 +22,7 @@ def forecast($leader; $is_paused):
   elif $awaited == [] then promote("")
   elif $current == "yes" and $leader != "plan-recovery-hold" and ($awaited - $servers / " " - $off / "\n") == [] then
     promote(" if that replica has caught up")
-  # Without quorum, a client host's Control Plane may have exited while its Postgres runs on.
+  # The Control Plane of a client host may have exited because quorum was lost, while its Postgres still runs.
   elif $awaited - $servers / " " == $awaited then
     {promotes: true, text: "gets a primary if Postgres is running on \($awaited | names), and is otherwise read-only"}
   else {text: "is read-only until it can be compared with \($awaited | names)"} end;

@@ -1,6 +1,7 @@
 # Tells the operator, before phase 1, what phases 3 and 4 will do with each database node.
 
-# Takes the host whose instances restart, if any.
+# Reports the expected outcome for each node. `restarted` is the host whose database instances the recovery will
+# restart, or empty.
 forecast_nodes() {
   local restarted="$1"
   local state silent off forecast lines confirmed=''
@@ -14,15 +15,17 @@ forecast_nodes() {
   lines=$(jq -r '.lines[]' <<<"${forecast}")
   announce_consequences "${lines}"
   if is_true .promotes <<<"${forecast}"; then add_irreversible 'promoting a replica'; fi
-  # One server of two cannot have gone on alone.
+  # Has recover.sh ask whether the other servers could have kept running, and so failed over, without this host. With
+  # only two servers that is impossible, because one server alone has no quorum.
   if ((${#SERVERS[@]} > 2)) && is_true .trusts_leaders <<<"${forecast}"; then
     if has_marker id && was_data_current; then confirmed='no'; fi
     request_option --hold-promotions "${confirmed}"
   fi
 }
 
-# Prints the instances, Patroni's keys and this host's last heartbeat. Nobody can log in to an etcd without quorum, so
-# this starts a temporary one on a copy in memory. It fails rather than delay the recovery for a large database.
+# Prints the instances, Patroni's keys and the time of this host's last heartbeat, from the data that will be restored.
+# An etcd without quorum rejects every login, so this starts a temporary etcd on a copy in memory. Fails if the data is
+# larger than 256 MB or does not fit, because a forecast is not worth delaying the recovery.
 read_state_to_restore() (
   local file="${RESTORED_FILE}" copy="${SCRATCH}/preview" copies=1 size free
   size=$(stat -L -c %s -- "${file}") || return
@@ -58,7 +61,8 @@ announce_age() {
   announce_consequence 'etcd' "age of that data: ${age}"
 }
 
-# Prints the hosts that are silent, and this one if it is a new machine.
+# Prints the hosts whose instances cannot be assumed to run: other hosts whose Control Plane does not answer, and this
+# host if it is a new machine.
 list_hosts_without_instances() {
   local survivors host listening
   local -a client_urls=()

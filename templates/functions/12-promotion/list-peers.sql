@@ -1,5 +1,6 @@
--- Where this instance stands towards each other node, as {NODE: {has_slot, position, last_commit}}: whether it has a parked
--- slot for that node, the end of its WAL, and the time of its last own commit.
+-- Returns {NODE: {has_slot, position, last_commit}} for each other Spock node: whether this instance has a parked slot
+-- (plan_recovery_NODE) for that node, the end of this instance's WAL, and the time of the last commit that originated
+-- on this instance's node.
 WITH own AS (
     SELECT coalesce(max(c.timestamp) FILTER (WHERE c.roident = 0), min(c.timestamp), now()) AS last_commit
     FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,

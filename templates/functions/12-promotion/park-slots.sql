@@ -1,5 +1,6 @@
--- Renames the slot of each other node to plan_recovery_NODE. A slot that is invalid, or beyond this instance's WAL, is
--- dropped instead.
+-- Parks the slot of each subscriber: renames it to plan_recovery_NODE, so that it retains its WAL but the subscriber
+-- cannot connect. A slot is dropped without a copy if it is invalid, if it points beyond the end of this instance's
+-- WAL, or if the instance is still replaying WAL.
 -- Writes: pg_terminate_backend, pg_copy_logical_replication_slot and pg_drop_replication_slot
 DO $$ DECLARE slot record;
 BEGIN

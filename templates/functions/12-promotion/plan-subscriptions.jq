@@ -1,7 +1,10 @@
-# Reads the result of read_records, a database, and the profiles of its instances. Prints a line with the nodes that
-# should have answered, a line with the primaries, a line with the promoted nodes and peers that have not answered or `-`,
-# and a line for each peer of a promoted node that can be dealt with now:
-# the promoted node's scope, the peer, the primary of each or `removed`, and the promoted node's slots.
+# Finds the subscribers that can resume replication from a promoted node now. Reads the result of read_records, a
+# database, and the replication metadata ("profile") that each of its primaries has returned. Prints these lines:
+#   1      the nodes that are worth waiting for: they have not answered, but are promoted or have an instance on $host
+#   2      the primaries that have answered
+#   3      the promoted nodes and their peers that have not answered, or `-`
+#   rest   one for each peer that can be handled now: the promoted node's scope, the peer, the promoted node's primary,
+#          the peer's primary or `removed`, and the promoted node's slots
 input as {$holds, $promotions} | input as {$id, $spec, $instances}
 | INDEX(input | to_entries[] | (.value.profile | values) + {instance: .key}; .node) as $profiles
 | [$spec.nodes[].name | select($holds["\($id):\(.)"] | not)] as $unheld

@@ -1,7 +1,14 @@
-# Keeps a node from applying transactions twice. Replaying WAL does not move a subscription's position, so on a replica and
-# after a crash it is too early, and Spock resumes wherever the provider's slot is.
+# Keeps a promoted node from applying replicated transactions twice.
+#
+# Problem: WAL replay does not advance a subscription's replication origin. On a replica, and after a crash, the origin
+# is therefore too low, and Spock resumes at the provider's slot, which may be behind what the node has applied.
+# Rule: if the provider is up, its slot is advanced before the promotion. Otherwise the subscription's origin is
+# advanced after the promotion.
+# Reason: either change makes replication resume after the last applied commit, provided that it is made before Spock
+# reconnects.
 
-# Spock connects as soon as an instance is promoted, so the providers that are up have to be told before that.
+# Advances each running provider's slot past the commits that the replica has already applied. This has to precede the
+# promotion, because Spock connects to the providers as soon as the replica is promoted.
 advance_provider_slots() {
   local database="$1" name="$2" progress="$3"
   local stale provider slot position time leader sql
@@ -17,10 +24,11 @@ advance_provider_slots() {
     sql=$(sql_advance_slot slot="${slot}" position="${position}" time="${time}") || return
     statements+=("${leader}" advanced "${sql}")
   done <<<"${stale}"
-  ask_instances 5 "${database}" "${name}" "${statements[@]}" >/dev/null # a lost provider may still have its leader key
+  ask_instances 5 "${database}" "${name}" "${statements[@]}" >/dev/null # only 5 s: a provider may be lost
 }
 
-# Corrects the subscriptions of these primaries to the providers that are still away.
+# On each of these primaries, advances the subscriptions whose providers are still down, so that they resume after the
+# last applied commit.
 advance_subscriptions() {
   local database="$1" name="$2" primaries="$3"
   local sql instance missed

@@ -1,6 +1,7 @@
-# Promotion is a script of its own. The scripts that restore quorum only start it, and only if it may have work.
+# Only the promote script promotes replicas. Other scripts start it through these functions, if it may have work to do.
 
-# A held node accepts no writes while etcd is asked, so this host's files come first.
+# Starts the promote script if a hold, a quarantine or an unfinished promotion is on record. This host's files are
+# checked before etcd, because that is faster, and a held node accepts no writes in the meantime.
 start_promotions() {
   local records
   if has_any_file plan-recovery/{holds,stopped}/*; then records='local'; else records=$(list_promotion_keys); fi
@@ -17,7 +18,7 @@ list_promotion_keys() {
   read_etcd get --prefix --keys-only plan-recovery/ | sed -nE '/^plan-recovery\/(holds|quarantine|promotions)\//p'
 }
 
-# Runs it with this script's options, and exits if it fails.
+# Runs the promote script with the given arguments and this script's common options, and exits if it fails.
 run_promote_script() {
   local arguments=("$@")
   local script="${SELF%/*}/${PROMOTE_SCRIPT}" status=0
@@ -28,5 +29,5 @@ run_promote_script() {
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script promote "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`
+  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # the child has printed its error: see `die`
 }

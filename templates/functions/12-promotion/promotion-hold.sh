@@ -1,10 +1,14 @@
-# Keeps Patroni from promoting an instance on the word of an etcd that may predate a failover.
+# Blocks promotions that would be based on stale etcd data.
 #
-# A node is held while its leader key names a member that does not exist. Every instance then runs as a replica and
-# serves reads, and none is promoted or rewound. The key has no lease, so a hold outlasts reboots.
+# Problem: the restored etcd may predate a failover. Patroni would then promote the old primary and rewind the newer
+# one, which discards commits.
+# Rule: a node with replicas is "held" unless its restored leader key is known to be right. A hold sets Patroni's leader
+# key to a member that does not exist.
+# Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
+# promoted or rewound. The key has no lease, so a hold outlasts reboots.
 
-# Decides for each node with replicas whether the restored leader key can be trusted. It can only if this host's etcd
-# was running up to the loss, and so was the host of the primary.
+# Holds each node with replicas whose restored leader key cannot be trusted. The key is trusted only if the restored
+# data is current, because this host's etcd was running when quorum was lost, and the primary's host is still running.
 hold_promotions() {
   local nodes node leader_host lost_hosts=''
   nodes=$(get_replicated_nodes)
@@ -25,15 +29,16 @@ hold_promotions() {
 
 is_restored_data_current() { [[ "${PREFLIGHT[current]:-}" == 'yes' ]] && ! is_from_backup; }
 
-# A client host that answers without its Control Plane may have rebooted, or be a new machine.
+# Succeeds if a host is not lost and, for a client host, if its Control Plane is listening. A client machine that
+# answers without a Control Plane may have rebooted, or may be a new machine.
 has_kept_running() {
   local host="$1" lost_hosts="$2"
   if [[ -z "${host}" ]] || is_listed "${host}" "${lost_hosts}"; then return 1; fi
   ! is_one_of "${host}" "${CLIENTS[@]}" || is_listening "${API_URL_OF["${host}"]}" 1.3
 }
 
-# Prints the fenced servers and the silent client hosts. Those need no fence, because a primary with replicas steps down
-# when it loses etcd.
+# Prints the fenced servers, and the client hosts whose machine does not answer. A client host needs no fencing, because
+# Patroni demotes a primary with replicas when it loses contact with etcd.
 list_lost_hosts() {
   local host
   for host in "${OTHER_SERVERS[@]}"; do
@@ -42,15 +47,17 @@ list_lost_hosts() {
   list_silent_machines "${CLIENTS[*]}"
 }
 
-# For a rollback, which needs to know where the primaries were. A backup does not tell.
+# Saves which instance was each node's primary at the restore, so that a rollback can tell whether that has changed. A
+# backup may be out of date, so after restoring one the primaries are saved as unknown.
 record_restored_leaders() {
   local nodes
   if is_from_backup; then nodes=$(jq -c '.leader = null'); else nodes=$(cat); fi
   run write_file "${RUN_DIR}/nodes" <<<"${nodes}"
 }
 
-# Holds a node. Its promotion need not wait for the fenced hosts that are named, as in an ordinary failover. A
-# paused primary does not step down, so then only the operator can say that it is gone.
+# Holds a node, and records the fenced hosts that its promotion need not wait for, as in an ordinary failover. If
+# Patroni is paused, no host is recorded: a paused Patroni does not demote its primary, so only the operator can confirm
+# that the primary is gone.
 hold_node() {
   local node="$1" fenced_hosts="$2"
   local scope record
@@ -58,7 +65,8 @@ hold_node() {
   record=$(jq -c --arg hosts "${fenced_hosts}" \
     'if .is_paused then {fenced: [], was_paused: true} else {fenced: ($hosts / ",")} end' <<<"${node}")
   show_hold "${scope}"
-  # A running Patroni writes its member key again, so afterwards those keys show which instances are back.
+  # The restored member keys are deleted too. A running Patroni writes its key again, so from then on the member keys
+  # show which instances are really running.
   # Change: etcdctl txn (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)
   run etcdctl_timed txn <<END
 
@@ -72,14 +80,15 @@ END
   info "Holding ${scope}: it has no primary until its instances have been compared. Those that are up serve reads"
 }
 
-# triage.sh and watch.sh read these files, which need no etcd.
+# Records a hold in a local file, so that triage.sh and watch.sh can report the hold even while etcd is down.
 show_hold() {
   local scope="$1"
   run mkdir -p -- plan-recovery/holds
   run touch -- "plan-recovery/holds/${scope}"
 }
 
-# Ends a hold by giving the leader key to an instance, unless a script on another host has just done so.
+# Ends a hold by writing an instance to the leader key, which makes Patroni promote that instance. The transaction
+# changes nothing if a script on another host has just ended the hold.
 hand_over_leader_key() {
   local scope="$1" instance="$2"
   # Irreversible: etcdctl txn (writes an instance to /patroni/<node>/leader, which promotes it)
@@ -93,7 +102,7 @@ END
   forget_hold "${scope}"
 }
 
-# Ends the hold of a node that has a primary again, or no longer exists.
+# Cleans up the hold of a node that has a primary again, or that no longer exists. Nothing is promoted.
 drop_hold() {
   local scope="$1"
   local leader
@@ -120,14 +129,15 @@ forget_hold() {
   run rm -f -- "plan-recovery/holds/${scope}"
 }
 
-# Prints the scopes that etcd or this host's disk lists as held.
+# Prints each node, as DATABASE:NODE, that is recorded as held either in etcd or in this host's files.
 list_recorded_holds() {
   local records="$1"
   { list_local_holds && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u
 }
 
-# Prints the nodes that still have no primary. The recovery host keeps its file for a hold that another host has lifted,
-# until its own promote script runs. After a rollback, the nodes of stopped instances are about to be held again.
+# Prints the held nodes that still have no primary. Normally only etcd is consulted, because the recovery host's files
+# can still list a hold that another host has ended. If a rollback has stopped instances, the files count too, because
+# the nodes of those instances are about to be held again.
 list_active_holds() {
   local records="$1"
   if has_any_file plan-recovery/stopped/*; then
@@ -144,7 +154,7 @@ list_local_holds() {
   done
 }
 
-# Prints nothing unless the node is held, and has instances.
+# Prints a node as JSON if it is held and has at least one instance, and otherwise nothing.
 get_held_node() {
   local scope="$1"
   get_replicated_nodes \

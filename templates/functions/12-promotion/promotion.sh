@@ -1,6 +1,14 @@
 # Ends a promotion hold by making the most advanced instance the primary.
+#
+# Problem: the restored etcd cannot tell which instance of a held node has the newest commits.
+# Rule: the instances themselves are queried, and the one that has the latest commits of all the others is promoted. An
+# instance that cannot be compared keeps the node held, unless its host is fenced and a survivor had caught up, or the
+# operator gives up that instance.
+# Reason: Patroni rewinds every other instance to follow the new primary, which discards any commits that only those
+# instances have. So an instance that is left out is quarantined before the promotion.
 
-# Readmits this host's instances, and lifts every hold that can be lifted now. Sets HELD_NODES to the others.
+# Lets this host's quarantined instances rejoin, and promotes an instance of every held node where that is safe now.
+# Sets HELD_NODES to the nodes that stay held.
 lift_promotion_holds() {
   local records scopes
   HELD_NODES=()
@@ -13,13 +21,15 @@ lift_promotion_holds() {
     lift_holds "${scopes}"
     wait
     records=$(read_records)
-    # A replica that is copied from a read-only primary would inherit that setting.
+    # Instances rejoin only if no new primary is still set to read-only, because a replica that Patroni copies from such
+    # a primary would inherit the setting.
     if is_true 'all(.promotions[]; .read_only == [])' <<<"${records}"; then readmit_instances "${records}"; fi
   fi
   finish_promotions "${records}"
 }
 
-# In rounds, so that no node waits for the instances of another. Each is observed right before it is promoted.
+# Polls the held nodes in turn until each is promoted or has to stay held, so that a slow node does not delay the
+# others. A node's instances are queried immediately before its promotion, so the decision never rests on old answers.
 lift_holds() {
   local scopes="$1"
   local scope verdict fields outcome may_settle waiting deadline next_report
@@ -59,7 +69,8 @@ list_promotion_work() {
   { list_local_holds && jq_list_promotion_work -r --arg host "${HOST}" <<<"${records}"; } | sort -u
 }
 
-# Prints the verdict on a node: see jq_decide_hold. Its outcome is `lifted` if it is no longer held, or no longer exists.
+# Prints the decision about a held node as JSON: see jq_decide_hold. The outcome is `lifted` if the node is no longer
+# held, or no longer exists.
 assess_hold() {
   local scope="$1"
   local node answers
@@ -73,8 +84,9 @@ assess_hold() {
     <<<"${node} ${answers}"
 }
 
-# Prints which instances have data here, the state of those that run, and whether each contains the others' commits.
-# Positions cannot show that: after a failover, two instances may have written different WAL up to the same position.
+# Prints the facts about a held node's instances: which stopped ones have data on this host, the state of the running
+# ones, and whether each running one has the latest commits of each other one. Comparing LSNs would not be enough: after
+# a failover, two instances may have written different WAL up to the same LSN.
 observe_held_node() {
   local database="$1" node="$2"
   local listing id host is_registered running='' directory sql states commits others description
@@ -104,7 +116,8 @@ observe_held_node() {
   fi
 }
 
-# Patroni would rewind the other instances to follow the winner, so those that may have more are kept out first.
+# Promotes the chosen instance. Patroni would then rewind the node's other instances to follow it, so any instance that
+# may have additional commits is quarantined first.
 promote_winner() {
   local scope="$1" verdict="$2"
   local fields winner record is_replaying may_lag instances instance host elsewhere=''
@@ -145,7 +158,7 @@ bash recover.sh again or, to promote it regardless, bash recover.sh --promote ${
   start_job open_promoted_node "${scope}"
 }
 
-# Says what happens to a held node and why, or how to go on.
+# Tells the operator which instance of a held node is promoted, or why the node stays held and what to do next.
 report_hold() {
   local verdict="$1"
   local absent replaceable line

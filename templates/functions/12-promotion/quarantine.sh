@@ -1,16 +1,22 @@
-# Keeps an instance that missed a promotion from being rewound before its WAL has been checked.
+# Protects the data of an instance that was absent during a promotion.
 #
-# A quarantined instance has lost its etcd role. Patroni does not start Postgres until it can read etcd, so the data
-# stays as it is, however the host comes back. A script on that host then checks it, and gives the role back.
+# Problem: when the instance returns, Patroni rewinds it to follow the new primary, which discards any commits that only
+# this instance has.
+# Rule: the instance is "quarantined" by revoking its etcd role. A script on its host later checks its WAL, moves its
+# data aside if it may have such commits, and grants the role again.
+# Reason: Patroni does not start Postgres until it can read etcd, so the data stays untouched however the host comes
+# back.
 
-# The record says how much of the instance's WAL the primary is known to have: {timeline, position, history}.
+# Revokes an instance's etcd role, and saves a record for the later check of its WAL. The record, {timeline, position,
+# history}, says how much of the node's WAL the primary is known to have.
 quarantine_instance() {
   local instance="$1" record="$2"
   local id roles
   id=$(jq -r .id <<<"${instance}")
   record=$(jq -c --argjson instance "${instance}" '.created_at = $instance.created_at' <<<"${record}")
   roles=$(get_etcd_roles "instance-${id}")
-  # Already quarantined: keep the earlier, stricter WAL limit.
+  # Without its role, the instance is already quarantined. Its earlier record is kept, because that has the lower WAL
+  # position and so makes for the stricter check.
   if ! is_listed "instance-${id}" "${roles}"; then return 0; fi
   # Change: etcdctl put plan-recovery/quarantine/<instance> ...
   run etcdctl_timed put "plan-recovery/quarantine/${id}" "${record}"
@@ -18,7 +24,8 @@ quarantine_instance() {
   run etcdctl_timed user revoke-role "instance-${id}" "instance-${id}"
 }
 
-# etcdctl fails in the same way for a user that does not exist and for an etcd that does not answer.
+# Prints the roles of an etcd user, or nothing if the user does not exist. etcdctl fails in the same way for a missing
+# user and for an etcd that does not answer, so the list of users is read to tell the two apart.
 get_etcd_roles() {
   local user="$1"
   local entry users
@@ -30,7 +37,8 @@ get_etcd_roles() {
   jq -r '.roles[]?' <<<"${entry}"
 }
 
-# A survivor that was cut off before the other servers failed looks current, but one of its replicas may have taken over.
+# Quarantines the replicas on lost hosts of a node whose primary has survived. If this host was partitioned off before
+# the other servers failed, its etcd data looks current, but one of those replicas may have been promoted meanwhile.
 quarantine_lost_replicas() {
   local node="$1" lost_hosts="$2"
   local record instances instance
@@ -40,7 +48,8 @@ quarantine_lost_replicas() {
   for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
 }
 
-# A Patroni that is running keeps its watch on etcd without a role, so it has to be restarted.
+# Quarantines an instance that is running, and restarts it. Revoking the role is not enough, because a running Patroni
+# keeps the etcd watch that it has already opened.
 quarantine_running_instance() {
   local scope="$1" instance="$2"
   local id
@@ -58,8 +67,8 @@ probe_member_key() {
   echo "${key:-gone}"
 }
 
-# Lets this host's quarantined instances rejoin. One that has commits of its own is first set aside, and Patroni then
-# copies it afresh from the primary.
+# Lets this host's quarantined instances rejoin their nodes. If an instance may have commits that its primary lacks, its
+# data directory is first moved aside, and Patroni then takes a new copy from the primary.
 readmit_instances() {
   local records="$1"
   local entries entry id database instance directory roles verdict
@@ -67,13 +76,14 @@ readmit_instances() {
   for entry in ${entries}; do
     IFS=';' read -r id database instance <<<"${entry}"
     directory=$(get_instance_directory "${database}" "${id}") || die_unreadable "${database}"
-    # An empty mount point must not pass for an instance without data.
+    # A missing pgdata may only mean that its disk is not mounted. That disk may have unique commits, so the instance
+    # stays quarantined.
     if [[ ! -d "${directory}/pgdata" ]] && ! compgen -G "${directory}/pgdata.set-aside-*" >/dev/null; then
       warn "${id} stays out of ${database}, because ${directory}/pgdata is missing. Mount its disk or, if that is lost \
 for good, create the empty directory. Then run bash recover.sh again"
       continue
     fi
-    # An interrupted run may have given the role back, and Patroni is then using the data.
+    # If an interrupted run has already granted the role, Patroni may be using the data, which must then not be moved.
     roles=$(get_etcd_roles "instance-${id}")
     verdict='none'
     if ! is_listed "instance-${id}" "${roles}"; then verdict=$(probe_own_commits "${instance}" "${directory}"); fi
@@ -93,7 +103,8 @@ set_aside_instance() {
   target="${directory}/pgdata.set-aside-$(date +%s)"
   place="its data is in ${target} on ${HOST}"
   if [[ "${verdict}" == 'replicated' ]]; then
-    # check_gaps finds out whether the primary has received them again.
+    # These commits came from other Spock nodes, so they need no repair note here: check_gaps detects whether the new
+    # primary has missed them.
     info "${instance} had applied some last changes of other nodes before its primary did: ${place}"
   elif [[ "${verdict}" == 'own' ]]; then
     note_missing_rows "${database}" "${instance}" "${instance} had commits that its primary lacks: ${place}"
@@ -105,7 +116,7 @@ set_aside_instance() {
   run sync -- "${directory}"
 }
 
-# The note waits in etcd until verification on the recovery host lists it.
+# Warns that rows may be missing, and saves the warning in etcd, so that verification on the recovery host reports it.
 note_missing_rows() {
   local database="$1" subject="$2" note="$3"
   # Change: etcdctl put plan-recovery/repairs/<instance> ...

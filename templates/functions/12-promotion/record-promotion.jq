@@ -1,6 +1,7 @@
-# Reads the record of a node's last promotion or null, the result of list-peers.sql on an instance, and its progress.
-# $instance is empty before its slots are parked.
-# A peer that has not been checked since an earlier promotion is compared with the earlier of the two.
+# Builds the record of a promotion. Reads the node's previous record or null, the result of list-peers.sql on the
+# instance to be promoted, and that instance's replication progress. $instance is empty until its slots are parked.
+# If a peer has not been checked since an earlier promotion of this node, its entry keeps the lower of the two WAL
+# positions, because the peer may have diverged at either promotion.
 input as $earlier | input as $peers | input as $progress
 | ($earlier | select(.is_promoted).peers) // {} | . as $unchecked
 | {$may_lag, peers: ($peers | with_entries(.key as $peer | .value += ($progress[$peer] | {received_until})

@@ -1,8 +1,13 @@
-# The etcd data that a rollback puts back names the primaries from before the recovery. It has no quorum, so no hold
-# can be written to it. The instances that it could promote are stopped instead, until the old cluster runs again.
+# Keeps a rollback from promoting a stale instance.
+#
+# Problem: a rollback puts back the original etcd data, which names the primaries from before the recovery. If a replica
+# has been promoted since, Patroni could promote the old primary and discard the newer commits.
+# Rule: if a node's primary may have changed, the rollback stops the node's other instances. They are started again
+# under a hold once the old cluster is running.
+# Reason: a hold cannot be written during the rollback, because the original etcd has no quorum yet.
 
-# Sets OUTDATED to a line SCOPE INSTANCE HOST for each instance, other than the primary, of a node whose primary may
-# have changed since the restore.
+# Sets OUTDATED to the instances that a rollback must stop, as lines of SCOPE INSTANCE HOST. For each node whose primary
+# may have changed since the restore, those are all instances except the current primary.
 select_outdated_instances() {
   local current=''
   OUTDATED=''
@@ -31,7 +36,7 @@ require_stoppable_instances() {
 
 stop_outdated_instances() {
   local scope instance host
-  run write_file "${RUN_DIR}/outdated" <<<"${OUTDATED}" # a rerun can no longer ask the restored etcd
+  run write_file "${RUN_DIR}/outdated" <<<"${OUTDATED}" # for a rerun, when the restored etcd is gone
   if [[ -z "${OUTDATED}" ]]; then return 0; fi
   run mkdir -p -- plan-recovery/stopped
   while read -r scope instance host; do
@@ -41,7 +46,8 @@ stop_outdated_instances() {
   done <<<"${OUTDATED}"
 }
 
-# The holds of the restored cluster go with its data.
+# Deletes this host's files that record holds, because a rollback discards the etcd data that contains those holds. The
+# file of a node with a stopped instance is kept, because that node will be held again.
 forget_restored_holds() {
   local file
   for file in plan-recovery/holds/*:*; do
@@ -50,7 +56,8 @@ forget_restored_holds() {
   done
 }
 
-# Once etcd runs again, holds the nodes whose instances a rollback has stopped, and then starts those.
+# Restarts the instances that a rollback has stopped, once etcd is running again. Each instance's node is held first, so
+# that Patroni cannot promote a stale instance.
 resume_stopped_instances() {
   local file scope host node
   for file in plan-recovery/stopped/*; do

@@ -1,17 +1,22 @@
-# Keeps a promotion from costing the other Spock nodes rows that are written after it.
+# Keeps the other Spock nodes from skipping rows that are written after a promotion.
 #
-# A subscriber may have received more of the old primary than the replica has. It would resume at that position, and skip
-# what the new primary writes before it. So the replica's slots are parked under other names, which keeps their WAL and
-# keeps subscribers out. Each gets its slot back once it has been checked, however much later its host returns.
+# Problem: a subscriber may have received more WAL from the old primary than the promoted replica has. The subscriber
+# would resume at that higher LSN, and skip everything that the new primary writes below it.
+# Rule: before the promotion, the replica's Spock slots are "parked", which means renamed. A subscriber gets its slot
+# back only after its position has been checked and corrected.
+# Reason: a subscriber cannot connect to a renamed slot, but the slot still retains WAL. So the check can wait until the
+# subscriber's host returns.
 #
-# plan-recovery/promotions/NODE records what is left to do:
-#   read_only     the instances that accept no writes until they have all their slots, and have skipped keys
-#   may_lag       another instance, which is left out, may have had more commits
-#   is_promoted   the promotion has been seen
+# The etcd key plan-recovery/promotions/NODE records the remaining work, so that a later run can finish it:
+#   read_only     the instances that stay read-only until their missing slots exist and their sequences are advanced
+#   may_lag       whether an instance that was left out of the promotion may have had more commits
+#   is_promoted   whether the new primary is running and has been prepared for writes
 #   peers         {PEER: {has_slot, position, last_commit, received_until}} as of the promotion: see sql_list_peers.
-#                 When a peer gets its slot back, sent_until says up to when it has this node's commits
+#                 sent_until is added when the peer is checked: the time up to which it has this node's commits
 
-# Ends any process that holds a replica's slot. Then prints {obstacle, progress, peers}, or fails without all three.
+# Terminates any process that is using one of a replica's Spock slots. Then prints {obstacle, progress, peers}: any
+# reason why the slots cannot be renamed, and the state of replication with each other node. Fails if a query gets no
+# answer, unless an obstacle has been found.
 observe_slots() {
   local database="$1" name="$2" instance="$3"
   local obstacle_sql progress_sql peers_sql
@@ -24,8 +29,9 @@ observe_slots() {
     | jq -nce 'input[] | select(.obstacle > "" or (.obstacle and has("progress") and .peers))'
 }
 
-# Prepares an instance of a replicated database for its promotion. Fails if its slots cannot be checked, and has then parked
-# none. Once it has begun, it finishes or exits.
+# Renames an instance's Spock slots before its promotion, so that no subscriber can connect until it has been checked.
+# Does nothing in a database with one node. Returns a failure, with no slot renamed, if the slots cannot be inspected or
+# cannot be renamed. Any error after the renaming has begun exits the script.
 park_slots() {
   local scope="$1" instance="$2" may_lag="$3" is_replaying="${4:-false}"
   local database="${scope%%:*}" name facts fields obstacle progress peers earlier record sql
@@ -40,7 +46,8 @@ park_slots() {
   fi
   if [[ "${peers}" == '{}' ]]; then return 0; fi
 
-  # The record is the way back, so it comes first. Only afterwards is it known which slots could be parked.
+  # The record is saved before the slots are renamed, so that a rerun after an interruption knows to rename them back.
+  # It is saved again afterwards, because only then is it known which slots could be kept.
   earlier=$(get_promotion "${scope}") || abort
   record=$(jq_record_promotion -nc --arg instance '' --argjson may_lag "${may_lag}" \
     <<<"${earlier} ${peers} ${progress}") || abort
@@ -79,7 +86,8 @@ save_promotion() {
   fi
 }
 
-# ALTER SYSTEM has to be the only statement of its query.
+# Turns default_transaction_read_only on or off. The reload is sent as a separate query, because Postgres rejects ALTER
+# SYSTEM in a query with several statements.
 set_read_only() {
   local database="$1" instance="$2" value="$3"
   local sql reload
@@ -90,7 +98,9 @@ set_read_only() {
   run query_instance "${database}" "${instance}" postgres '\set ON_ERROR_STOP on' "${sql}" "${reload}" </dev/null
 }
 
-# A slot can only be created on a primary, and misses whatever was written before. Leaves the node read-only if that fails.
+# Waits for a promotion, and then prepares the new primary for writes: creates its missing slots, and advances its
+# sequences if it may lack commits. A slot never sends what was written before it existed, so the node becomes writable
+# only afterwards, and stays read-only if a step fails.
 open_promoted_node() {
   local scope="$1"
   local database="${scope%%:*}" record fields missing may_lag instances name primary standbys sql instance
@@ -128,7 +138,8 @@ open_promoted_node() {
   fi
 }
 
-# Prints `primary`, the instance that has the leader key, and any standbys that it awaits, once Postgres confirms it.
+# Prints `primary INSTANCE STANDBYS` once the instance in Patroni's leader key has left recovery. STANDBYS is empty
+# unless commits are waiting for a synchronous standby.
 probe_primary() {
   local scope="$1"
   local leader sql

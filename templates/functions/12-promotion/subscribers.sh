@@ -1,6 +1,13 @@
-# Compares a promoted node with each of its peers, records the commits that either lacks, and gives the peer its slot back.
+# Resumes replication between a promoted node and the other Spock nodes, its peers.
+#
+# Problem: a peer may have received commits from the old primary that the promoted replica lacks, or the reverse, and
+# Spock notices neither.
+# Rule: a peer gets its slot back only after the two nodes have been compared, the missing commits have been recorded
+# for a later repair, and the peer's subscription has been moved to the last commit that both nodes have.
+# Reason: from any other position, the peer would skip new commits or apply old ones twice.
 
-# Does what can be done now for every promotion. A peer that is away is left for the script that brings it back.
+# Continues every unfinished promotion as far as is possible now. A peer that is down is handled later, when its host
+# rejoins.
 finish_promotions() {
   local records="$1"
   local scopes scope databases database
@@ -11,7 +18,7 @@ finish_promotions() {
   if [[ -n "${scopes}" ]]; then records=$(read_records); fi
   databases=$(jq -r '[.promotions | to_entries[] | select(.value.is_promoted).key / ":" | .[0]] | unique[]' <<<"${records}")
   for database in ${databases}; do resume_subscribers "${database}" "${records}"; done
-  wait_for_jobs # a node that could not be opened has held up no other
+  wait_for_jobs # reports failed jobs last, so that one failed node does not block the others
 }
 
 resume_subscribers() {
@@ -42,14 +49,16 @@ resume_subscribers() {
     resume_subscriber "${scope}" "${peer}" "${name}" "${own}" "${theirs}" "${progress}" "${slots}"
     resumed+=("${pair}")
   done </dev/null
-  # Only now can a promoted node receive anything from a peer that was promoted too.
+  # Gaps are checked in a second pass. If a peer was promoted too, this node receives nothing from that peer until the
+  # loop above has also restored the peer's parked slot.
   for pair in "${resumed[@]}"; do
     read -r scope peer own theirs _ <<<"${pair}"
     check_gaps "${scope}" "${peer}" "${name}" "${own}" "${theirs}"
   done </dev/null
 }
 
-# Prints the database's name in Postgres and the result of jq_plan_subscriptions, once no node is worth waiting for.
+# Prints the database's name in Postgres, and then the result of jq_plan_subscriptions. First waits, up to a deadline,
+# for the primaries that should answer: those of promoted nodes, and of nodes with an instance on this host.
 plan_subscriptions() {
   local database="$1" records="$2"
   local description fields name instances sql deadline profiles plan
@@ -68,7 +77,8 @@ plan_subscriptions() {
   printf '%s\n' "${name}" "${plan}"
 }
 
-# Until these nodes (a JSON array) have been checked, a repair could take a row that one has missed for a deleted one.
+# Exits if one of these nodes (a JSON array) has been promoted and not yet compared with another of them. Until then its
+# missed commits are not recorded, so a repair could mistake a row that never arrived for a deleted row.
 require_checked_promotions() {
   local database="$1" nodes="$2"
   local unchecked
@@ -84,7 +94,8 @@ resume_subscriber() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5" progress="$6" slots="$7"
   local database="${scope%%:*}" sql slot
   slot=$(jq -r --arg node "${scope#*:}" '.[$node].slot // empty' <<<"${progress}")
-  # A peer that has its slot has been checked, or has been added again.
+  # If the peer's slot already exists under its normal name, the peer needs no check: an earlier run has checked it, or
+  # the peer has been added again as a new copy.
   if [[ -n "${slot}" ]] && ! is_listed "${slot}" "${slots}"; then
     info "Resuming replication from ${scope} to ${peer}"
     check_subscriber "$@"
@@ -129,9 +140,10 @@ move_subscription() {
   run query_instance "${database}" "${theirs}" "${name}" "${sql}"
 }
 
-# Replication can resume with a gap in either direction. A provider does not send again what the old primary has confirmed,
-# even if the replica never got it. And a replica's slot skips every commit until it has built a consistent snapshot.
-# If either node cannot tell yet, the promotion stays unfinished for a later script.
+# Records the commits that were skipped in either direction when replication resumed. Towards the promoted node, a
+# provider does not resend commits that the old primary had confirmed, even if the replica never received them. Towards
+# the peer, a slot that was copied to a replica skips every commit until it has built a consistent snapshot.
+# If the check gets no answer, the peer stays in the promotion's record, so that a later script checks again.
 check_gaps() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
   local database="${scope%%:*}" node="${scope#*:}" record directions losses loss status=0
@@ -151,7 +163,9 @@ check_gaps() {
   save_promotion "${scope}" "${record}"
 }
 
-# Prints when an instance has next received a commit of a provider after a time. Fails if it does not catch up or answer.
+# Prints the end of a possible replication gap that begins at the time `after`: the time just before the next commit
+# that the subscriber has applied from the provider. `from` and `to` are the primaries of the provider and the
+# subscriber. Fails if either does not answer, or if the subscriber does not catch up.
 find_end_of_gap() {
   local database="$1" name="$2" provider="$3" from="$4" to="$5" after="$6"
   local sql caught_up
@@ -162,7 +176,8 @@ find_end_of_gap() {
   ask_instance "${database}" "${to}" "${name}" "${sql}" | jq -er .
 }
 
-# Prints a loss, unless the provider has committed nothing while a subscriber has received nothing.
+# Checks one direction of replication. If the provider committed anything during the period from which the subscriber
+# has applied nothing, prints that period as a record of missed commits. Otherwise prints nothing.
 find_loss() {
   local database="$1" name="$2" direction="$3"
   local provider from subscriber to after before sql answer

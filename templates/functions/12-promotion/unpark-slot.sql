@@ -1,5 +1,6 @@
--- Gives a parked slot the name that its subscriber asks for. Without a name, or if a limit on its WAL has invalidated
--- it, it is only dropped.
+-- Renames the parked slot plan_recovery_PEER to `slot`, the name that its subscriber connects to, so that replication
+-- resumes. The parked slot is dropped without a copy if `slot` is empty, or if Postgres has invalidated it for
+-- retaining too much WAL.
 -- Writes: pg_copy_logical_replication_slot and pg_drop_replication_slot
 SELECT pg_copy_logical_replication_slot(slot_name, :'slot') FROM pg_replication_slots
 WHERE slot_name = 'plan_recovery_' || :'peer' AND :'slot' <> '' AND wal_status IS DISTINCT FROM 'lost'

@@ -1,6 +1,11 @@
-# Tells from the WAL of a stopped instance whether it has commits that its new primary lacks.
+# Reads the WAL of a stopped instance, to find out whether the instance has commits that its new primary lacks.
+# Patroni's rewind would discard such commits, so WAL that cannot be read counts as possibly having some.
 
-# Prints none, replicated if they all came from other Spock nodes, own, or possible if the WAL does not show it.
+# Prints whether a stopped instance has commits that its new primary lacks:
+#   none         it has no such commits
+#   replicated   it has some, but all of them came from other Spock nodes
+#   own          at least one of them originated on this instance
+#   possible     the WAL does not give a reliable answer
 probe_own_commits() {
   local instance="$1" directory="$2"
   local wal="${directory}/pgdata/pg_wal" fields is_diverged timeline position history file checksum
@@ -9,7 +14,8 @@ probe_own_commits() {
   read -r is_diverged timeline position history <<<"${fields}"
   if [[ "${is_diverged}" == 'true' ]]; then echo possible && return; fi
 
-  # A promotion leaves a history file.
+  # Every promotion writes a timeline history file. A file for a later timeline than the recorded one, or a different
+  # file for the same timeline, reveals a promotion that the new primary has not followed.
   for file in "${wal}"/*.history; do
     if [[ ! -e "${file}" ]]; then continue; fi
     checksum=$(sha256sum <"${file}") file="${file##*/}"
@@ -22,9 +28,10 @@ probe_own_commits() {
   if [[ "${position}" == 'null' ]]; then echo none; else probe_wal_tail "${instance}" "${directory}"; fi
 }
 
-# Looks for commits after the position at which the other instance was promoted. pg_waldump fails both at the end of
-# the WAL and if it cannot read it, so it must first find a record before that position. It is told which segments to
-# read, or else it takes their size from any one, and fails if that is only preallocated.
+# Looks for commits in the WAL after the LSN at which another instance was promoted. pg_waldump exits with an error both
+# at the normal end of the WAL and when it cannot read the WAL at all. To tell these apart, it must first succeed in
+# reading a record before that LSN. The segment files are named explicitly, because pg_waldump otherwise takes the
+# segment size from an arbitrary file, and fails if that file is only preallocated.
 probe_wal_tail() {
   local instance="$1" directory="$2"
   local wal="${directory}/pgdata/pg_wal" timeline position start earlier before first last records stop='' status=0
@@ -68,7 +75,8 @@ is_preallocated() {
   is_successful cmp -n 8192 -- "${segment}" /dev/zero
 }
 
-# Prints the first WAL position in pg_waldump's last message. An error about a file, or from another program, has none.
+# Prints the LSN at which pg_waldump stopped, as a number, taken from its last error message. Prints nothing if the
+# message has no LSN, as when a file could not be opened or another program failed.
 get_stop_position() {
   local error_file="$1"
   local message
@@ -78,7 +86,8 @@ get_stop_position() {
   fi
 }
 
-# For Postgres, the WAL ends at the first invalid record after the latest checkpoint. An earlier one is damage.
+# Succeeds if pg_waldump stopped at or after the latest checkpoint in pg_control. Postgres treats the first invalid
+# record after that checkpoint as the end of the WAL. An invalid record before it means that the WAL is damaged.
 is_end_of_wal() {
   local directory="$1" stop="$2"
   local checkpoint checkpoint_offset=32
@@ -87,7 +96,9 @@ is_end_of_wal() {
   [[ -n "${stop}" && "${checkpoint}" =~ ^\ *[0-9]+$ ]] && ((stop >= checkpoint))
 }
 
-# A commit that was applied from elsewhere names its origin. In a database of one node, that cannot have been Spock.
+# Prints none, own, replicated or possible for the commits in pg_waldump's output. A commit that logical replication has
+# applied names its origin. In a database with only one node, that origin cannot be Spock, so no other node is known to
+# have the commit, and the result is `possible`.
 classify_commits() {
   local instance="$1" records="$2"
   local database description commits own
@@ -108,7 +119,8 @@ format_lsn() {
   printf '%X/%X\n' "$((position >> 32))" "$((position & 0xFFFFFFFF))"
 }
 
-# For segments of 16 MB. With another size, there is no such file or position, and commits are possible.
+# Prints the name of the WAL segment that contains a position, assuming segments of 16 MB. With another segment size
+# pg_waldump does not find the position, and the instance is treated as possibly having unique commits.
 format_segment_name() {
   local timeline="$1" position="$2"
   printf '%08X%08X%08X\n' "${timeline}" "$((position >> 32))" "$((position >> 24 & 0xFF))"

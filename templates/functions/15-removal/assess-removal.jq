@@ -1,5 +1,6 @@
-# Reads a database and the plan of its removal. Prints its `consequences` as lines of SUBJECT OUTCOME, and the nodes and
-# replicas that are `dropped`. After an unfinished update, only the list of instances still has them.
+# Describes what a removal does, for the confirmation prompt. Reads a database and the plan of its removal. Prints
+# `consequences`, as lines of SUBJECT OUTCOME, and the nodes and replicas that are `dropped`. Both the spec and the list
+# of instances are read, because an unfinished update has already taken the lost hosts out of the spec.
 def names: unique | join(", ");
 
 input as {$id, $spec, $instances} | input as $plan

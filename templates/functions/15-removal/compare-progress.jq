@@ -1,11 +1,14 @@
-# Reads the output of get_survivor_progress as an array, and compares it for the nodes in $lost. Prints:
-#   source_node   a survivor that has everything the others received from the lost nodes. If none has, it is
-#                 any survivor if the script $will_repair them, or else null
-#   losses        what each of the others has missed, or null if that is unknown
-#   findings      a sentence for each lost node on which the survivors differ or could not be compared
+# Compares how much each surviving node has received from the lost nodes in $lost. Reads the output of
+# get_survivor_progress as an array, and prints:
+#   source_node   a survivor that has everything that any survivor has received from the lost nodes. If there is
+#                 none, this is the first survivor if the script $will_repair the differences, and otherwise null
+#   losses        the periods whose commits each survivor has missed, or null if that could not be determined
+#   findings      a sentence for each lost node about which the survivors differ or could not be compared
 def names: map(.node) | join(", ");
 def last_commit: (.last_applied | values | tonumber | floor | todate) // .committed_at;
-# Commit times are exact. Positions are not: sync events and transactions without replicated rows move them too.
+# Selects the survivors that have received the most from a lost node. Commit times are used if all survivors
+# know them. LSNs are less exact, because sync events and transactions without replicated rows also advance
+# them.
 def find_complete:
   if all(.last_applied) then
     (map(.last_applied | tonumber) | max) as $last | map(select(.last_applied | tonumber == $last))

@@ -1,4 +1,5 @@
-# What a removal costs. The first removal script takes every lost host out of the databases, so it names them all.
+# Describes what a removal destroys, for the confirmation prompt. Each lost host has its own removal script, but the
+# first one to run takes all lost hosts out of the databases, so its prompt names them all.
 
 announce_lost_hosts() {
   local subject="$1" lost_hosts="$2"
@@ -38,7 +39,7 @@ announce_removals() {
   if [[ -n "${names}" ]]; then add_irreversible "dropping ${names}"; fi
 }
 
-# Prints a part of jq_assess_removal.
+# Prints the result of a jq filter on the output of jq_assess_removal for a database.
 assess_removal() {
   local database="$1" filter="$2"
   local directory
@@ -46,7 +47,8 @@ assess_removal() {
   jq_assess_removal -nc "${directory}"/{database,removal-plan}.json | jq -r "${filter}"
 }
 
-# A host's Control Plane is down while its machine is up if a gate keeps it so. That machine may have the disk.
+# Warns about each host that is to be removed although its machine still answers. A gate can keep a host's Control Plane
+# stopped while the machine is up, and that machine may still have its data.
 report_signs_of_life() {
   local hosts="$1"
   local signs host sign
@@ -71,7 +73,8 @@ find_sign_of_life() {
   done
 }
 
-# Comparing rows and updating databases take minutes, in which a machine can boot.
+# Checks again that the hosts are down, immediately before an irreversible request. Comparing rows and updating
+# databases can take minutes, during which a machine may have booted.
 require_hosts_still_down() {
   local hosts="$1"
   require_hosts_down "${hosts}" || return

@@ -1,5 +1,10 @@
-# Deletes a database that has lost every node. The API keeps its hosts until it is gone, but cannot delete it: that
-# would wait forever for them.
+# Deletes a database that has lost every node.
+#
+# Problem: the API does not remove a host while a database uses it, but deleting the database through the API would wait
+# forever for its lost hosts.
+# Rule: if the operator has named the database, the script removes the lost instances from the Control Plane's state in
+# etcd, and then has the API delete the rest.
+# Reason: the API then has nothing to do on the lost hosts, and deletes no data directory.
 
 has_node_outside() {
   local database="$1" hosts="$2"
@@ -56,8 +61,9 @@ has_locale() {
   is_true .spec.locale "${directory}/request.json"
 }
 
-# Control Plane 1.0, which has introduced the field, rejects a restore with a locale. Leaving it out could give the nodes
-# that are copied afterwards another collation than the restored one.
+# Exits if the spec has a locale. Control Plane 1.0 introduced that field, but rejects it in a restore. The script does
+# not just omit the locale, because nodes that are copied afterwards could get a different collation from the restored
+# node.
 require_restorable_spec() {
   local database="$1"
   if has_locale "${database}"; then
@@ -117,8 +123,9 @@ delete_database_entry() {
   fi
 }
 
-# Leaves only the resources that can still be deleted: the network, the backup schedules, Patroni's keys in etcd, and
-# the monitors on hosts that are up. No directory is among them, so no data is deleted.
+# Edits the Control Plane's state of a database in etcd, so that its deletion does not wait for lost hosts. Only the
+# resources that can still be deleted remain: the network, the backup schedules, Patroni's keys in etcd, and the
+# monitors on hosts that are up. No directory is among them, so no data is deleted.
 forget_instance_resources() {
   local database="$1"
   local healthy stored
@@ -130,10 +137,11 @@ forget_instance_resources() {
   run etcdctl_timed put "${KEY_ROOT}/resource_state/${database}" <<<"${stored}"
 }
 
-# Stores what the restoration needs in etcd, under plan-recovery/restore/DATABASE, until the database is back:
+# Saves what is needed to restore a database from its backups. The record stays in etcd, under
+# plan-recovery/restore/DATABASE, until the database is back. The restore adds the last two fields later:
 #   request        the complete old spec
 #   source_node    the node to restore: the one with the latest backup that the Control Plane knows of
-#   attempt        the id of the new repository in the last request, by which a rerun recognizes its database
+#   attempt        the id of the new repository in the last restore request, by which a rerun recognizes its database
 #   revised        the old spec with the versions and the repositories of that attempt
 request_restoration() {
   local database="$1"

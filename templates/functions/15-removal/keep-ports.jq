@@ -1,5 +1,6 @@
-# Reads a request and the database's resources. Replaces each port 0, which means any free port, with the one in use.
-# A spec has one port for all instances of a node or a service, so that of the first host is taken.
+# Reads an API request and the database's resources. Replaces each port 0 in the request, which means any free port,
+# with the port that is in use. A spec has only one port for all instances of a node or a service, so the port on the
+# first host is used.
 input as $request | input as $resources | $request
 | .spec.nodes |= map(. as $node
   | first($resources["database.instance"][]?.spec

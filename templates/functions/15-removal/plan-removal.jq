@@ -1,9 +1,10 @@
-# Reads what plan_removal has observed of a database. Prints the `request` that takes the hosts out, the nodes that it
-# drops, those of them that are lost, the survivors, and the actions:
-#   dump     if --rebuild names a node
-#   repair   if the survivors can differ, or else
-#   accept
-#   remove   always
+# Plans the removal of hosts from one database, from the facts that plan_removal has collected. Prints the API `request`
+# that removes the hosts, the nodes that are `dropped`, those of them that are `lost` rather than rebuilt, the
+# `survivors`, and these `actions` in order:
+#   dump     saves the data of the node that --rebuild names, if there is one
+#   repair   copies missed commits between the survivors
+#   accept   replaces `repair` if only one node survives, or if the operator accepts divergence
+#   remove   sends the request
 include "remove-hosts";
 include "update-details";
 

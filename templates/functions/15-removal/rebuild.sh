@@ -1,5 +1,9 @@
-# Rows cannot express all that a node may have missed, such as a schema change. --rebuild then dumps the node, and drops it
-# like a lost one. The removal record has it added again as a copy.
+# Replaces a running node with a new copy, when --rebuild names it.
+#
+# Problem: copying rows cannot repair everything that a node may have missed, such as a schema change.
+# Rule: the node is made read-only, dumped to a file, and then dropped like a lost node. It is listed in the removal
+# record, so a later step adds it again as a copy of another node.
+# Reason: a new copy has everything that its source has, and the dump preserves any data that only the old node had.
 
 # Prints the node that --rebuild names for a database, unless this recovery has dropped it already.
 get_node_to_rebuild() {
@@ -9,7 +13,8 @@ get_node_to_rebuild() {
   if [[ -n "${node}" ]] && ! has_marker "dropped.${database}.${node}"; then echo "${node}"; fi
 }
 
-# The same command may be run again and again, so --rebuild works only once for a node.
+# Warns that --rebuild is ignored for a node that this recovery has already rebuilt. Operators rerun the same command
+# after an interruption, and that must not drop the new copy.
 warn_if_rebuilt() {
   local database="$1"
   local node
@@ -19,7 +24,8 @@ warn_if_rebuilt() {
 rm ${DATA_DIR}/${RUN_DIR}/dropped.${database}.${node}"
 }
 
-# The spec lacks the node from the moment that its removal is sent. Until then, the node may have outgrown its dump.
+# Succeeds if a node has been dumped, and its removal has been sent, which takes it out of the spec. A dump alone is not
+# enough: until the removal is sent, the node may have received changes that the dump lacks.
 is_set_aside() {
   local database="$1" node="$2"
   local hosts
@@ -49,7 +55,8 @@ require_rebuildable_node() {
 ${DATA_DIR}/${RUN_DIR}/${database}.${node}.dump"
 }
 
-# The dump shares its disk with etcd.
+# Exits unless the data directory has room for twice the size of the database. The dump is written to the disk that etcd
+# uses, so it must not fill that disk.
 require_room_for_dump() {
   local database="$1"
   local needed free
@@ -102,7 +109,8 @@ get_node_hosts() {
   jq -r --arg node "${node}" '[.spec.nodes[] | select(.name == $node).host_ids[]] | join(",")' "${directory}/request.json"
 }
 
-# Prints the nodes that one spec has and the next lacks, separated by commas, except for one that is being rebuilt.
+# Prints the nodes that are in the first spec but not in the second, separated by commas. A node that is being rebuilt
+# is left out, because it is not lost.
 get_lost_nodes() {
   local database="$1" before_file="$2" after_file="$3"
   local rebuilt

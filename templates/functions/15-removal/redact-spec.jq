@@ -1,4 +1,5 @@
-# Hides the secrets that the API returns as they are, because they are in free-form fields of a database's spec.
+# Redacts the secrets in a database's spec. The API does not hide secrets that are in free-form fields, such as scripts,
+# backup options and Postgres settings.
 def is_secret: test("passw|passphrase|[-_]pass$|secret|token|[-_]key$|://[^/ ]*@"; "i");
 def is_harmless_option:
   test("^(repo[0-9]+-)?(path|cipher-type|retention-.*|bundle|block|s3-uri-style|storage-port)$");

@@ -1,11 +1,18 @@
 # Removes a permanently lost host from its databases and from the cluster.
+#
+# Problem: a database update waits for every host of the database, so one destroyed host blocks all updates. Removing
+# the host drops its nodes irreversibly, and the API does that even if the host is still running.
+# Rule: the update of every database is validated before the first one is sent. All lost hosts leave a database in a
+# single update, after the surviving nodes have been compared, and after another check that those hosts are still down.
+# Reason: a refusal is harmless only before anything has been dropped, and a host can boot while the script is running.
 
 # Requires that the host to be removed is down, both by its ports and as the cluster sees it.
-# The API also removes a host that is running, so this is checked here: at first, and again before each removal.
+# The API would also remove a running host, so the script checks this itself: once in the preflight checks, and again
+# before each removal.
 require_hosts_down() {
   local hosts="$1"
   local host closed fix='run bash recover.sh there. To remove it anyway, stop its Control Plane first'
-  # A host that is off only shows by a timeout, so all are probed at once.
+  # Probing a host that is powered off takes a full timeout, so all hosts are probed in parallel.
   closed=$(ask_each "${hosts//,/ }" name_if_closed) || return
   for host in ${hosts//,/ }; do
     if ! is_listed "${host}" "${closed}"; then
@@ -16,7 +23,7 @@ require_hosts_down() {
         die 78 "${host} is running and serves a cluster" "${fix}"
       fi
     fi
-    # A host stays healthy in the API for 30 s after it stops.
+    # The API still lists a host as healthy for 30 s after the host has stopped.
     wait_for "${DEADLINE_FRESH}" "the cluster to notice that ${host} is down" \
       "its Control Plane is still running somewhere: stop it" 'down|absent' probe_host_entry "${host}"
   done
@@ -28,7 +35,8 @@ name_if_closed() {
 }
 
 # Requires that every other host that is declared lost is down too.
-# A host that has been removed already loses nothing by this run, and may be joining again.
+# Hosts that have already been removed are skipped: this run takes nothing from them, and their replacements may already
+# be starting.
 require_other_hosts_down() {
   local subject="$1" lost_hosts="$2"
   local host others=''
@@ -38,8 +46,9 @@ require_other_hosts_down() {
   require_hosts_down "${others}"
 }
 
-# Prints closed, serving, uninitialized (which is its replacement), or the endpoints that accept connections.
-# A host that the inventory lacks is probed at the addresses in its entry, on this host's ports.
+# Prints the state of a host that is supposed to be lost: `closed` if no port is open, `serving` if its API serves a
+# cluster, `uninitialized` if an empty Control Plane answers (the replacement machine), or else the open endpoints.
+# A host that is not in the inventory is probed at the addresses that the API lists for it, on this host's port numbers.
 probe_lost_host() {
   local host="$1"
   local api_url="${API_URL_OF["${host}"]:-${API_URL}}" addresses address url listening state
@@ -69,7 +78,8 @@ exit_if_removed() {
   if [[ "${state}" == 'absent' && -z "${members}" ]]; then exit_already_done; fi
 }
 
-# Prints those of the named hosts that the cluster lists as down. A named host that is up stays.
+# Prints the named hosts, separated by commas, except for any that the cluster lists as up. A host that is up is not
+# treated as lost, even if the operator has named it.
 select_lost_hosts() {
   local named_hosts="$1"
   jq -r --arg named "${named_hosts}" '
@@ -79,8 +89,8 @@ select_lost_hosts() {
 
 # Requires that each database can drop its lost instances and has comparable survivors, and that an option names any
 # database that would be deleted.
-# Finds the databases that have anything on the lost hosts, and checks all of their updates before the first one is
-# sent. Sets REMOVALS to those with a surviving node, and DELETIONS to the rest.
+# Finds the databases that have instances or services on the lost hosts, and validates all of their updates before the
+# first one is sent. Sets REMOVALS to the databases with a surviving node, and DELETIONS to those without.
 plan_removals() {
   local lost_hosts="$1"
   local database directory hosts lost
@@ -92,7 +102,8 @@ plan_removals() {
       [(.spec | .nodes, .services | .[]?.host_ids[]), (.instances, .service_instances | .[]?.host_id)]
       | map(select(IN($lost / "," | .[]))) | unique | join(",")' "${directory}/database.json")
     if [[ -z "${hosts}" ]] && has_node_outside "${database}" "${HOST}"; then continue; fi
-    # If this host is a new machine, its own missing instances would make the update fail.
+    # If this host is a new machine, etcd still lists instances here whose data is gone. They would make the update
+    # fail, so this host has to leave the database too.
     lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
     if [[ -n "${lost}" ]]; then
       require_all_instances_lost "${database}" "${lost}"
@@ -109,10 +120,11 @@ plan_removals() {
   require_consent_to_delete "${DELETIONS[@]}"
   for database in "${REMOVALS[@]}"; do wait_for_primaries "${database}"; done
   require_comparable_survivors "${REMOVALS[@]}"
-  REMOVALS+=("${promoting[@]}") # They go last, and their own jobs wait and compare.
+  REMOVALS+=("${promoting[@]}") # These lack a primary, so they are waited for and compared later.
 }
 
-# A host can only leave a database as a whole, which must not cost it an instance that still has its data.
+# Exits if only some of this host's instances of a database have lost their data. Removing a host from a database drops
+# all of its instances there, which would include the intact ones.
 require_all_instances_lost() {
   local database="$1" lost="$2"
   local directory intact
@@ -125,8 +137,9 @@ require_all_instances_lost() {
   fi
 }
 
-# Writes removal-plan.json (see jq_plan_removal), and its request to removal.json. The hosts must all leave in one update,
-# because an update for one would wait forever for the others.
+# Plans and validates the removal of hosts from one database. Writes the plan to removal-plan.json (see
+# jq_plan_removal), and the body of the API request to removal.json. All lost hosts must leave in the same update,
+# because an update that removed only one would wait forever for the others.
 plan_removal() {
   local database="$1" hosts="$2" fix_for_lost_host="$3"
   local directory rebuilt
@@ -165,7 +178,8 @@ get_removed_hosts() {
   read_removal "${database}" '.hosts | join(",")'
 }
 
-# Dropping a node cannot be undone, so a copy has to be able to take its place, unless its hosts are retired.
+# Exits if a node that is to be dropped could not be copied again from a surviving node, because dropping it is
+# irreversible. The check is skipped if all the hosts are retired and no node is being rebuilt, since no copy is needed.
 require_way_back() {
   local database="$1" hosts="$2"
   local directory nodes rebuilt host replaced=''
@@ -189,16 +203,17 @@ is_awaiting_promotion() {
   [[ "${state}" != 'ready' ]]
 }
 
-# An update fails while a node has no primary. A failed database may never get one, so its update is attempted regardless.
+# Waits until every remaining node has a primary, because an update fails otherwise. There is no wait for a database
+# that is neither available nor degraded, or whose task is being cancelled: its nodes may never get a primary.
 wait_for_primaries() {
   local database="$1"
   local directory state primaries hosts
   directory=$(get_database_directory "${database}")
   state=$(jq -r .state "${directory}/database.json")
   if ! is_one_of "${state}" available degraded || is_cancelling "${database}"; then return 0; fi
-  primaries=$(probe_primaries "${database}" "${directory}/removal.json") || primaries='' # the wait asks again
+  primaries=$(probe_primaries "${database}" "${directory}/removal.json") || primaries='' # the wait below retries
   if [[ "${primaries}" == 'ready' ]]; then return 0; fi
-  require_no_hold "${database}" "${directory}/removal.json" # waiting would not end it
+  require_no_hold "${database}" "${directory}/removal.json" # waiting does not end a promotion hold
   if ! poll_until "${DEADLINE_API}" "the remaining nodes of ${database} (--cancel-task ${database} skips this)" ready \
     probe_primaries "${database}" "${directory}/removal.json"; then
     hosts=$(get_removed_hosts "${database}")
@@ -208,7 +223,8 @@ wait_for_primaries() {
 }
 
 # Requires that each database that removing the host would update can be updated.
-# Since Control Plane 1.0, removing a host updates every database that can be modified, and so waits for all their hosts.
+# Since Control Plane 1.0, removing a host updates every database that can be modified. The removal would therefore hang
+# if any of those databases had a host that is down.
 require_removable_host() {
   local lost_hosts="$1"
   local updates_databases database directory
@@ -223,7 +239,8 @@ require_removable_host() {
   done
 }
 
-# Adds an entry to record.json for each host that is leaving.
+# Adds an entry for each leaving host to record.json, the database's removal record. The entry says what the host had,
+# so that its nodes and services can be added again later.
 plan_removal_record() {
   local database="$1"
   local directory rebuilt hosts rebuilt_hosts voters size record
@@ -239,7 +256,8 @@ plan_removal_record() {
   echo "${record}" >"${directory}/record.json"
 }
 
-# Prints request.json with the ports that the Control Plane has chosen, which it forgets with their instances.
+# Prints request.json with each automatically assigned port filled in. The Control Plane forgets those ports when it
+# deletes the instances, and a node that is added again should listen on the same port.
 get_request_with_ports() {
   local database="$1"
   local directory
@@ -326,8 +344,8 @@ revoke_removed_logins() {
   done
 }
 
-# The Control Plane leaves the etcd users of lost instances behind. With one, an old disk could boot into a writable
-# primary.
+# Deletes the etcd users of removed instances, which the Control Plane leaves behind. If an old disk booted with a valid
+# user, its Patroni could start the dropped instance as a writable primary.
 revoke_logins() {
   local instances="$1"
   local instance users
@@ -340,7 +358,8 @@ revoke_logins() {
   done
 }
 
-# An update that finished between two runs has left its note, which would make a later removal look finished too.
+# Clears the pending update from each removal record if that update has completed. Such an entry remains when a script
+# is interrupted while the update runs, and it would make a later removal look finished too.
 forget_finished_removals() {
   local database update
   for database in "${DATABASES[@]}"; do
@@ -351,14 +370,15 @@ forget_finished_removals() {
   done
 }
 
-# Also removes the etcd member that a failed join left behind.
+# Removes a host from the Control Plane, and then any etcd member that it still has, such as one from a failed join.
 remove_host_entry() {
   local host="$1"
   local state task=''
   forget_finished_removals
   state=$(probe_host_entry "${host}")
   if [[ "${state}" != 'absent' ]]; then
-    # Other steps have changed things by now, so a refusal is only a temporary failure.
+    # Earlier steps have already made changes, so if these checks fail, the script exits with 75 (try again) rather than
+    # 78 (refused, nothing changed).
     (require_hosts_still_down "${host}" && require_removable_host "${host}") || exit_as_temporary "$?"
     # When: the Control Plane is 1.0 or later
     record_remaining_voters "${host}"
@@ -382,7 +402,9 @@ exit_as_temporary() {
   exit 75
 }
 
-# Control Plane 1.0 writes the remaining members into every patroni.yaml, and does not add one that joins later.
+# Records which etcd voting members remain after a host is removed. Control Plane 1.0 then writes only those members
+# into every patroni.yaml, and does not add a server that joins later. The record shows which databases need another
+# update for that.
 record_remaining_voters() {
   local host="$1"
   local updates_databases voters database
@@ -406,7 +428,7 @@ remove_etcd_member() {
   done
 }
 
-# Succeeds if --retire names the host, and the cluster does not know yet that it will not be replaced.
+# Succeeds if --retire names the host, but etcd does not yet record that the host will never be replaced.
 is_retirement_pending() {
   local host="$1"
   local retired

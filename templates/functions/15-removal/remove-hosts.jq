@@ -1,5 +1,5 @@
-# Removes $hosts from a request, with the nodes and services that have no other host, and the node $rebuilt. A
-# service must not name a node that goes with them.
+# Removes $hosts from an API request, together with the nodes and services that have no other host, and the node
+# $rebuilt. The removed nodes are also taken out of each service's target_nodes, which may name only existing nodes.
 def remove_hosts($hosts; $rebuilt):
   (.spec | .nodes, .services | arrays) |= map(.host_ids -= $hosts | select(.host_ids != []))
   | del(.spec.nodes[] | select(.name == $rebuilt)) | [.spec.nodes[].name] as $nodes

@@ -1,4 +1,4 @@
-# Checks that a database could be restored, before it is deleted for that purpose.
+# Checks that the backups of a database are available, before the database is deleted in order to be restored from them.
 
 has_backup_repository() {
   local database="$1"
@@ -7,7 +7,7 @@ has_backup_repository() {
   is_true '.spec | any(., .nodes[]; .backup_config.repositories[0])' "${directory}/request.json"
 }
 
-# Refuses if all nodes use the same repositories, and each of them is out of this host's reach.
+# Exits if all nodes use the same backup repositories, and this host can reach none of them.
 require_reachable_repository() {
   local database="$1"
   local directory unreachable count
@@ -23,14 +23,15 @@ require_reachable_repository() {
     'mount that directory or correct the network, then run this script again'
 }
 
-# Prints the number and the place of each repository that all nodes use and this host cannot reach. Only pgBackRest,
-# which runs inside an instance, can tell more, and only the database's own hosts need to reach it at all.
+# Prints the number and the location of each backup repository that all nodes share and that this host cannot reach.
+# Only the directory or the TCP port is tested, because pgBackRest itself runs inside an instance. A repository that
+# this host does not use is skipped, because only the database's own hosts need to reach it.
 list_unreachable_repositories() {
   local database="$1" request_file="$2"
   local request places number place
   request=$(<"${request_file}")
   if is_true 'any(.. | objects.custom_options // {} | keys[]; test("path|host|port|endpoint"))' <<<"${request}"; then
-    return 0 # these options change the place
+    return 0 # these options override the location, so it cannot be tested
   fi
   places=$(list_repositories "${request}" | jq_list_shared_repositories -Rnr)
   while read -r number place; do

@@ -1,7 +1,13 @@
-# Makes the surviving Spock nodes equal before a lost node is removed. Spock does not forward changes, so what only one
-# survivor has received would never reach the others.
+# Makes the surviving Spock nodes consistent before a lost node is removed.
+#
+# Problem: Spock does not forward changes between subscribers. If a lost node's last commits have reached only one
+# survivor, the other survivors never receive them.
+# Rule: the survivors are compared, and missing rows are copied, before the lost node is dropped. If that is not
+# possible, the node stays until the operator accepts the difference.
+# Reason: dropping the node destroys the evidence that is needed to find those rows.
 
-# Prints {node, progress} for each given node. The progress is null if the node could not be queried.
+# Prints {node, progress} for each given node, where progress says how much the node has received from each provider. It
+# is null if the node could not be queried.
 get_survivor_progress() {
   local database="$1" database_file="$2" nodes=("${@:3}")
   local name node primary progress
@@ -21,8 +27,9 @@ get_survivor_progress() {
   done
 }
 
-# The API can list a restarted primary before its name resolves again. Waiting only serves to keep that from stopping
-# the script, so there is no wait if the script goes on regardless, or is already bound to stop.
+# Queries the replication progress of a primary, with retries, because the API can list a restarted primary before its
+# host name resolves again. The retries only serve to avoid a needless refusal. So there are none if the operator has
+# accepted divergence, or if another survivor has already timed out.
 poll_progress() {
   local database="$1" instance="$2"
   local subject="${instance} to answer"
@@ -63,14 +70,15 @@ compare_survivors() {
   fi >"${directory}/progress.json"
 }
 
-# Reports every difference between survivors. Exits if one can neither be repaired nor has been accepted.
+# Reports every difference in what the surviving nodes have received from the lost nodes. Exits if a difference cannot
+# be determined or repaired, unless the operator has accepted divergence for that database.
 require_comparable_survivors() {
   local databases=("$@")
   local database directory nodes findings finding unknown=''
   for database in "${databases[@]}"; do
     directory=$(get_database_directory "${database}")
     nodes=$(read_removal "${database}" .survivors)
-    get_source_of_truth "${database}" "${nodes}" >/dev/null # exits if it is not one of them
+    get_source_of_truth "${database}" "${nodes}" >/dev/null # exits if the chosen source is not a survivor
     compare_survivors "${database}"
     findings=$(jq -r '.findings[]' "${directory}/progress.json")
     if [[ -z "${findings}" ]]; then continue; fi
@@ -92,7 +100,8 @@ is_divergence_accepted() {
   is_listed "${database}" "${OPTIONS['--accept-divergence']:-}"
 }
 
-# A dry run shows the plan that repair_survivors would apply, or the differences that the operator is accepting.
+# In a dry run, shows the row changes that repair_survivors would apply, or the differences that the operator is
+# accepting.
 preview_convergence() {
   local database="$1"
   local hosts status=0
@@ -101,8 +110,9 @@ preview_convergence() {
   if ((status == 78)) && ! is_divergence_accepted "${database}"; then die_diverged "${database}"; fi
 }
 
-# The lost node's name is needed to tell which rows were its own, and its slot keeps the WAL that names what it has
-# deleted. So this comes before the removal.
+# Copies the commits that a surviving node has missed, by running the repair script. This has to precede the removal:
+# the repair needs the lost node's entry in Spock to tell which rows came from that node, and the WAL that its slot
+# retains to tell which rows it has deleted.
 repair_survivors() {
   local database="$1"
   local directory hosts nodes recorded status=0
@@ -122,7 +132,9 @@ repair_survivors() {
   fi
 }
 
-# The losses are forgotten, or a node that is copied later would inherit one that nothing records for it.
+# Leaves the surviving nodes as they are, and saves any differences as a note for verification. The records of missed
+# commits are deleted: a node that is copied from a survivor later would lack the same commits without having such a
+# record, so the records would be misleading.
 accept_survivors() {
   local database="$1"
   local directory findings
@@ -132,7 +144,7 @@ accept_survivors() {
   forget_losses "${database}"
 }
 
-# The repair script has said what it is waiting for.
+# Exits because a database has not been repaired. The repair script has already printed the reason.
 die_diverged() {
   local database="$1"
   info "Database ${database} has not been repaired, so its lost nodes stay. To remove them and leave the rows as they are, add --accept-divergence ${database}"
