@@ -1,4 +1,5 @@
-# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+# Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
+# in. If the command of a step is given, prints only the changes of that step.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
   local listing change
@@ -12,7 +13,9 @@ show_changes() {
   done <<<"${listing}"
 }
 
-# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
+# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
+# conditions are already met.
 get_listed_changes() {
   local script="$1" step_command="$2"
   STEP_COMMAND="${step_command}" awk '
@@ -25,7 +28,8 @@ get_listed_changes() {
     selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
-# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+# Replaces each $name in a text, and then each ${TABLE[key]}, with the variable's value. A variable that has no value
+# yet is left as it is. The text is never run as shell code.
 fill_in_variables() {
   local filled="$1"
   local pattern unread reference

@@ -1,6 +1,7 @@
 # Writes a copy of the inventory with the new addresses.
 
-# Prints the bundle's inventory with the new addresses, or nothing if no host has moved or the script was copied alone.
+# Prints the bundle's inventory with the new addresses. Prints nothing if no host has moved, or if this script was
+# copied without the rest of its bundle.
 get_corrected_inventory() {
   local file
   if ! has_moves; then return 0; fi

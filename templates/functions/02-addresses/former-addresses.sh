@@ -1,7 +1,8 @@
 # Finds what still uses the address that a host had before it moved.
 
 # Requires that no etcd listens at the former address of a server that has moved.
-# Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
+# Every other check probes a server at its new address, and so would miss the old machine if that were still running in
+# the old cluster.
 require_silent_former_addresses() {
   local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix

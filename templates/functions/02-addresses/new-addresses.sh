@@ -1,10 +1,11 @@
-# A host may have another IP address than the inventory gives it. The variables that hold its address are then
-# rewritten when a script starts, so that no other function needs to know.
+# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
+# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
 #
-# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
-# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
+# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
-# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
+# options. The arguments are data directories, and the first one that has a file of saved moves is used.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -38,7 +39,8 @@ require_valid_move() {
   elif ! is_same_family "${address}" "${known%% *}"; then
     die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
   fi
-  # Hosts that shared an address may move together.
+  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
+  # may move to the same new address.
   machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
   for other in "${!ADDRESSES_OF[@]}"; do
     other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
@@ -48,7 +50,8 @@ require_valid_move() {
   done
 }
 
-# Rewrites those of the host's address variables that this script has.
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
 move_host() {
   local host="$1" address="$2"
   local current="${ADDRESSES_OF["${host}"]%% *}" name
@@ -66,7 +69,8 @@ move_host() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Takes the other servers' addresses from the API's host entries. The entry of one that is down may predate its move.
+# Detects other servers that have moved, from the addresses in the API's list of hosts. If a server is already known to
+# have moved and is not healthy, its entry is ignored, because the entry may still have the former address.
 learn_new_addresses() {
   local host_states="$1"
   local host state addresses known
@@ -78,7 +82,9 @@ learn_new_addresses() {
   done <<<"${host_states}"
 }
 
-# A client host may always have reported another address than the inventory's, so its API must have moved too.
+# Detects client hosts that have moved. A different address in the API's list of hosts is not enough, because a client
+# may always have reported another address than the inventory has. Its API must also be unreachable at the known
+# address, and listening at the reported one.
 learn_client_addresses() {
   local host_states="$1"
   local host addresses known url
@@ -90,7 +96,8 @@ learn_client_addresses() {
   done
 }
 
-# A host name follows its host by itself.
+# Succeeds if the reported addresses are IP addresses that all differ from the known ones. A host that uses a host name
+# never counts as moved, because name resolution takes care of its new address.
 are_new_addresses() {
   local addresses="$1" known="$2"
   local address
@@ -114,7 +121,8 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+# Succeeds if this host's certificates and configuration may contain an outdated address. That includes the case where
+# --address gives the address that is in the inventory, which may be newer than those files.
 is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
@@ -125,7 +133,8 @@ list_moves() {
   done | sort
 }
 
-# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
+# host with its new one.
 replace_former_addresses() {
   local line_pattern="$1"
   local host former boundary program=''

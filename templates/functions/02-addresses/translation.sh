@@ -1,5 +1,6 @@
-# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
-# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
+# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
+# /etc/plan-nat-addresses.
 
 list_translated_addresses() {
   local address
@@ -28,8 +29,9 @@ describe_declaring_translation() {
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
 
-# The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
-# While the Control Plane is stopped, a refused connection is the sign that this one does.
+# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
+# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
+# listening on loopback either, because the Control Plane is then simply stopped.
 require_hairpin() {
   local port
   port=$(probe_port "${API_URL}")

@@ -1,4 +1,4 @@
-# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
 api_request() {
   local seconds="$1"
   http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
@@ -10,7 +10,8 @@ api_get() {
   api_request 15 -f "${RECOVERY_API}${path}"
 }
 
-# Prints the result of a jq program on the body of a GET. If there is none, it logs why, and fails as for an HTTP error.
+# Prints the result of a jq program on the response to a GET. If the program fails or prints nothing, logs the reason
+# and returns 22, which is curl's status for an HTTP error.
 api_query() {
   local path="$1" jq_arguments=("${@:2}")
   local body result status=0
@@ -24,7 +25,8 @@ api_query() {
   printf '%s\n' "${result}"
 }
 
-# Prints serving, uninitialized or silent. /v1/version would not do: it also answers without data or quorum.
+# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
+# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
 probe_api() {
   local url="$1" seconds="${2:-5}"
   local http_status
@@ -37,7 +39,8 @@ probe_api() {
   esac
 }
 
-# Sets HOST_ENTRIES to a JSON array, HOST_STATES to lines of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS, or fails.
+# Reads the list of hosts from the API, or fails. Sets HOST_ENTRIES to that list as a JSON array, HOST_STATES to lines
+# of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
 read_host_entries() {
   local answer
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
@@ -83,8 +86,9 @@ wait_for_healthy_hosts() {
   fi
 }
 
-# Prints `healthy`, or the first of the hosts that is not. A dead host is still listed as healthy for 30 s, so each
-# must also answer itself, or have reported since the given Unix time.
+# Prints `healthy` if all the given hosts are, and otherwise what is wrong with the first that is not. The API lists a
+# dead host as healthy for another 30 s. So each host must also have sent a heartbeat since the given Unix time, or
+# answer on its own API.
 probe_hosts() {
   local since="$1"
   local statuses

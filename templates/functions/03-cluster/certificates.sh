@@ -1,7 +1,7 @@
-# Issues certificates with the cluster's own authority.
+# Issues certificates with the cluster's own certificate authority (CA).
 
-# Signs the key in PATH.key again, for the names in PATH.crt and this host's new address. The CA's key passes from etcd
-# to openssl through a pipe.
+# Replaces PATH.crt with a certificate for the same key and names, plus this host's new address. The CA's private key is
+# piped from etcd to openssl, so that it is never written to a file.
 reissue_certificate() {
   local path="$1"
   local names serial

@@ -1,6 +1,7 @@
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
-# Leaves a failed request, after the lines that have led to it, for report_failed_read.
+# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
+# report_failed_read can say which request has failed.
 etcdctl_within() {
   local seconds="$1"
   local status=0 limit="$((seconds * ${WAIT_FACTOR:-1}))s"
@@ -11,8 +12,8 @@ etcdctl_within() {
   return "${status}"
 }
 
-# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs.
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
+# and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
 get_members() {
   etcdctl_timed member list \
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
@@ -36,7 +37,7 @@ probe_membership() {
   echo "${role:-absent}"
 }
 
-# Removes what a failed join has left in the member list, because it blocks every later join.
+# Removes any etcd learner that a failed join of this server has left behind, because it would block every later join.
 remove_stale_learner() {
   local host="$1"
   local ids id
@@ -71,7 +72,8 @@ probe_member_health() {
   fi
 }
 
-# A server that was added after the recovery is not in the inventory.
+# Prints the etcd client URL of a server. A server that was added after the recovery is not in the inventory, so its URL
+# is read from the member list.
 get_client_url() {
   local host="$1"
   if [[ -n "${CLIENT_URL_OF["${host}"]:-}" ]]; then
@@ -89,13 +91,15 @@ report_fault_tolerance() {
   state+="; the cluster tolerates the loss of $(((count - 1) / 2))"
   advise "${state}"
   add_to_summary "Cluster: ${state}"
-  # recover.sh asks for the servers that are still to come, and then verifies.
+  # Two voting members are a normal intermediate state under recover.sh, which goes on to the remaining servers. So
+  # under recover.sh, only the final verification warns about it.
   if ((count == 2)) && { ! is_guided || [[ "${SELF##*/}" == *-verify-on-* ]]; }; then
     warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
   fi
 }
 
-# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
+# by looking for the key of this host's own entry.
 get_key_root() {
   local suffix="/hosts/${HOST}"
   local key
@@ -106,7 +110,8 @@ get_key_root() {
   printf '%s\n' "${key%"${suffix}"}"
 }
 
-# Sets KEY_ROOT, which saves a login for each later read.
+# Caches the prefix of the Control Plane's etcd keys in KEY_ROOT. Otherwise each later read would need another etcd
+# request, with its own login, to look it up.
 load_key_root() {
   KEY_ROOT=$(retry_once get_key_root) || die_timed_out "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
 }

@@ -1,5 +1,6 @@
-# Starts stock etcd on a directory, with the Control Plane's limits, and points etcdctl at it. Its peer port is on
-# loopback, so no old member can connect. Returns 1 if etcd exits; get_etcd_failure then says why.
+# Starts a standalone etcd on a data directory, with the same size limits as the Control Plane's embedded etcd, and
+# points etcdctl at it. The peer port listens only on loopback, so no member of the old cluster can connect. Returns 1
+# if etcd exits; get_etcd_failure then says why.
 start_temporary_etcd() {
   local log_file="$1" directory="$2" listen_url="$3" client_url="$4"
   local certificates="${ETCDCTL_CACERT%/*}" megabytes
@@ -45,7 +46,8 @@ probe_temporary_etcd() {
   fi
 }
 
-# etcdctl has no exit status for this.
+# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
+# separate exit status for that.
 is_login_denied() {
   local error="$1"
   [[ "${error}" == *'authentication failed'* ]]
@@ -58,7 +60,8 @@ get_etcd_failure() {
     (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
 }
 
-# etcd is crash-safe, and with watchers connected it takes 7 s to stop on SIGTERM.
+# Stops the temporary etcd with SIGKILL. That is safe, because etcd survives crashes, and faster: with watchers
+# connected, etcd takes 7 s to stop on SIGTERM.
 stop_temporary_etcd() {
   if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
   kill -KILL "${ETCD_PID}" || true
@@ -90,7 +93,8 @@ restore_snapshot() {
   local -a options=("${@:3}")
   cluster_token="${PLAN}.$(openssl rand -hex 6)" || return
   size=$(stat -L -c %s -- "${file}") || return
-  # A raw copy of member/snap/db has no checksum.
+  # Skips the checksum test for a snapshot that has already been verified, and for a raw copy of member/snap/db, which
+  # has no checksum. Such a copy is recognized by its size, which is a multiple of 512 bytes.
   if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
   run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
     --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \

@@ -1,4 +1,5 @@
-# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
+# cannot accept a login.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
@@ -16,7 +17,8 @@ probe_leader() {
   esac
 }
 
-# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
+# even without a leader.
 get_known_voters() {
   local peer_url="$1"
   etcd_http_request 5 --http1.1 "${peer_url}/members" \
@@ -30,7 +32,8 @@ get_revision_from_metrics() {
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
-# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
+# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
+# even for a member that has had no leader since it started, and so does not serve its client port yet.
 get_revision_from_peer() {
   local peer_url="$1"
   etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
@@ -43,11 +46,11 @@ get_revision_from_peer() {
 #   uninitialized             it has no data
 #   unreachable               no port accepts a connection, which does not prove that it is off
 #   unknown                   a port is open, but there is no usable answer
-# The usual time for a connection allows for one lost packet.
+# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
 probe_server() {
   local host="$1" seconds="${2:-1.3}"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # Its certificate may not cover its new address yet.
+  # If this host has moved, its certificate may not cover the new address yet, so it is probed on loopback.
   if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
   for address in ${addresses}; do
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
@@ -101,7 +104,7 @@ describe_server() {
   probe_server "${host}" "${seconds}"
 }
 
-# Prints the surveyed servers that are in a state, apart from this host.
+# Prints the other servers that were in the given state when they were last probed.
 get_other_servers_in() {
   local state="$1"
   local host
@@ -110,7 +113,8 @@ get_other_servers_in() {
   done | paste -sd ' '
 }
 
-# Surveys the servers that are not members of the restored cluster. One that has a leader is part of the old cluster.
+# Probes the servers that are not members of the restored cluster. If one of them has a leader, the old cluster is still
+# running.
 survey_non_members() {
   local names host
   local -a outsiders=()

@@ -1,4 +1,5 @@
-# Prints NAME CLIENT_URLS for each voting member. The peer port needs no login, but a client host may not reach it.
+# Prints NAME CLIENT_URLS for each voting member. The peer port is tried first, because it needs no login. etcdctl is
+# the fallback, because a client host may be unable to reach the peer port.
 list_voting_members() {
   local voters
   voters=$(etcd_http_request 5 --http1.1 "${PEER_URL_OF["${RECOVERY_HOST}"]}/members" \

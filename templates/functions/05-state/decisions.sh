@@ -1,10 +1,16 @@
-# Problem: no host can observe that a silent machine is lost for good. Only the operator knows, and says so once.
-# Rule: the map FATE_OF has `replace` or `retire` for each such host, and any other host is expected to return. An option
-# or an answer edits one entry. An entry ends when its host is back or has been removed, and all end with the recovery.
-# A recorded fate lets a promotion go on without that host, even under --yes, but it never confirms a removal.
-# The map is saved in the key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
+# Remembers which hosts the operator has declared permanently lost.
+#
+# Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
+# have to say so only once.
+# Rule: the map FATE_OF has `replace` or `retire` for each permanently lost host. Every other host is expected to
+# return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry is deleted
+# when its host is back or has been removed, and all entries expire with the recovery.
+# A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
+# of a removal.
+# The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
-# Sets FATE_OF to the recorded decisions. The caller has read the incident's record, and has stopped if it could not.
+# Sets FATE_OF to the recorded decisions about lost hosts. The argument is the incident record from etcd. The caller
+# must stop if it cannot read that record, because an empty argument means that there are no decisions.
 load_decisions() {
   local record="$1"
   local entry entries=''
@@ -39,7 +45,8 @@ format_decisions() {
   echo "${entries}"
 }
 
-# Adds the hosts that --also and --retire name. --also says only that a host is lost, so it keeps an earlier `retire`.
+# Adds the hosts that --also and --retire name to the decisions. --also says only that a host is lost, not whether it
+# will be replaced, so it does not overwrite an earlier `retire`.
 add_decisions_from_options() {
   local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
   for host in ${lost//,/ }; do FATE_OF["${host}"]="${FATE_OF["${host}"]:-replace}"; done
@@ -47,7 +54,8 @@ add_decisions_from_options() {
   unset 'FATE_OF[${HOST}]'
 }
 
-# A fate must not apply to a host that has come back after all, or to the machine that replaces it.
+# Deletes the recorded decision to replace or retire a host. The decision must not apply to a host that has come back
+# after all, or to its replacement, which has the same name.
 end_decision() {
   local host="$1"
   local record

@@ -1,7 +1,9 @@
-# The key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
-#   open HOST=FATE...                 the hosts have not been verified since the restore or a removal; see decisions.sh
+# The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
+#   open HOST=FATE...                 the hosts have not been verified since the restore or the last removal. FATE is
+#                                     the operator's decision to replace or retire that host: see decisions.sh
 #   checked                           the hosts have passed verification, but the databases have not yet
-#   verified HOST... repair:DATABASE  these hosts have passed, and each database so marked needs the operator's decision
+#   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
+#                                     listed with `repair:` still needs a decision from the operator
 
 get_incident() { etcdctl_timed get --print-value-only plan-recovery/incident; }
 

@@ -1,4 +1,5 @@
-# Records what phase 1 has verified, for phases 2 to 4. The file keeps the name that released bundles look for.
+# Records what phase 1 has verified, so that phases 2 to 4 can check that it still applies. The file is named `seal`
+# because bundles from earlier releases look for that name.
 write_preflight_record() {
   local original digest uptime survivors
   original=$(get_original_data_dir)
@@ -72,7 +73,8 @@ require_valid_preflight_record() {
   require_renamable_data
 }
 
-# Holds etcd's own file lock until the script exits, so that no etcd can start on this database.
+# Takes the file lock that etcd itself uses, and keeps it until the script exits, so that no etcd can start on this
+# database in the meantime.
 lock_etcd_database() {
   local file="$1"
   local descriptor
@@ -83,7 +85,8 @@ lock_etcd_database() {
   fi
 }
 
-# Phases 2 and 3 work on the data directly, so they never run again once the service has been started on it.
+# Exits successfully if this phase is already done, or if the Control Plane has been started on the restored data.
+# Phases 2 and 3 modify the data files directly, so they must never run again after that start.
 exit_if_phase_done() {
   if has_started; then exit_already_done; fi
   exit_if_done
@@ -102,8 +105,8 @@ require_previous_phase() {
   fi
 }
 
-# Requires that no server that was running in phase 1 has gone silent, unless this recovery stopped it. Someone else may
-# be recovering it.
+# Requires that no server that was running in phase 1 has gone silent, unless this recovery stopped it. Otherwise
+# someone else may have stopped that server to run a second recovery there, which would cause split brain.
 require_no_rival_recovery() {
   local host
   for host in ${PREFLIGHT[survivors]}; do

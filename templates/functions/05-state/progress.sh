@@ -1,8 +1,10 @@
-# Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
-# so a file that someone has deleted does not turn the recovery back. The files of earlier releases count too.
+# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
+# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
+# stage. The file names of earlier releases are recognized too.
 
-# Prints the state of the recovery in a directory: how it was given up, or else its stage.
-#   quorum-intact   it replaces hosts of a cluster that has kept its quorum, so nothing was restored
+# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
+# furthest stage that the recovery has reached:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
 #   superseded      a later recovery has begun
 #   rolling-back    a rollback has begun
 #   rolled-back     the rollback has finished
@@ -21,9 +23,10 @@ get_recovery_state() {
   fi
 }
 
-# Prints the furthest stage that the recovery in a directory has reached, even if it was given up later.
-#   on the recovery host   none, begun, restored, started (it may have accepted writes), finished
-#   on any other host      none, begun, cleared (it has given up its old membership), rejoined
+# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
+# superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
 get_recovery_stage() {
   local directory="$1"
   if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
@@ -43,18 +46,19 @@ get_recovery_stage() {
   fi
 }
 
-# Only the recovery host has the file `source`.
+# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
+# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
 has_opened_own_gate() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
-# Prints the directory of the recovery that began last in a plan-recovery directory, under any plan, or nothing.
-# Numbers start again on a rebuilt recovery host, so the highest is not always the latest.
+# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
+# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
 get_current_run() {
   local parent="$1"
   local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # not snapshots/, which may hang
+  for directory in "${parent}"/*-[0-9]*; do # skips snapshots/, which may be a hung mount
     if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
     if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
   done

@@ -1,6 +1,7 @@
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
-# A marker is an entry of RUN_DIR that records one fact. To learn how far a recovery has come, use get_recovery_state.
+# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
+# get_recovery_state instead of testing markers.
 has_marker() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -21,21 +22,23 @@ exit_if_done() {
   if has_marker "${SELF##*/}.done"; then exit_already_done; fi
 }
 
-# Succeeds if this bundle may continue the recovery with this ID. Bundles that differ only in their deadlines have
-# different values of PLAN, but the same PLAN_FAMILY, with which the suffix of every new ID begins.
+# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
+# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
 is_own_recovery() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
 
-# Prints a new ID for the recovery in RUN_DIR. PLAN-N alone can repeat on a rebuilt machine.
+# Prints a new ID for the recovery in RUN_DIR. The ID has a random suffix because the directory's name, PLAN-N, is not
+# unique: a rebuilt machine counts from 1 again.
 generate_recovery_id() {
   local random
   random=$(openssl rand -hex 6)
   echo "${RUN_DIR##*/}.${PLAN_FAMILY}${random}"
 }
 
-# If a bundle with other deadlines has begun the current recovery on this host, takes over its PLAN.
+# If the current recovery on this host was begun by a bundle that differs only in its timeouts, sets PLAN to that
+# bundle's value, so that this bundle continues the same recovery.
 adopt_related_plan() {
   local directory
   directory=$(get_current_run plan-recovery)
@@ -45,7 +48,7 @@ adopt_related_plan() {
   fi
 }
 
-# Sets RUN_DIR to this plan's latest recovery on this host, or to its first.
+# Sets RUN_DIR to this plan's highest-numbered recovery on this host, or to number 1 if there is none yet.
 select_latest_run() {
   local directory latest=1
   adopt_related_plan
@@ -57,7 +60,8 @@ select_latest_run() {
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
-# Sets RUN_DIR to the recovery that began last on this host or, if that has another plan, to this plan's latest.
+# Sets RUN_DIR to the most recently begun recovery on this host. If that belongs to another plan, or there is none, uses
+# this plan's highest-numbered recovery instead.
 select_current_run() {
   adopt_related_plan
   RUN_DIR=$(get_current_run plan-recovery)
@@ -83,7 +87,8 @@ select_run_to_prepare() {
   if ((${OPTIONS[--incident]:-0} > ${RUN_DIR##*-})); then RUN_DIR="plan-recovery/${PLAN}-${OPTIONS[--incident]}"; fi
 }
 
-# If the servers that have rejoined have a quorum without this host, the recovery only needs to wait for it.
+# Exits if another server is serving the cluster that this recovery has restored. The servers that have rejoined then
+# have quorum without this host, so the operator only needs to wait for this host to start, not to recover again.
 require_restored_cluster_down() {
   local host
   host=$(find_server_of_recovery "${RUN_DIR##*/}")
@@ -93,7 +98,8 @@ require_restored_cluster_down() {
   fi
 }
 
-# Prints another server that has a leader in the cluster which a recovery, PLAN-N, has restored, or nothing.
+# Prints another server that has a leader and belongs to the cluster restored by the named recovery (PLAN-N), or
+# nothing.
 find_server_of_recovery() {
   local name="$1"
   local serving host published
@@ -108,7 +114,8 @@ find_server_of_recovery() {
   done
 }
 
-# Until the gate is open no other server can have joined, so phase 4 only needs to be run again.
+# Succeeds if phase 4 was interrupted before it opened this host's gate. No other server can have joined by then, so
+# running phase 4 again is enough, and no new recovery is needed.
 is_start_interrupted() {
   if ! is_in_state started || ! has_marker id || has_finished_start; then return 1; fi
   [[ ! -d "plan-recovery/joined/$(<"${RUN_DIR}/id")" ]]
@@ -124,10 +131,10 @@ require_no_partial_rollback() {
 }
 
 # Requires that no other recovery is unfinished on this host.
-# What another recovery has set aside here may be the only complete data.
+# The etcd data that an unfinished recovery has moved aside may be the only complete copy.
 require_no_unfinished_recovery() {
   local directory host command='bash recover.sh'
-  for directory in plan-recovery/*-*; do # not snapshots/, which may hang
+  for directory in plan-recovery/*-*; do # skips snapshots/, which may be a hung mount
     if [[ "${directory}" == "${RUN_DIR}" ]] || ! is_unfinished_run "${directory}"; then continue; fi
     host=$(get_host_of_recovery "${directory##*/}")
     if is_one_of "${host}" "${OTHER_SERVERS[@]}"; then command+=" --recovery-host ${host}"; fi
@@ -148,7 +155,8 @@ is_unfinished_run() {
   if [[ ! -e "${directory}/before/etcd" ]]; then return 1; fi
   state=$(get_recovery_state "${directory}") || abort
   if [[ "${state}" == 'cleared' ]]; then
-    # Earlier releases did not record that a host had rejoined.
+    # Earlier releases did not record that a host had rejoined, so its data is inspected instead. The host has not
+    # rejoined if it has no etcd WAL, or is still configured as a client.
     [[ ! -d etcd/member/wal ]] || {
       [[ -s generated.config.json ]] && is_true -Rs '[fromjson? | .etcd_mode?] == ["client"]' generated.config.json
     }
@@ -157,7 +165,7 @@ is_unfinished_run() {
   fi
 }
 
-# Begins a recovery under a new ID, unless it has begun.
+# Begins a recovery in RUN_DIR under a new ID, or continues the one that has already begun there.
 begin_own_run() {
   if has_marker id; then RECOVERY_ID=$(<"${RUN_DIR}/id"); else RECOVERY_ID=$(generate_recovery_id); fi
   begin_run
@@ -165,7 +173,8 @@ begin_own_run() {
 
 is_current_run() { has_marker id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_abandoned; }
 
-# Makes RUN_DIR the directory of RECOVERY_ID. Earlier recoveries can no longer be resumed or rolled back.
+# Creates RUN_DIR for the recovery RECOVERY_ID, unless that is done. All earlier recoveries on this host are marked as
+# superseded, so they can no longer be resumed or rolled back.
 begin_run() {
   local directory suffix
   if is_current_run; then return; fi
@@ -173,7 +182,7 @@ begin_run() {
     suffix=$(openssl rand -hex 4)
     run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
   fi
-  for directory in plan-recovery/*-*; do # not snapshots/, which may hang
+  for directory in plan-recovery/*-*; do # skips snapshots/, which may be a hung mount
     if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
       run touch -- "${directory}/superseded"
     fi
@@ -182,8 +191,9 @@ begin_run() {
   run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
 }
 
-# The gate is a directory that exists only on hosts whose data belongs to this recovery. A gated service cannot start
-# without it. It is outside RUN_DIR, so that deleting old data never keeps a service from starting.
+# The gate is a directory that exists only on hosts whose etcd data belongs to this recovery. A gated service cannot
+# start without that directory, so a server with old data stays down. The gate is outside RUN_DIR, so that deleting
+# RUN_DIR to free space never keeps a service from starting.
 is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
 
 open_gate() {
@@ -196,7 +206,7 @@ close_gate() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
 get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
 # Requires that etcd answers, accepts this host's certificate and password, and was restored by this plan. Sets
-# RECOVERY_ID and RUN_DIR from what phase 4 published.
+# RECOVERY_ID and RUN_DIR from the ID that phase 4 has written to etcd.
 require_restored_cluster() {
   local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"

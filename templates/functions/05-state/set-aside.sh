@@ -1,6 +1,7 @@
-# A recovery deletes no data. What it replaces goes to RUN_DIR/before, from where a rollback puts it back.
+# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
 
-# Moves entries of the data directory into RUN_DIR. What was set aside first is never overwritten.
+# Moves files or directories from the data directory into RUN_DIR/before. If an earlier attempt has already put an entry
+# of that name there, the new one goes to RUN_DIR/attempt-N, so the original is never overwritten.
 set_aside() {
   local name target attempt
   for name in "$@"; do
@@ -33,7 +34,8 @@ copy_atomically() {
   run mv -T -- "${RUN_DIR}/copying" "${target}"
 }
 
-# Prints a digest of an etcd directory. A rename keeps it; a write, a copy or a missing file changes it.
+# Prints a digest of the names, inodes, sizes and modification times of the files in an etcd data directory. Renaming
+# the directory does not change the digest, but writing, replacing or deleting a file does.
 get_data_digest() {
   local directory="$1"
   if [[ -d "${directory}/member" ]]; then
@@ -43,7 +45,7 @@ get_data_digest() {
 
 is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
 
-# Prints where the etcd directory from before this recovery is now.
+# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
 get_original_data_dir() {
   if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
 }

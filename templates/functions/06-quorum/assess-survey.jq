@@ -1,4 +1,5 @@
-# Reads a line with the ID, the state and the voters of each server, and prints VERDICT;HOSTS;TALLY.
+# Decides whether quorum is lost. Reads a line for each server, with its ID, its state and the voting members that it
+# reports. Prints VERDICT;HOSTS;TALLY.
 include "quorum-rule";
 [inputs | split(" ") as [$id, $state, $voters]
   | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]

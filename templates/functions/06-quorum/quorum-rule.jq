@@ -1,15 +1,17 @@
-# The rule for "is quorum lost". Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
-# Its input lists every server as {id, state, voters}. The states are those of probe_server, and `startable` for a
-# stopped member with intact data. `voters` is the member list that the server reports, or null.
+# The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+# The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a stopped
+# member with intact data. `voters` is the list of voting members that the server reports, or null.
 
 def quorum_size: length / 2 | floor + 1;
 def ids_in(states): map(select(.state | IN(states)).id);
 
-# Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
+# Members can disagree about who the voting members are, so every reported list is considered. The servers in
+# the inventory are used only if no member reports a list.
 def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
 def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
-# Counts the voters that can run, in the list that comes closest to a majority.
+# Counts the voting members that can run. If the reported lists differ, uses the one that is closest to having a
+# majority, because quorum is lost only if no list has one.
 def count_voters:
   ids_in("running", "startable") as $can_run
   | reported_voter_lists
@@ -17,7 +19,7 @@ def count_voters:
     | .missing = .required - (.available | length))
   | min_by(.missing);
 
-# `hosts` are the servers that the verdict is due to.
+# Gives the verdict, which is `lost` only if no other applies. `hosts` are the servers that cause the verdict.
 def assess_quorum:
   count_voters as $count
   | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}

@@ -1,4 +1,15 @@
-# Applies the rule to the last survey, and sets QUORUM_VERDICT, QUORUM_HOSTS and TALLY.
+# Verifies that quorum is really lost, before a recovery creates a new cluster.
+#
+# Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
+# not answer may only be behind a network partition.
+# Rule: a recovery proceeds only if no server has a leader, too few voting members can run to elect one, and the
+# operator confirms that every unreachable server is fenced. No running server may have newer data than the data to be
+# restored.
+# Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
+# etcd data.
+
+# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT, QUORUM_HOSTS (the servers
+# that cause the verdict) and TALLY (the count of voting members, for messages).
 assess_survey() {
   local host result
   result=$(
@@ -9,16 +20,17 @@ assess_survey() {
   IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
 }
 
-# Requires that no server has a leader, and that too few voting members can run to elect one. require_fencing completes
-# the proof.
-# The source is `local` if this host's own data is to be restored.
+# Requires that no server has a leader, and that too few voting members can run to elect one. Unreachable servers count
+# as down here, so require_fencing must also have the operator confirm that they are off.
+# `source` is `local` if this host's own etcd data is to be restored.
 require_quorum_lost() {
   local source="$1"
   local service_state stop_command fix
   require_silent_former_addresses
   require_no_leader "${SERVERS[*]}"
 
-  # With wrong ports in the inventory, a healthy cluster would be silent too.
+  # If the inventory had the wrong ports, a healthy cluster would look unreachable too. So this host counts as down only
+  # if its service really is stopped.
   if [[ "${STATE_OF["${HOST}"]}" == 'unreachable' ]]; then
     service_state=$(get_service_state)
     if [[ "${service_state}" != 'stopped' ]]; then
@@ -26,11 +38,11 @@ require_quorum_lost() {
       die 75 "${SERVICE} is running here, but does not answer on the ports in the inventory" \
         "if it has just started, wait a minute; otherwise correct the ports. Only if they are right and it cannot start: ${stop_command}, then run this script again"
     fi
-    # Starting it may be all that the cluster needs.
+    # A stopped member with intact data counts as able to run, because starting it may be enough to restore quorum.
     if [[ "${source}" == 'local' && -d etcd/member/wal ]]; then STATE_OF["${HOST}"]='startable'; fi
   fi
 
-  # The old members do not accept this one from its new address.
+  # If this host has a new address that its certificate does not cover, the old members reject it, so it cannot vote.
   if is_certificate_outdated; then STATE_OF["${HOST}"]='moved'; fi
 
   fix=$(get_majority_advice)
@@ -42,7 +54,7 @@ require_quorum_lost() {
   fi
 }
 
-# Prints what to do if enough voters can run after all.
+# Prints advice for the case that enough voting members can run to elect a leader.
 get_majority_advice() {
   local start_command advice='quorum is not lost: start them and let them reach each other'
   if has_marker id; then
@@ -58,7 +70,8 @@ get_majority_advice() {
   echo "${advice}"
 }
 
-# Saving a large snapshot takes minutes, in which a returning server may have restored quorum.
+# Exits if this host's etcd has a leader again. Saving a large snapshot takes minutes, during which a returning server
+# may have restored quorum.
 require_no_new_leader() {
   local has_leader
   has_leader=$(probe_leader "${CLIENT_URL}")
@@ -68,7 +81,7 @@ require_no_new_leader() {
 }
 
 # Requires that the other servers still have no leader and no majority, and that none has newer data. Each of phases 2
-# to 4 repeats this proof, because a fenced host may have come back.
+# to 4 repeats this check, because a fenced host may have come back.
 require_no_other_cluster() {
   local seconds="${1:-}" revision
   require_silent_former_addresses "${seconds}"
@@ -81,11 +94,12 @@ require_no_other_cluster() {
 }
 
 # Requires that the other servers still have no leader and no majority, judging by a shorter wait.
-# For a phase that shows the restored data to no other host. Databases are down meanwhile, so this does not wait for a
-# lost packet to be sent again. Phase 4 does, before it starts anything.
+# This is for a phase that does not expose the restored data to other hosts. Databases are down in the meantime, so the
+# probe waits only 0.3 s, which is too short for TCP to retransmit a lost packet. Phase 4 repeats the check with the
+# full timeout before it starts anything.
 require_no_other_cluster_quickly() { require_no_other_cluster 0.3; }
 
-# Surveys the servers, and exits if one has a leader or might have one.
+# Probes the given servers, and exits if one has a leader or might have one.
 require_no_leader() {
   local host
   survey_servers "$@"
@@ -107,7 +121,7 @@ require_no_leader() {
   fi
 }
 
-# Exits unless too few of the surveyed servers can run to elect a leader.
+# Exits unless the latest probes show that too few voting members can run to elect a leader.
 require_no_majority() {
   local fix="$1"
   assess_survey
@@ -115,7 +129,8 @@ require_no_majority() {
   if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
 }
 
-# A server that this bundle does not know cannot be probed, fenced or kept stopped.
+# Exits if a voting member is not in this bundle's inventory, because the scripts could not probe that server, ask for
+# it to be fenced, or keep it stopped.
 require_known_server() {
   local name="$1"
   if ! is_one_of "${name}" "${SERVERS[@]}"; then
@@ -125,7 +140,8 @@ require_known_server() {
 }
 
 # Requires that --fenced names only other servers.
-# A backup may name voters that the inventory does not.
+# The voting members listed in a backup are accepted too, because the backup may name servers that the inventory lacks.
+# So is a host that has moved, for the machine at its former address.
 require_valid_fenced_option() {
   local backup_voters="$1"
   local host fenced="${OPTIONS[--fenced]:-}"
@@ -137,7 +153,8 @@ require_valid_fenced_option() {
   done
 }
 
-# Requires that the operator confirms that each unreachable server is off. Silence proves nothing.
+# Requires that the operator confirms that each unreachable server is off. A server that does not answer may still be
+# running behind a network partition.
 require_fencing() {
   local source="$1"
   local unreachable host
@@ -159,14 +176,14 @@ require_fencing() {
 
   confirm_fencing "${unconfirmed[*]}" "add --fenced ${unreachable// /,}"
 
-  # The answer may have taken minutes.
+  # The operator may have taken minutes to answer, so the servers are probed again.
   OPTIONS[--fenced]="${unreachable// /,}"
   log "Confirmed: --fenced ${OPTIONS[--fenced]}"
   require_quorum_lost "${source}"
   require_fencing "${source}"
 }
 
-# Has the operator type the name of each of these servers, and exits if they refuse.
+# Asks the operator to confirm that each of these servers is off by typing its name, and exits on any other answer.
 confirm_fencing() {
   local servers="$1" retry="$2"
   local host machine question
@@ -180,8 +197,9 @@ confirm_fencing() {
   done
 }
 
-# Leaves out survivors that an earlier attempt has stopped: powering them off would take their databases down.
-# A server that has just moved may have left a machine behind, whatever answers at its new address.
+# Prints the servers that the operator must confirm as fenced: the unreachable ones, and those that have just moved,
+# because the old machine may still be running at the former address. A server whose Control Plane an earlier attempt
+# has stopped is left out: it is known to be stopped, and powering it off would take its databases down.
 get_servers_to_fence() {
   local host service_state='silent'
   for host in "${SERVERS[@]}"; do

@@ -1,4 +1,5 @@
-# After a reboot, a server of a restored cluster takes a while to serve again. That must not look like another quorum loss.
+# After a reboot, a server of a restored cluster takes a while to serve again. These functions wait for it, so that a
+# slow start is not mistaken for another loss of quorum.
 
 # If this server has taken part in a recovery, waits while its Control Plane is starting. Succeeds if it then serves.
 wait_for_own_start() {

@@ -1,5 +1,10 @@
-# The recovery host cannot see another host's disk. So a host that has lost instances gets none back until it has
-# recorded, under plan-recovery/cleared/, that their data is out of the way. Each removal deletes that record.
+# Keeps a new instance from starting on the data of a dropped one.
+#
+# Problem: the Control Plane reuses any data that it finds in an instance's directory, and the recovery host cannot see
+# whether another host still has such data.
+# Rule: a host whose instances were dropped gets no new ones until it is "cleared": it has moved their data aside, and
+# that is recorded in etcd under plan-recovery/cleared/. Each removal deletes that record.
+# Reason: a node that started on old data would lack every change made since it was dropped.
 
 list_cleared_hosts() { read_etcd get --prefix --keys-only plan-recovery/cleared/ | sed -n 's|.*/||p'; }
 
@@ -16,7 +21,9 @@ forget_cleared_hosts() {
   for host in ${hosts//,/ }; do run etcdctl_timed del "plan-recovery/cleared/${host}"; done
 }
 
-# The recovery host needs no record, because the re-add script looks at its disk.
+# Prints what this host still has to clear, or nothing. On other hosts, that is each database that is waiting for the
+# host to be recorded as cleared. On the recovery host, it is only the directories of dropped instances: that host needs
+# no record, because the re-add script runs there and inspects the disk itself.
 list_clearing_work() {
   local records="$1"
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
@@ -26,7 +33,8 @@ list_clearing_work() {
   fi
 }
 
-# A removal is recorded before it is sent, so only the current spec tells whether an instance was really dropped.
+# Prints the directories of this host's instances that have been dropped. Each is checked against the current spec,
+# because a removal is recorded before its request is sent, and so may never have happened.
 list_dropped_directories() {
   local records="$1"
   local databases database directories spec
@@ -61,7 +69,8 @@ clear_dropped_instances() {
   record_cleared_host "${HOST}"
 }
 
-# Sets CLEARING_WORK, which is empty unless this host has dropped instances to set aside.
+# Sets CLEARING_WORK, which is empty unless this host still has to set dropped instances aside, or to record that it
+# has.
 assess_dropped_instances() {
   local records
   records=$(read_records)

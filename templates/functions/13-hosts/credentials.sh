@@ -1,10 +1,11 @@
-# The Control Plane never syncs the credentials that it writes when a host joins or is reattached. Linux may keep them in
-# memory for 30 s, while etcd has long made the host a voting member. A power cut would then leave a member that cannot
-# start, and one such member of two costs quorum.
+# The Control Plane does not fsync the credentials that it writes when a host joins or is reattached. Linux may keep
+# them in the page cache for 30 s, by which time the host is already a voting member of etcd. A power failure would then
+# leave a member that cannot start, and in a cluster of two members that loses quorum.
 
-# Makes the kernel write the credentials to disk before each write returns, which also works when no script is running
-# on this host. New files inherit that attribute from certificates/. The Control Plane reads a missing
-# generated.config.json and the placeholder alike, and overwrites the placeholder in place.
+# Sets the synchronous-write attribute on the credentials, so that they reach the disk as soon as the Control Plane
+# writes them, even if no script is running on this host then. New files in certificates/ inherit the attribute.
+# generated.config.json must exist to get the attribute, so an empty placeholder is created. The Control Plane treats
+# the placeholder like a missing file, and overwrites it in place, which keeps the attribute.
 make_credentials_synchronous() {
   local owner="${OWNER/#reference/--reference=.}"
   if [[ ! -e certificates ]]; then
@@ -24,11 +25,12 @@ make_credentials_synchronous() {
   fi
 }
 
-# A server's own script flushes its credentials, but a client host is joined by a script on the recovery host.
+# Tells the operator of a client host to run sync after the join. A server needs no such advice, because its own script
+# flushes its credentials. A client host is joined by a script on the recovery host, which cannot do that.
 advise_flushing_credentials() {
   if is_one_of "${HOST}" "${SERVERS[@]}"; then return 0; fi
   warn "chattr +S does not work in ${DATA_DIR}. As soon as ${HOST} has joined, run sync here, or a power cut may empty its credentials"
 }
 
-# Not every file system supports the attribute above.
+# Flushes the credentials to disk, because not every file system supports the synchronous-write attribute.
 flush_credentials() { run sync -- generated.config.json certificates/* certificates .; }

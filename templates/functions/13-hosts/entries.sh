@@ -1,4 +1,4 @@
-# Tells from the cluster's host entries whether a host is up.
+# Tells whether a host is up, according to the API's list of hosts.
 
 # Prints up, down or absent.
 probe_host_entry() {
@@ -12,7 +12,7 @@ probe_host_entry() {
 require_host_joined() {
   local host="$1"
   local state
-  state=$(probe_host_entry "${host}") || state='' # the wait asks again
+  state=$(probe_host_entry "${host}") || state='' # the wait below retries
   if [[ "${state}" == absent ]]; then
     die 78 "${host} has not joined the cluster again" "run recover.sh on ${host} first"
   fi

@@ -1,8 +1,9 @@
-# Replaces a host of a cluster that has kept its quorum. Phases 1 to 4 are not needed then, but the later scripts
-# look for the announcement that phase 4 makes.
+# Supports replacing a host in a cluster that has kept its quorum. Phases 1 to 4 are not needed then. But the later
+# scripts expect the recovery ID that phase 4 writes to etcd, so that ID is written here instead.
 
 # Requires that the cluster has quorum, is not divided, and has no unfinished recovery. Unlike require_restored_cluster,
-# it also accepts a cluster that this plan has not restored, and sets IS_UNANNOUNCED.
+# this also accepts a cluster that this plan has not restored. It then sets IS_UNANNOUNCED, which means that a recovery
+# ID still has to be written to etcd.
 require_cluster_with_quorum() {
   local published
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
@@ -20,7 +21,9 @@ require_cluster_with_quorum() {
   IS_UNANNOUNCED='yes'
 }
 
-# Another bundle's recovery may be under way, with this host in the restored cluster or still in the old one.
+# Exits if a registered server is not a voting member, or serves a cluster with a different recovery ID. Either can mean
+# that a recovery from another bundle is unfinished, whether this host is in its restored cluster or still in the old
+# one.
 require_undivided_cluster() {
   local published="$1"
   local voters host other
@@ -46,7 +49,7 @@ announce_replacement() {
   local recovery_id
   recovery_id=$(generate_recovery_id)
   run mkdir -p -- "${RUN_DIR}"
-  set_marker quorum-intact # There is nothing to roll back, and a later quorum loss begins a recovery of its own.
+  set_marker quorum-intact # Tells later scripts that there is nothing to roll back or resume here.
   record_database_state
   # Change: etcdctl put plan-recovery ...
   run etcdctl_timed put plan-recovery "${recovery_id}"

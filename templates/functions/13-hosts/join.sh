@@ -1,5 +1,6 @@
 # Requires that no rollback was interrupted on this host.
-# Sets RUN_DIR on a host that cannot log in to ask which recovery this is: an unfinished attempt, or a new one.
+# Sets RUN_DIR on a joining host, which has no etcd login yet and so cannot read the recovery's ID. Continues an
+# unfinished attempt if there is one, and otherwise chooses a new directory.
 select_run_to_join() {
   select_latest_run
   require_no_partial_rollback
@@ -32,7 +33,8 @@ clear_host() {
   make_credentials_synchronous
 }
 
-# The join token is passed on unchanged, because its format differs between releases.
+# Joins the empty Control Plane at this URL to the cluster. The join token is passed on without being parsed, because
+# its format differs between Control Plane releases.
 join_cluster() {
   local api_url="$1"
   local http_status
@@ -68,7 +70,8 @@ report_split_brain() {
   info "Data loss: whatever the old cluster accepted on ${host}. It remains in the etcd/ that is set aside there"
 }
 
-# Runs on a new machine, because no other host can see its disk. The removal has recorded the size of each database.
+# Warns if this host has too little disk space for the instances that it will get back. Their sizes were recorded when
+# the host was removed. The check runs on the new machine itself, because no other host can see its disk.
 check_room_for_instances() {
   local needed directory free
   needed=$(get_keys_below plan-recovery/removed/ \

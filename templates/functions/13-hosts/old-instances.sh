@@ -1,5 +1,6 @@
-# A removed host's instances belong to nodes that have been dropped. The Control Plane would start a node that is added
-# again on whatever it finds in the same directory, instead of copying it.
+# Moves aside the data of instances that were dropped when their host was removed. If a node is added again and its old
+# directory is still there, the Control Plane starts the node on that stale data instead of copying it from another
+# node.
 
 # Requires that no directory of a dropped database instance is a mount point.
 require_movable_instances() {
@@ -27,7 +28,8 @@ announce_old_instances() {
   done <<<"${directories}"
 }
 
-# For a host that joins as a new one, and so has no instance.
+# Describes the consequences for a host that joins as a new host. The cluster lists no instances on such a host, so
+# every instance directory found here is left over from a dropped one.
 announce_cleared_host() {
   local directories
   if has_generated_config .; then announce_consequence "${HOST}" 'has old Control Plane data, which is set aside'; fi
@@ -43,7 +45,8 @@ set_old_instances_aside() {
   stop_old_services
 }
 
-# They stay next to where they were, because databases often have a file system of their own.
+# Stops the instances in these directories, and moves each directory into a subdirectory of its parent. Databases often
+# have a file system of their own, so moving them anywhere else could mean copying all their data.
 set_instances_aside() {
   local listing="$1"
   local directory target

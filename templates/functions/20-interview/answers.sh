@@ -1,4 +1,5 @@
-# An answer sets an option for this run only. ANSWERS has the options that were set in this way.
+# An answer to a prompt sets the equivalent command-line option, for this run only. ANSWERS lists the options that were
+# set in this way.
 
 record_answer() {
   local flag="$1" value="$2"
@@ -6,7 +7,8 @@ record_answer() {
   ANSWERS["${flag}"]+="${ANSWERS["${flag}"]:+,}${value}"
 }
 
-# Says how to give the same answers as options, after those that were typed.
+# Prints a command that would repeat this run without the prompts: the arguments that the operator typed, followed by an
+# option for each answer.
 show_equivalent_command() {
   local words=("$@")
   local flag command
@@ -18,7 +20,8 @@ show_equivalent_command() {
   info "Equivalent command: bash recover.sh ${command}"
 }
 
-# Unlike printf %q, this leaves commas alone.
+# Prints the arguments, quoted for the shell where necessary. Unlike printf %q, this does not escape commas, so lists of
+# hosts stay readable.
 quote_words() {
   local word
   for word in "$@"; do

@@ -1,5 +1,5 @@
-# Reads lines of SUBJECT OUTCOME, and prints them as a table. Unless $all is true, subjects with the same outcome share a
-# row once there are too many for one screen.
+# Reads lines of SUBJECT OUTCOME, where a subject is a host, a database or a node, and prints them as a table. If there
+# are more than 14 rows, subjects with the same outcome are merged into one row, unless $all is true.
 def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
 def abridge: if length == 1 then first
   elif length > 3 then "each of \(.[:2] | join(", ")) and \(length - 2) more" else "each of \(join(", "))" end;

@@ -1,9 +1,10 @@
-# Succeeds if a person is there to answer.
+# Succeeds if the script can prompt: standard input is a terminal, and neither --yes nor --json is given.
 is_attended() { [[ -t 0 && -z "${OPTIONS[--yes]:-}${OPTIONS[--json]:-}" ]]; }
 
 is_status_only() { [[ -n "${OPTIONS[--status]:-}${OPTIONS[--json]:-}" ]]; }
 
-# Prints what the operator types, or the default. After an hour, the earlier answers may no longer be true.
+# Prompts the operator, and prints the answer, or the default if the answer is empty. Exits after an hour without an
+# answer, because the earlier answers may no longer be true by then.
 ask() {
   local question="$1" default="${2:-}"
   local typed
@@ -25,7 +26,7 @@ ask_to_choose() {
   printf '%s\n' "${typed}"
 }
 
-# Asks until the answer is a file or -, and prints its absolute path.
+# Asks until the answer is an existing file, and prints its absolute path. `-` is accepted too, if it is the default.
 ask_for_file() (
   local question="$1" default="$2" directory="$3"
   local path
@@ -55,8 +56,9 @@ list_silent_hosts() {
   done
 }
 
-# Asks about each silent host whose fate the inventory does not state. The inventory speaks of a quorum loss, so it
-# says nothing about a server that still votes.
+# Asks whether each unreachable host will return, be replaced or be retired. A host that the inventory already declares
+# destroyed is skipped, unless it is still a voting member of a cluster with quorum: the inventory describes a loss of
+# quorum, so it does not apply to that case.
 ask_about_hosts() {
   local silent="$1" reattachable="$2" voters="${3:-}"
   local host fate earlier

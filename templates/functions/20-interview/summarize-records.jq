@@ -1,12 +1,19 @@
-# Reads the result of read_records, and prints seven fields for recover.sh: the waiting clients, the retired hosts, the
-# databases to restore, the held nodes, whether the records of removals leave work for the re-add script, and the ID and
-# the record of the latest recovery.
+# Summarizes the recovery's records in etcd for recover.sh. Reads the result of read_records, and prints seven fields,
+# separated by semicolons:
+#   1   the client hosts that have a quarantined instance
+#   2   the retired hosts
+#   3   the databases that are waiting to be restored
+#   4   the held nodes
+#   5   whether earlier removals have left work for the re-add script: yes, maybe or no
+#   6   the ID of the latest recovery
+#   7   the incident record, which says how far that recovery has come
 def has_registered: any(.[]; IN($registered / "\n" | .[]));
 def has_work: .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | has_registered)
   or (.voters and ($servers / " " - .voters | has_registered));
 
 [([.quarantine[].host] - $servers / " " | unique), (.retired, .restore, .holds | keys),
-  # The spec of a deleted database stays on record, in case it is to be restored after all.
+  # The spec of a deleted database stays on record in case the operator wants to restore it later, so a deleted
+  # database counts as "maybe".
   [if any(.removed[]; has_work) or .restore != {} then "yes" elif any(.removed[]; .deleted) then "maybe" else "no" end],
   [.recovery], [.incident]]
 | map(join(" ")) | join(";")

@@ -1,4 +1,5 @@
-# Makes the services of these servers wait for the gate of this recovery.
+# Keeps the Control Planes of these servers from starting on their old etcd data. Each service gets a bind mount of this
+# recovery's gate directory, which does not exist on a host until that host's own script has created it.
 gate_returning_servers() {
   local deployed host
   deployed=$(get_deployed_hosts "$@")

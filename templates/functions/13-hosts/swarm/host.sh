@@ -1,11 +1,12 @@
 # Prints the directory below which this host will keep its instances.
 get_instance_storage() { echo "${DATA_DIR}"; }
 
-# Its container has no time zone.
+# Prints the UTC offset of the Control Plane's clock. Its container has no time zone set, so it uses UTC.
 get_control_plane_utc_offset() { echo '+0000'; }
 
-# Phase 4 restarts the client hosts, and a database cannot be updated until they report again. A worker that has not
-# found the revived manager yet has no ready node, but its machine answers.
+# Waits for the Control Planes on client hosts to report as healthy. Phase 4 restarts them, and a database cannot be
+# updated until they are back. A host is waited for if its machine answers, even if its Swarm node is not ready, because
+# a worker may not have reconnected to the revived manager yet.
 wait_for_restarted_clients() {
   local lost_hosts="$1"
   local host replicas now

@@ -5,7 +5,8 @@ list_instance_directories() {
   done
 }
 
-# The removal has deleted its service. One that still runs belongs to a database that the cluster does not know.
+# Waits for the container of a dropped instance to stop. The removal has deleted the instance's service, so a container
+# that keeps running belongs to a service that the cluster does not know about, and is left to the operator.
 stop_old_instance() {
   local instance="$1"
   if ! poll_until "${DEADLINE_STOP}" "instance ${instance} to stop" stopped probe_instance_container "${instance}"; then
@@ -21,8 +22,8 @@ probe_instance_container() {
   if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
 }
 
-# Nothing on a Swarm host would start an instance by itself.
+# Nothing to do on Swarm: once its service is deleted, nothing on the host would start an instance again.
 forget_old_instance() { :; }
 
-# The removal has deleted them.
+# Nothing to do on Swarm: the removal has already deleted the host's supporting services.
 stop_old_services() { :; }

@@ -1,4 +1,5 @@
-# Each Patroni unit names DIRECTORY/configs/patroni.yaml, and the directory is named after the instance.
+# Prints the directory of each instance on this host. It is taken from the instance's Patroni unit, whose command names
+# DIRECTORY/configs/patroni.yaml.
 list_instance_directories() {
   local unit_file
   for unit_file in /etc/systemd/system/patroni-*.service; do
@@ -6,14 +7,16 @@ list_instance_directories() {
   done
 }
 
-# The removal could not reach this unit, which would start a writable primary at every boot.
+# Disables the Patroni unit of a dropped instance. The removal could not do that while this host was down, and the unit
+# would start a writable primary at every boot.
 stop_old_instance() {
   local instance="$1"
   # Change: systemctl disable --now patroni-<instance>.service
   run systemctl disable --now "patroni-${instance}.service"
 }
 
-# This comes last, because the unit is how a rerun finds the directory.
+# Moves the unit file of a dropped instance away. This must come after its data has been moved, because a rerun finds
+# the data directory through the unit file.
 forget_old_instance() {
   local instance="$1"
   # Change: mv /etc/systemd/system/patroni-<instance>.service ${RUN_DIR}/...
@@ -22,8 +25,9 @@ forget_old_instance() {
   run systemctl daemon-reload
 }
 
-# A PostgREST, MCP or RAG server would start at every boot, with its old list of nodes. The Control Plane marks their
-# units, and enables them again when the host gets its services back.
+# Disables the units of PostgREST, MCP and RAG servers, which would otherwise start at every boot with an outdated list
+# of nodes. Only units that the Control Plane has created are touched. The Control Plane enables them again when the
+# host gets its services back.
 stop_old_services() {
   local unit_file
   for unit_file in /etc/systemd/system/{postgrest,mcp,rag}-*.service; do
