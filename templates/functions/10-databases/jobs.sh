@@ -25,7 +25,7 @@ is_at_job_limit() {
   ((running >= ${OPTIONS[--parallel]:-4}))
 }
 
-# Waits for all jobs, and exits if any has failed. If a job refused its work (status 78, which promises that nothing has
+# Waits for all jobs, and exits if any has failed. If a job refused its work (status 78, which implies that nothing has
 # changed), the script exits 75 (retry) instead, because other jobs may already have made changes.
 wait_for_jobs() {
   local database directory status failed='' result=75

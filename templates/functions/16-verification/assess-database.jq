@@ -1,5 +1,6 @@
-# Reads the facts about a database as an array of parts, and asks nothing. Prints its report: the facts with their
-# `findings`, the `status`, the `actions` for --apply, and whether it `is_settled`, or else worth another look.
+# Applies the verification rules to the facts about a database, which arrive as an array of objects to be merged. Runs
+# no queries. Prints the database's report, which is the facts plus the `findings`, the overall `status`, the `actions`
+# for --apply, and `is_settled`, which is false if waiting and checking again could change the result.
 include "rules";
 
 def ratio($total): if $total == 0 then "-" else "\(length)/\($total)" end;
@@ -19,7 +20,7 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
     ($primaries[] | primary_rules($db), silent_provider_rules($db; $primaries)),
     (.gaps[] | gap_rules))] as $health
 
-# A closed node only has to be healthy before it is opened.
+# Before a closed node is opened, only the health rules above apply. The rest is for the final verdict.
 | (.run.purpose == "verdict") as $is_verdict
 | ($is_verdict and $nodes > 1 and ($primaries | length) == $nodes and all($primaries[]; .spock)) as $has_all_nodes
 | [(select($is_verdict) | rule("deleted"; "broken"; .run.is_from_backup and .instances != {}
@@ -30,8 +31,9 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
   ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | takeover_rules($db; $primary)),
   ($replicas[] | snapshot_rules($db)),
   (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
-# A fault that lasts is noted once. Rows are not compared while a basic one lasts, so one that follows a
-# comparison is a new event, as is each note of another host.
+# A finding adds a repair note only if the same note is not listed yet. For a basic fault, notes that a row
+# comparison has already covered do not count: rows are not compared while such a fault lasts, so the fault must
+# have occurred again since. Notes that other hosts have left in etcd are always added.
 | [.notes[]?] as $listed
 | ($listed - (.verdict.notes // "" | split("\n"))) as $uncompared
 | def unless_in($earlier): .note | values | select(IN($earlier[] | sub(" \\(noted [^)]*\\)$"; "")) | not);
@@ -39,7 +41,7 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
     .remote_notes[]?] | unique) as $new_notes
 | ($listed + $new_notes | unique) as $notes
 
-# Only nodes that replicate can be compared.
+# Schemas and rows are compared only if all nodes answer and have no basic fault, such as broken replication.
 | ($has_all_nodes and (any($basics[]; is_fault) | not)) as $is_comparable
 | [select($is_comparable) | schema_rules($primaries)] as $schemas
 | [select($is_comparable and (any($schemas[]; is_fault) | not)) | row_rules($primaries; $notes)] as $rows

@@ -1,4 +1,5 @@
-# Formats an array of reports, with one line for each finding. What `ok` does not say follows the table.
+# Formats an array of database reports as a table, with one line for each finding. Remarks below the table name the
+# databases whose rows were not compared, because `ok` alone would not reveal that.
 sort_by(.id) | map(select(.has_uncompared_rows)) as $uncompared
 | [["DATABASE", "STATUS", "PRIMARIES", "REPLICAS", "REPLICATION", "LEFT TO DO"],
   (.[] | [.id, .status, .counts[], .findings[0].text // "nothing"],

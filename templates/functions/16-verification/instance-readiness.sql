@@ -1,8 +1,11 @@
--- What the next failure would depend on:
---   etcd_hosts       those in its patroni.yaml. Nothing else of that file leaves the server
---   ready_slots      the logical slots that would survive a promotion. An unfinished copy does not
---   lacks_snapshots  Spock could give those copies a consistent snapshot, which it does only if it is told the database
---   awaited_slots    the `setting` that holds changes back for `absent` standbys, and its value with only the `others`
+-- Returns the facts that decide whether this instance is ready for the next failure:
+--   etcd_hosts       the etcd endpoints in its patroni.yaml. The rest of that file, which has secrets, is not returned
+--   ready_slots      the logical slots that would survive a promotion. A replica's copy of a slot does not survive
+--                    until its initial synchronization has finished
+--   lacks_snapshots  Spock could give the copied slots a consistent snapshot, but does not, because the setting that
+--                    names their database is empty
+--   awaited_slots    set if logical replication is waiting for standbys that are not connected. `setting` is the
+--                    parameter that requires them, `absent` lists their slots, and `others` is its value without them
 WITH slots AS (SELECT * FROM pg_replication_slots WHERE database = current_database()),
   standbys AS (
     SELECT name AS setting, string_agg(slot[1], ', ') FILTER (WHERE active IS NOT true) AS absent,
@@ -10,7 +13,7 @@ WITH slots AS (SELECT * FROM pg_replication_slots WHERE database = current_datab
     FROM pg_settings, regexp_matches(lower(setting), '\w+', 'g') AS slot
     LEFT JOIN pg_replication_slots ON slot_name = slot[1]
     WHERE name IN ('spock.pg_standby_slot_names', 'synchronized_standby_slots') GROUP BY name
-    -- Spock may be content with some of its standbys.
+    -- Spock can be configured to wait for only some of the listed standbys.
     HAVING name = 'synchronized_standby_slots' OR count(*) FILTER (WHERE active)
       < coalesce(nullif(current_setting('spock.standby_slots_min_confirmed', true)::int, -1), count(*)))
 SELECT jsonb_build_object(

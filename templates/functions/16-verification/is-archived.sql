@@ -1,4 +1,4 @@
--- Whether the archiver has finished a segment and all earlier ones. It gets 5 s for that.
+-- Returns whether the archiver has finished a WAL segment and all earlier ones, waiting up to 5 s for it to do so.
 DO $$ BEGIN
   FOR attempt IN 1..50 LOOP
     PERFORM FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready' AND name <= :'segment' || '.ready';

@@ -1,8 +1,10 @@
-# Postgres looks healthy for a while after its Patroni has lost etcd, and in failsafe mode for good. The sign is that
-# Patroni's member key expires with its lease.
+# Checks that every Patroni is still connected to etcd. Postgres alone cannot show that: it looks healthy for a while
+# after its Patroni has lost etcd, and indefinitely in failsafe mode. The reliable sign is that Patroni's member key
+# disappears from etcd when its lease expires.
 
-# A Patroni can lose etcd when that restarts, and a new etcd leader extends every lease. So a member key proves nothing
-# until one TTL after the last restart. Prints the seconds until then.
+# Prints the seconds to wait before member keys can be trusted. A Patroni can lose its connection when etcd restarts,
+# but a new etcd leader renews every lease, so even the key of a disconnected Patroni survives for one TTL after the
+# last restart.
 get_lease_wait() {
   local records="$1"
   local ttl marker modified now age restarted=0 margin=2
@@ -32,7 +34,8 @@ list_patroni_members() {
     <<<"${records}"
 }
 
-# The databases are checked during the wait. A report that has found no fault stands if no member or leader has changed.
+# To save time, the databases are checked while the script waits for the leases. This function prints those early
+# reports that are still valid: no Patroni member or leader has changed since, and the report is settled and not BROKEN.
 keep_valid_reports() {
   local reports="$1" members_before="$2" records="$3"
   local members

@@ -1,9 +1,11 @@
-# Prints INSTANCE SUBJECT ARGUMENT for each question of a $round:
-#   states     where each instance is. This comes before any sync event, which a node that is ahead of its provider
-#              would get past without receiving anything
-#   probes     each primary sends a sync event and closes a WAL segment, because counters prove nothing while it is idle.
-#              A replica can stream from a primary whose history is not its own, so commits are compared both ways
-#   arrivals   whether those have arrived, and then whether the nodes have diverged
+# Prints INSTANCE SUBJECT ARGUMENT for each query in one $round of the verification. SUBJECT says which query to run.
+#   states     reads each instance's role and WAL positions. This must come before any sync event is sent: a subscriber
+#              that is ahead of its provider's WAL would otherwise seem to have received an event that it has skipped
+#   probes     each primary sends a sync event (a test message) and closes a WAL segment, because statistics prove
+#              nothing about an idle primary. A replica can be streaming although its history has diverged from its
+#              primary's, so each of the two is also checked for the latest commits of the other
+#   arrivals   checks that the sync events have arrived and the segments are archived, and then looks for signs that
+#              the nodes have diverged
 include "answers";
 
 read_answers | . as $db | (.nodes | length > 1) as $has_peers | .instances[] | . as {$id, $node}

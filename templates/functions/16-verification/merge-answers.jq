@@ -1,4 +1,5 @@
-# Reads a baseline, the facts and the answers. Prints the facts with the answers, and then the input of compare_nodes.
+# Reads a baseline, the facts about a database, and the instances' query results. Prints two objects: the facts merged
+# with those results, and the bulky node profiles and schemas, which are the input of compare_nodes.
 include "answers";
 
 input as $baseline | read_answers | [.instances[] | select(.state.is_primary)] as $primaries

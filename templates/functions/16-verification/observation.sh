@@ -1,7 +1,8 @@
-# Gathers the facts about a database, and judges nothing. The API only says which instances there should be.
+# Gathers the facts about a database, without judging them. The API provides the list of instances that should exist,
+# but the evidence of their health comes from querying Postgres.
 
-# Prints the facts as several objects, which jq_assess_database adds up. `context` is what all databases share: see
-# inspect_databases.
+# Prints the facts as several JSON objects, which jq_assess_database merges. `context` has the facts that all databases
+# share: see inspect_databases.
 observe_database() {
   local database="$1" context="$2"
   local description selection name baseline facts round answers='' bulk notes='' silent
@@ -34,7 +35,8 @@ observe_database() {
   if [[ -n "${silent}" ]]; then observe_silence "${database}" "${silent}"; fi
 }
 
-# Prints the answers to the questions that follow from the facts and the answers so far.
+# Runs one round of queries, and prints their results. Which queries are needed depends on `known`, which has the facts
+# and the results of the earlier rounds.
 ask_round() {
   local database="$1" database_name="$2" round="$3" known="$4"
   local listing instances subject argument age sql
@@ -74,7 +76,9 @@ ask_round() {
   ask_instances 60 "${database}" "${database_name}" "${questions[@]}"
 }
 
-# Profiles and schemas can take megabytes, so the facts have only how they differ. The ID is for --approve.
+# Prints how the nodes differ in their replication metadata and their schemas. Only the differences go into the facts,
+# because the complete data can take megabytes. The operator can accept the schema differences by giving their ID to
+# --approve.
 compare_nodes() {
   local database="$1" bulk="$2"
   local gaps differences id
@@ -85,7 +89,8 @@ compare_nodes() {
   jq -Rsc --arg id "${id}" '{schema_differences: (. / "\n")[:-1], schema_id: $id}' <<<"${differences}"
 }
 
-# Prints what may explain why these instances have not answered.
+# Prints the possible reasons why these instances have not answered: an operator has stopped them, their data directory
+# is missing, or their names do not resolve.
 observe_silence() {
   local database="$1" instances="$2"
   local stopped lost unresolved

@@ -1,9 +1,11 @@
-# The rules of the verdict. Each is a row: its name, its status, its condition, the cause, and the remedy. Within
-# first(...), only the first row that applies counts. A row can add:
-#   is_final   waiting could only hide it, so it is reported at once
-#   settles    it may end by itself, so it is waited for. That also goes for any fault of its health
-#   note       rows may be missing even after the remedy, so this becomes a repair note
-#   action     what the script does about it with --apply
+# The rules that decide each database's status in the final table. The arguments of a rule are its name, the status that
+# it gives, its condition, the cause, and the remedy. Within first(...), only the first rule that applies is reported.
+# A rule can add these fields to its finding:
+#   is_final   waiting cannot fix the fault, and might hide it, so the finding is reported at once
+#   settles    the finding may clear by itself, so the script waits and checks again. The script also does that for
+#              every fault in the health of instances and replication, unless the fault is final
+#   note       rows may be missing even after the remedy, so this text is saved as a repair note for the operator
+#   action     what the script does about the finding with --apply
 include "etcd-servers";
 include "reasons";
 
@@ -97,7 +99,7 @@ def replica_rules($primary):
     rule("replica-unknown"; "unknown"; $is_contained and $has_caught_up | not;
       "could not compare the commits of \(.id) and \($primary.id)"; empty));
 
-# A subscription can be tested once both of its ends have answered every question about it.
+# Replication can be tested only if both the subscriber and the provider have answered all queries about it.
 def can_test_replication($provider):
   all(.spock, .progress, .received, $provider.spock, $provider.sync_event; . != null);
 
@@ -140,7 +142,8 @@ def subscription_rules($db; $provider):
     rule("behind"; "broken"; $is_behind;
       "\($it) is down or behind"; "a test message has not arrived. Check the Postgres logs of \($to) and \($from)"));
 
-# A silent provider cannot send a test message, but its subscribers know whether they are connected to it.
+# A provider that does not answer queries cannot be made to send a test message. Its subscribers can still
+# report whether their subscriptions to it are down.
 def silent_provider_rules($db; $primaries): .node as $to
   | .progress // {} | to_entries[] | .key as $from
   | select($db.nodes[$from] and (IN($from; $primaries[].node) | not))
@@ -148,11 +151,13 @@ def silent_provider_rules($db; $primaries): .node as $to
   | rule("provider-unreachable"; "broken"; .value.is_down;
     "\($to) reports that replication from \($from) is down"; "check that \($from) runs, and that \($to) can reach it");
 
-# See jq_find_gaps. Waiting closes a gap only if a replicated statement was on its way.
+# Reports a gap in the replication metadata of a node: see jq_find_gaps. A gap may close by itself if a
+# replicated DDL statement is still on its way. A gap that a rebuild has caused will not, except for a missing
+# table.
 def gap_rules: rule("gap"; "broken"; true; .text; select(.sql) | run_on(.node; .sql))
   + {note: .repair, is_final: (.is_of_rebuilt and .kind != "missing table")};
 
-# The next failure must lose nothing.
+# These rules check that a database which is healthy now would also survive the next failure without loss.
 def readiness_rules($db): (.readiness.etcd_hosts | list_unknown_servers($db.run.voters)) as $unknown
   | rule("readiness-unknown"; "unknown"; .readiness.etcd_hosts == null;
       "could not read the Patroni configuration of \(.id)"; "plan-recovery/log says why") + {settles: true},
@@ -177,13 +182,14 @@ def takeover_rules($db; $primary):
     rule("replica-slot-missing"; "at risk"; true;
       $cause; "look for spock_failover_slots in its Postgres log on \(.host)") + {settles: true});
 
-# Only a subscriber reads a slot.
+# Applies only to a database with several nodes, because only a Spock subscriber reads the logical slots.
 def snapshot_rules($db): rule("replica-without-snapshots"; "at risk";
   .readiness.lacks_snapshots and ($db.nodes | length) > 1;
   "a failover to \(.id) may skip the last commits of its primary, because spock.failover_slots_database is not set";
   "set it to \($db.name) in the postgresql_conf of the spec, and restart the instance");
 
-# What the scripts have left unfinished. A node that somebody has closed again with an old spec needs --database.
+# Reports work that these scripts have begun and not finished. A node is also closed if somebody has submitted
+# an old spec with the closing rule. No record lists that node, so the remedy has to include --database.
 def unfinished_rules: . as $db
   | (.nodes[] | rule("closed"; "broken"; .is_closed; "\(.name) is closed to clients, because its rebuild is unfinished";
       "run bash recover.sh" + if $db.is_being_rebuilt then "" else " --database \($db.id)" end),
@@ -203,7 +209,7 @@ def note_rules($notes): ($notes[] | rule("repair-note"; "repair"; . != ""; .; em
   rule("repair-note"; "repair"; $notes != []; "when you have dealt with that (see Repairing a node in databases.md), "
     + "delete \(.run.data_dir)/plan-recovery/repairs/\(.id)"; empty);
 
-# A migration may be on its way, so a difference is looked at twice.
+# A schema migration may still be replicating, so a difference is checked a second time before it is reported.
 def schema_rules($primaries):
   ([.schema_differences[]?] - .accepted_differences) as $new | .run.approved as $approved
   | if all($primaries[]; .has_schema) | not then
@@ -215,8 +221,9 @@ def schema_rules($primaries):
       as $text | rule("schemas-differ"; "repair"; true; $text; empty)
       + {settles: (.earlier_differences == null)} end;
 
-# `comparison` is the mode and the exit status of the repair script, once that has run. Status 78 is a decision
-# that waits, or a refusal to begin. Only the first leaves a verdict of its own.
+# Whether the rows have been compared in this run. `comparison` has the mode and the exit status of the repair
+# script, once that script has run. Status 78 means either that it compared the rows and is waiting for a
+# decision, or that it refused to start. Only in the first case has it stored a new verdict.
 def is_compared: .comparison.mode == "apply"
   and (.comparison.status == 0 or (.comparison.status == 78 and .verdict.run != .earlier_run));
 
@@ -224,7 +231,7 @@ def list_reasons_to_compare($primaries; $notes): .id as $id
   | [({verdict, losses, notes: ($notes | join("\n")), nodes: [$primaries[] | {node} + .irregularities]} | reasons),
     (.run.compared[] | select(. == $id) | "you have asked for a comparison")];
 
-# Only the first row that applies counts, but with all of its findings.
+# Only the first rule that applies is reported, but with all of its findings.
 def verdict_rules($primaries; $reasons): [.verdict.findings[]?] as $findings | first(
   [rule("losses-unknown"; "unknown"; any($primaries[]; .irregularities == null);
     "could not tell whether its nodes have missed anything"; empty)],

@@ -1,5 +1,6 @@
-# Reads the API's description of a database, and the context: see inspect_databases. Prints its name in Postgres, its
-# encoded baseline, and the facts that need no query. They hold no secret and no row, so that they can be logged.
+# Reads the API's description of a database, and the context: see inspect_databases. Prints three lines: the database's
+# name in Postgres, its encoded baseline, and the facts that are known without querying Postgres. The facts contain no
+# secrets and no user rows, so they can be logged.
 include "closing-rule";
 
 input as $database | $database as {$id, $spec} | input as {$etcd, $run}

@@ -1,4 +1,4 @@
-# Observes the databases, judges them, and then acts on their reports.
+# Gathers the facts about each database, applies the verification rules to them, and acts on the resulting reports.
 
 # Verifies these databases, or else all of them.
 verify_databases() {
@@ -14,7 +14,8 @@ verify_databases() {
   require_healthy_databases "${REPORTS}"
 }
 
-# Prints the report of each database, including any that a restored backup does not know.
+# Prints a report for each database. After a restore from a backup, that includes databases that are deployed but
+# missing from the backup.
 assess_databases() {
   local chosen="${1:-}"
   local unknown database advice
@@ -30,8 +31,9 @@ assess_databases() {
   done
 }
 
-# Prints each report once it is settled or the time is up: instances may still be starting or catching up. The purpose is
-# the `verdict`, or the `opening` of a closed node.
+# Checks each database repeatedly, because its instances may still be starting or catching up. Prints a database's
+# report once waiting can no longer change it, or when the time limit is reached. The purpose is `verdict` for the final
+# verification, or `opening` for the check before a closed node is opened.
 settle_databases() {
   local pending="$1" purpose="$2" limit="$3"
   local records remaining deadline members early_reports reports=''
@@ -64,7 +66,8 @@ settle_databases() {
   echo "${reports}"
 }
 
-# Prints a report for each database. They share a context: {etcd, run}, followed by their earlier reports.
+# Checks each database once, and prints its report. All of the checks receive the same context: {etcd, run}, which has
+# the etcd records and this run's options, followed by the reports of the previous attempt.
 inspect_databases() {
   local chosen="$1" purpose="$2" records="$3" earlier="$4"
   local voters restart context batch failed='' source=''
@@ -109,7 +112,7 @@ act_on_reports() {
   while read -r database action argument; do
     case "${action}" in
       note) add_repair_note "${database}" "${argument}" ;;
-      forget) # another host's note is now in the file, which the operator can delete
+      forget) # a note that another host left in etcd has been copied to the local file, so etcd's copy can go
         # Rarely: rows may be missing
         # Change: etcdctl del plan-recovery/repairs/<instance>
         run etcdctl_timed del "plan-recovery/repairs/${argument}"
@@ -137,8 +140,8 @@ accept_schema_differences() {
   use_up_approvals "${database}" "[\"${id}\"]"
 }
 
-# A provider that loses power may come back at another address. Nothing then resets its old connections, and TCP takes a
-# quarter of an hour to give up.
+# Restarts a Spock apply worker that is waiting on a dead connection. A provider that loses power may come back at
+# another address. Nothing then resets the subscriber's old connection, and TCP takes a quarter of an hour to time out.
 restart_worker() {
   local database="$1" worker="$2"
   local instance slot name sql
@@ -149,7 +152,8 @@ restart_worker() {
   run query_instance "${database}" "${instance}" "${name}" "${sql}"
 }
 
-# Has the repair script `apply` or `preview` each comparison that REPORTS asks for, and judges again with its verdict.
+# Runs the repair script, in the mode `apply` or `preview`, for each database whose report asks for a row comparison.
+# Then assesses that database again with the result, and updates REPORTS.
 compare_doubtful_rows() {
   local mode="$1"
   local doubtful database status outcome report others

@@ -1,5 +1,5 @@
-# Applies the plan for a database, with one function for each action. They run in the database's job, whose SCRATCH is
-# the database's directory.
+# Applies the plan that adds hosts back to a database, with one function for each action. These functions run in the
+# database's background job, where SCRATCH is the database's own directory.
 
 # Applies the first action, observes the database again, and plans again, until nothing is left.
 extend_database() {
@@ -11,7 +11,8 @@ extend_database() {
     apply_action "${database}" "${action}"
     known=$(jq -nc 'input | .last_transition = input.actions[0].transition' \
       "${SCRATCH}"/{observation,addition-plan}.json)
-    # Only after an update, so that a change by somebody else still stops the next one.
+    # Reload the spec only after an update by this run. Reloading after every action would absorb a change that
+    # somebody else has made, and such a change must stop the next update.
     is_update=$(read_action 'has("request")')
     if [[ "${is_update}" == 'true' ]]; then load_database "${database}"; fi
     observe_addition "${database}" "${known}"
@@ -55,13 +56,14 @@ apply_action() {
   esac
 }
 
-# Prints part of the action that is being applied.
+# Prints the result of a jq filter on the action that is being applied, which is the first in the plan.
 read_action() {
   local filter="$1"
   jq -rc ".actions[0] | ${filter}" "${SCRATCH}/addition-plan.json"
 }
 
-# Stores the action's `record` or `record_before` as the removal record.
+# Saves one of the removal records that the current action contains: `record_before` applies while the action's update
+# is running, and `record` afterwards.
 save_record() {
   local database="$1" field="$2"
   # shellcheck disable=SC2016  # jq variables
@@ -81,7 +83,7 @@ add_hosts() {
   local database="$1"
   local hosts closed resumed query=''
   save_request "${database}" addition
-  # The plan has been made again since its checks.
+  # The plan has been recomputed since the preflight checks, so the source node is checked again.
   if has_nodes_to_copy "${database}"; then require_source_node "${database}" "${SCRATCH}/addition.json"; fi
   hosts=$(read_action '.unfinished_hosts | join(",")')
   if [[ -n "${hosts}" ]]; then
@@ -111,9 +113,11 @@ prepare_sources() {
   omit_generated_columns "${database}" "${sources}"
 }
 
-# Makes the next update rewrite each patroni.yaml, which would otherwise keep its old list of etcd members. force_update
-# does that too, but changes Patroni's etcd passwords first: if its task stalls then, the primaries step down.
-# Fails if only force_update will do: a moved instance needs new certificates, and a running task overwrites the marks.
+# Marks each patroni.yaml as outdated in the Control Plane's records, so that the next update rewrites the file with the
+# current etcd members. The API's force_update would do that too, but it first changes Patroni's etcd passwords, so the
+# primaries step down if the update then stalls.
+# Fails if force_update is needed after all: an instance that has moved needs new certificates, a running task would
+# overwrite the marks, and Control Plane 0.6 has no field for them.
 mark_patroni_configs() {
   local database="$1"
   local state has_moved marked
@@ -121,7 +125,7 @@ mark_patroni_configs() {
   has_moved=$(read_action .has_moved_instances) || abort
   if [[ "${has_moved}" != 'false' ]] || [[ "${state}" == 'modifying' ]]; then return 1; fi
   # Rarely: the last update was cancelled
-  save_cancelled_work "${database}" || abort # after the marks, its history would look outdated
+  save_cancelled_work "${database}" || abort # must come first: it ignores history older than the marks
   marked=$(get_stored_value "/resource_state/${database}" | jq_mark_patroni_configs -c) || abort
   if [[ -z "${marked}" ]]; then return 1; fi
   require_unchanged_spec "${database}" || abort
@@ -129,8 +133,9 @@ mark_patroni_configs() {
   run etcdctl_timed put "${KEY_ROOT}/resource_state/${database}" <<<"${marked}" || abort
 }
 
-# The Control Plane waits forever for a copy that has failed. Adds to LAST_STATE why a copy is interrupted, or exits if
-# Spock cannot go on with it.
+# Checks the nodes that are being copied, at each progress report of an update. If a copy is interrupted, adds the
+# reason to LAST_STATE. If Spock cannot resume the copy, cancels the task and exits, because the Control Plane would
+# wait for that copy forever.
 check_node_copies() {
   local path="$1" database="$2"
   local causes
@@ -216,7 +221,8 @@ open_nodes() {
   forget_closed_nodes "${database}"
 }
 
-# A node needs a restart to get its port back, and a firewall may keep this host from requesting it.
+# If the update that opens the nodes has failed, tells the operator how to restart their instances. A closed node needs
+# a restart to get its own port back, and a firewall may have kept this host from requesting that restart.
 advise_on_failed_opening() {
   local database="$1"
   local directory instance host restart

@@ -1,5 +1,5 @@
-# Adds $hosts to a request wherever the removal $record had them. A node that has no other host is copied from the
-# $chosen node, or else from the most complete survivor.
+# Adds $hosts back to the nodes and services of a request, wherever the removal $record says that they were. A node that
+# no longer exists is copied from the $chosen node, or else from the survivor that was most complete at the removal.
 def add_host($host; $saved; key):
   reduce ($saved[]? | select(IN(.host_ids[]; $host))) as $item (.;
     if any(.[]?; key == ($item | key)) then
@@ -12,20 +12,24 @@ def add_hosts($hosts; $record; $chosen; $here):
   | reduce $entries[] as {$host, $nodes, $services} (.;
     .spec.nodes |= add_host($host; $nodes; .name) | .spec.services |= add_host($host; $services; .service_id))
   | [.spec.nodes[].name] as $nodes | ($nodes - $existing) as $new
-  # Hosts that were removed at different times may name different survivors.
+  # The record names a source node for each removed host. If hosts that were removed at different times name
+  # different sources, no source is set here, and the operator has to choose one.
   | ([$entries[].source_node | select(. == null or IN($existing[]))] | unique) as $recorded
   | (if $chosen != "" then $chosen elif $existing[1] == null then $existing[0]
     elif $recorded[1] == null then $recorded[0] else null end) as $source
   | (.spec.nodes[] | select(IN(.name; $new[]))) |= (.source_node = $source | del(.restore_config)
-    # The first host becomes the primary, as before. But queries are slow unless some instance is $here.
+    # The first host in the list becomes the primary, so the old order is restored. But if the database has no
+    # instance on this host ($here) yet, this host comes first, because queries are slow without a local
+    # instance.
     | .name as $name | ($preferred + first($entries[].nodes[]? | select(.name == $name).host_ids)) as $order
     | .host_ids |= sort_by(. as $host | $order | index([$host])))
-  # A new node would inherit this setting and start from an old backup.
+  # A new node would inherit restore_config, and would be restored from an old backup instead of being copied.
   | if $new != [] then del(.spec.restore_config) else . end
   | reduce ($entries[].services[]? | select(.database_connection.target_nodes)) as $service (.;
     (.spec.services[]? | select(.service_id == $service.service_id).database_connection.target_nodes) |= (
       (. // []) as $current | $service.database_connection.target_nodes as $saved
       | $current + ($saved - $current | map(select(IN($new[], $record.closed[]?))))
-      # The list is an order of preference. One that somebody has rearranged since the removal stays as it is.
+      # The target nodes of a service are in order of preference. Their old order is restored, unless somebody
+      # has changed the list since the removal.
       | if $current == $saved - ($saved - $current) then $saved - ($saved - .) else . end
       | map(select(IN($nodes[])))));

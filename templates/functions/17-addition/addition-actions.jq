@@ -1,5 +1,5 @@
-# The actions of an addition. Each turns the observation of a database into all that is needed to show and to
-# apply it:
+# Defines the actions that add hosts back to a database. Each function turns the observed state of the database into an
+# object with everything that is needed to show the action in the plan and to apply it:
 #   action, text, details   its name, and what the plan shows
 #   kind, request           the update that it sends, if any
 #   record_before           the removal record while that update is under way
@@ -13,7 +13,7 @@ include "update-details";
 
 def names: join(", ");
 
-# What $hosts get from a request, in words.
+# Describes in words the nodes, replicas and services that a request puts on $hosts.
 def describe_parts($hosts):
   [.spec | .nodes[], .services[]? | select(IN(.host_ids[]; $hosts[]))
     | if .service_id then "service \(.service_id)"
@@ -22,11 +22,13 @@ def describe_parts($hosts):
       elif .host_ids - $hosts == [] then "node \(.name), which an earlier run has begun"
       else "a replica of \(.name)" end];
 
-# An MCP server keeps its tokens and users on its host's disk, and the API takes new ones only for a new service.
+# Lists the MCP services on $hosts, which will have lost their tokens and users. An MCP server keeps those on
+# the disk of its host, and the API accepts initial values only for a new service.
 def list_reset_services($hosts):
   [.spec.services[]? | select(.service_type == "mcp") | "\(.service_id) on \(.host_ids[] | select(IN($hosts[])))"];
 
-# Brings the lists of nodes in a record up to date with a $request.
+# Updates the lists of copied nodes, closed nodes and nodes without a backup in a removal record, for a
+# $request.
 def note_new_nodes($request):
   $request.spec.nodes as $nodes | ($nodes | map(select(.source_node))) as $new
   | def earlier: (. // []) - [$new[].name] | map(select(IN($nodes[].name)));
@@ -34,7 +36,7 @@ def note_new_nodes($request):
   | .closed |= (earlier + [$nodes[] | select(has_closing_rule).name] | unique)
   | .first_backups |= earlier + [$new[] | select(.backup_config.repositories[0]).name];
 
-# See find_update_to_resume.
+# Whether an earlier run has already sent this update. find_update_to_resume applies the same test.
 def is_sent($kind; $request):
   .record.update.kind == $kind and (.update.outcome | IN("running", "completed"))
   and (.request | placement) == ($request | placement);
@@ -43,7 +45,7 @@ def describe_sending($kind; $request; $preparations):
   if is_sent($kind; $request) then ["Waits for the update that an earlier run has sent"]
   else $preparations + describe_update($request; "") end;
 
-# See prepare_sources and mark_patroni_configs.
+# Describes what prepare_sources and mark_patroni_configs will do before the update is sent.
 def describe_preparations($copies):
   [($copies | select(. != []) | "Edits Spock's catalogs: extends each node's own address, and leaves out the "
       + "generated columns of \(map(.source) | unique | names) during the copy"),
@@ -60,8 +62,9 @@ def withdrawal:
     kind: "withdrawal", $request, withdrawn: $hosts, details: describe_sending("withdrawal"; $request; []),
     record: (.record | del(.update))};
 
-# A host that gets only a part of what it had is postponed until the opening. One that somebody else has put
-# back must survive a withdrawal.
+# If this update leaves any replicas or services for later, its hosts are marked as postponed, and get the rest
+# when the new nodes are opened. Only hosts that are not in the spec yet are marked as being added: if the
+# update fails and is withdrawn, a host that somebody else has put back must stay.
 def addition:
   . as {$id, $voters, $moves} | hosts_to_add as $hosts | build_goal($hosts) as $goal
   | build_first_update($goal) as $request | ($request | describe_parts($hosts)) as $parts

@@ -1,4 +1,4 @@
-# What follows from the observation of a database: see observe_addition.
+# Derives the facts that the plan of an addition needs from the observed state of a database: see observe_addition.
 include "closing-rule";
 include "slot-names";
 
@@ -7,20 +7,22 @@ def placed_hosts: [.spec | .nodes, .services | .[]?.host_ids[]];
 def copied_nodes: .record.copied as $copied | [.request.spec.nodes[].name | select(IN($copied[]?))];
 def closed_nodes: .record as $record | .request | list_closed_nodes($record);
 
-# The hosts that have joined again, and have got nothing back yet.
+# The removed hosts that have joined the cluster again, and have not got any of their instances back yet.
 def returned_hosts:
   .candidates as $candidates | recorded_hosts(.is_postponed | not) | map(select(IN($candidates[])));
 
-# The hosts that are up, and are waiting for the opening.
+# The hosts that are up, and get their remaining replicas and services when the new nodes are opened.
 def postponed_hosts: .up as $up | recorded_hosts(.is_postponed) | map(select(IN($up[])));
 
-# The Control Plane cannot finish a node whose addition has failed, and may not repeat its copy.
+# The hosts on which a failed addition has left instances. Those must be deleted before another attempt, because
+# the Control Plane cannot finish a half-added node, and might not copy its data again.
 def half_added_hosts:
   if .update | .kind == "withdrawal" or (.kind == "addition" and .outcome == "failed")
   then recorded_hosts(.is_being_added) else [] end;
 
-# With a name that the Control Plane cannot put into a slot's, all lost nodes have to be added at once: see
-# jq_list_obstacles. These are the hosts that this has to wait for.
+# If the name of the database is not valid in a slot name, older Control Planes can add nodes only next to a
+# single survivor, so all lost nodes have to be added in one update: see jq_list_obstacles. Returns the hosts
+# that this update is still waiting for.
 def awaited_hosts:
   .request.spec as $spec | half_added_hosts as $half_added
   | def has_lost_node($host): any(.nodes[]?; IN(.host_ids[]; $host) and (IN(.name; $spec.nodes[].name) | not));
@@ -38,12 +40,13 @@ def has_outdated_etcd_members:
 def needs_addition: hosts_to_add != [] or has_outdated_etcd_members;
 def needs_opening: closed_nodes + postponed_hosts != [];
 
-# An opening that has been sent was verified before, and keeps the database from looking healthy until it has
-# succeeded.
+# Closed nodes are not verified again once the update that opens them has been sent. They were verified before
+# it was sent, and the database does not look healthy until that update has succeeded.
 def needs_verification: closed_nodes != [] and .record.update.kind != "opening";
 
-# Control Plane 0.10 refuses to back up a node unless the instance whose id sorts first is its primary. So a
-# node gets its first backup before a $request gives it a replica.
+# Whether a $request would give a replica to a new node that has no backup yet. That backup has to be taken
+# first, because Control Plane 0.10 refuses to back up a node unless the instance whose id sorts first is the
+# primary.
 def lacks_backup_for($request):
   .record.first_backups as $nodes | .request.spec.nodes as $current
   | any($request.spec.nodes[]; . as $node

@@ -1,18 +1,19 @@
 # Builds the requests of an addition from what was observed of a database. A copied node is added in two
 # updates. The first creates it, closed to clients. The second opens it, and adds what had to wait:
-#   services   they cannot start while their node rejects them
-#   replicas   the Control Plane would switch over to one when the node gets its port back
+#   services   a service cannot start while its node rejects its connections
+#   replicas   opening restarts the node on its own port, and the Control Plane would switch over to a replica for that
 include "add-hosts";
 include "closing";
 include "closing-rule";
 include "new-repositories";
 
-# The request that gives $hosts everything back. The rest of the current spec is kept.
+# The request that gives $hosts back all of their nodes, replicas and services, and keeps the rest of the spec.
 def build_goal($hosts):
   . as {$record, $chosen_source, $host, $now}
   | .request | add_hosts($hosts; $record; $chosen_source; $host) | assign_new_repositories($now);
 
-# The part of the $goal that can be sent first.
+# The first update towards the $goal. It leaves out the replicas of nodes that are closed or have no backup yet,
+# and adds no services while any node is closed.
 def build_first_update($goal):
   . as {$record, $is_closing} | .request.spec as $current | $goal
   | .spec.nodes |= map(.name as $name

@@ -1,6 +1,8 @@
-# Reads gaps, and prints those of $kinds that concern $node and are certain, as lines of a node and SQL in a JSON string.
-# Tables come many at a time. Anything else comes alone, because it may be slow or fail. Filters and extensions
-# need the user's search path, and these statements call no function by its bare name.
+# Reads the gaps in the nodes' replication metadata, and prints the fixes for those that are of $kinds, concern $node,
+# and need no operator's decision. Each line has the node on which to run the fix, and the SQL as a JSON string.
+# Fixes for tables are batched, up to 50 at a time. Any other fix runs alone, because it may be slow or fail.
+# Each batch restores the user's search path, which row filters and extensions need. That is safe, because the
+# statements themselves call functions only by schema-qualified names.
 map(select(.is_certain and any(.node, .provider; . == $node) and IN(.kind; $kinds / "," | .[])))
 | to_entries | group_by(if .value.kind == "table" then [1, (.key / 50 | floor)] else [0, .key] end)[]
 | map(.value) | "\(.[0].node) \(["RESET search_path;", .[].sql] | join(" ") | tojson)"

@@ -1,6 +1,7 @@
-# Closes and opens the nodes of a request. A closed node has the closing rule ahead of the other rules, and any
-# free port instead of its own: libpq passes over a host that refuses connections, but gives up at a rejection.
-# A comment keeps its port.
+# Edits the nodes of an update request to close them to clients, or to open them again. A closed node gets a pg_hba.conf
+# rule that rejects clients, ahead of the user's own rules. It also moves to a random free port (port 0), because libpq
+# tries the next host in its list if a connection is refused, but gives up if pg_hba.conf rejects it. The original port
+# is saved in a comment in pg_hba.conf.
 include "closing-rule";
 
 def port_comment: "# port until plan-recovery closed this node: ";
@@ -10,7 +11,8 @@ def open_node:
     if $port then .port = $port else del(.port) end)
   | (.pg_hba_conf | arrays) |= map(select(. != closing_rule and (startswith(port_comment) | not)));
 
-# To the API's check for duplicates, port 0 means that of the database.
+# Whether a node can be moved to a random port. When the API checks for duplicate ports, it takes port 0 to mean
+# the database-wide port. If there is such a port, the node can move only if no other node shares its host.
 def can_move($spec): (.port // $spec.port // 0) > 0
   and ($spec.port == null
     or (.host_ids[0] as $host | [$spec.nodes[] | select(IN(.host_ids[]; $host))] | length == 1));

@@ -1,9 +1,13 @@
-# Completes a node that the Control Plane has copied or restored. Its copy subscribes only to the default replication
-# sets, puts every table into one of them, restarts all sequences and leaves materialized views empty.
-#
-# Each step starts from what Postgres shows, so it can be repeated. Verification names what is still missing afterwards.
+# A node that the Control Plane has copied or restored is not yet equivalent to the node that was lost. A copy
+# subscribes only to the default replication sets and puts every table into one of them, so rows can silently fail to
+# replicate. Its sequences restart, so it can generate duplicate keys. Its materialized views are empty.
+# These functions complete such a node before it is opened to clients. They restore what the last backup recorded about
+# the lost node (the baseline), or else follow the surviving nodes.
+# Each step starts from the current state of Postgres, so it is safe to repeat. Verification reports whatever is still
+# missing afterwards.
 
-# --skip-verification is the way past a node that cannot be completed.
+# Completes each node, and then compares the rows of the copied nodes with their sources. --skip-verification skips all
+# of this, so that the operator can continue with a node that cannot be completed.
 complete_nodes() {
   local database="$1" nodes="$2"
   local directory node
@@ -41,7 +45,8 @@ wait_for_profiles() {
     "${expected}" probe_profiles "${database}" "${node}"
 }
 
-# Prints ready if every node has answered, and has copied all its tables. Writes their profiles to a file.
+# Prints ready if the primary of every node answers, and the rebuilt node has finished copying its tables. Also saves
+# the nodes' profiles (their replication metadata) to a file.
 probe_profiles() {
   local database="$1" node="$2"
   local profiles_file="${SCRATCH}/profiles-${node}.json"
@@ -50,13 +55,14 @@ probe_profiles() {
     && jq_describe_readiness -nr "${SCRATCH}/completion.json" "${profiles_file}"
 }
 
-# Prints part of the profiles that probe_profiles has written for a node.
+# Prints the result of a jq filter on the profiles that probe_profiles has saved while completing a node.
 read_profiles() {
   local node="$1" filter="$2"
   jq -r "${filter}" "${SCRATCH}/profiles-${node}.json"
 }
 
-# Runs statements on the primary of the target, as the profiles of a node name it. A view or a sequence can take long.
+# Runs statements on the primary of the `target` node. `node` is the node that is being completed, whose saved profiles
+# identify that primary. The time limit is long, because refreshing a view or restoring a sequence can be slow.
 change_node() {
   local database="$1" node="$2" target="$3" sql="$4"
   local name instance
@@ -65,7 +71,8 @@ change_node() {
   run query_within "${DEADLINE_TRANSFER}" "${database}" "${instance}" "${name}" "${sql}" </dev/null
 }
 
-# Without an entry in the baseline, the next backup would record the node as it is now, with whatever it lacks.
+# Adds a placeholder for the rebuilt node to the baseline, if the node has no entry there. Otherwise the next backup
+# would record the incomplete node as the expected state.
 mark_as_rebuilt() {
   local database="$1" node="$2"
   local baseline
@@ -75,7 +82,8 @@ mark_as_rebuilt() {
   wait_for_profiles "${database}" "${node}" ready
 }
 
-# Closes the gaps of these kinds that concern a node and need no decision. One that stays open fails verification.
+# Fixes the gaps of the given kinds in a node's replication metadata, except those that need an operator's decision. A
+# statement that fails only causes a warning, because verification will report the remaining gap.
 fill_gaps() {
   local database="$1" node="$2" kinds="$3"
   local batches target sql
@@ -98,8 +106,10 @@ warn_failed_statement() {
   warn "a statement on ${database}:${node} failed: ${error}"
 }
 
-# Copies the tables that are only in sets of the user's own. Meanwhile the node's other subscriptions wait, and the source
-# first catches up with them. So whatever the copy lacks is still to come from the node that wrote it.
+# Copies the tables that are only in user-defined replication sets, which the Control Plane's copy leaves empty.
+# The rebuilt node's subscriptions to the other nodes are disabled first, and the source catches up with those nodes
+# before the copy starts. Any change that is missing from the copy is therefore still waiting in a disabled
+# subscription, and arrives when that subscription is enabled again.
 copy_own_sets() {
   local database="$1" node="$2"
   local order source providers provider sql
@@ -144,7 +154,8 @@ again, the Postgres log of ${node} says why. To open it as it is, add --skip-ver
   done
 }
 
-# Spock starts, retries and finishes the copy of a table only when it next applies a commit of the source.
+# Prints the state of the table copies, and restarts any that have failed. Also commits an empty transaction on the
+# source, because Spock starts, retries or finishes a table copy only when it next applies a commit from the source.
 probe_table_copies() {
   local database="$1" node="$2"
   local state name source
@@ -168,7 +179,7 @@ restart_table_copies() {
   # Change: psql LOCK ... DELETE FROM ... (on the rebuilt node only: the rows of that copy, which starts over)
   # Change: psql UPDATE spock.local_sync_status ... pg_terminate_backend(...) (on the rebuilt node: restarts the subscription's worker)
   tables=$(ask_instance "${database}" "${instance}" "${database_name}" "${sql}" "${DEADLINE_TRANSFER}" \
-    | jq -r 'arrays | join(", ")') || return 0 # the wait repeats it
+    | jq -r 'arrays | join(", ")') || return 0 # retried at the next poll
   if [[ -n "${tables}" ]]; then warn "Spock failed to copy ${tables} to ${node} in database ${database}. Retrying"; fi
 }
 
@@ -208,7 +219,7 @@ refresh_views() {
   fill_gaps "${database}" "${node}" view
 }
 
-# Says what no other node could give to a copy.
+# Warns about data that Spock could not copy from any other node: large objects, and the rows of unreplicated tables.
 report_uncopied_data() {
   local database="$1" node="$2"
   local findings kind text
@@ -220,9 +231,10 @@ report_uncopied_data() {
   done <<<"${findings}"
 }
 
-# Under load, the Control Plane's copy overlaps with the first changes from a third node, and an update can lose against a
-# row that has just been copied. So a copy is compared with its source before it is accepted. The repair script corrects a
-# closed copy by itself, and asks for approval if the copy is open, as it is after --writes-paused.
+# Compares the rows of each copied node with its source before the copy is accepted. Under load, the Control Plane's
+# copy overlaps with the first changes from a third node, and conflict resolution can then discard an update in favour
+# of the row that has just been copied. The repair script corrects a closed node without asking. It asks for approval if
+# the node is open to clients, as it is with --writes-paused.
 repair_copies() {
   local database="$1" copied="$2"
   local node sources status=0

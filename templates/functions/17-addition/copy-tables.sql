@@ -1,4 +1,5 @@
--- Subscribes to the sets of an order of plan-table-copy.jq, and has Spock copy their tables, which are empty here.
+-- Adds replication sets to the subscription to the source node, and has Spock copy their tables, which are still empty
+-- on this node. `order` is the output of plan-table-copy.jq.
 -- Writes: spock.sub_add_repset and spock.sub_resync_table
 SELECT ARRAY(SELECT spock.sub_add_repset(subscription, each) FROM unnest(sets) AS each),
   ARRAY(SELECT spock.sub_resync_table(subscription, each, truncate => false) FROM unnest(tables) AS each)

@@ -1,4 +1,5 @@
-# Reads profiles, and prints what a copied node does not have, each as a line that starts with `repair` or `note`.
+# Reads the nodes' profiles, and prints a line for each kind of data that a copied node did not receive. A line starts
+# with `repair` if the operator has to restore that data, or with `note` if it is only a warning.
 def list: (.[:3] | join(", ")) + if length > 3 then " and \(length - 3) more" else "" end;
 
 .rebuilt as $node | .baseline[$node] as $before | .profiles as $profiles | $profiles[$node] | select(.source)

@@ -1,4 +1,5 @@
-# Until its first backup, the WAL that a node archives cannot be restored.
+# Takes a full backup of each node that has a new backup repository. Archived WAL cannot be restored without a base
+# backup, so such a node is unprotected until then.
 take_first_backups() {
   local database="$1"
   local directory nodes node
@@ -24,7 +25,8 @@ take_first_backups() {
   edit_removal_record "${database}" 'del(.first_backups, .backup_tasks)'
 }
 
-# Prints the task, which an earlier run may have started. While one of these backups runs, the API needs force for the next.
+# Starts a node's first backup, unless an earlier run has done so, and prints the task. While the backup of one node is
+# running, the API accepts the backup of another only with force.
 start_first_backup() {
   local database="$1" node="$2" running="$3"
   local directory task query=''
@@ -42,7 +44,8 @@ start_first_backup() {
   echo "${task}"
 }
 
-# This is left after a failover, or by a release that added the replicas first. See lacks_backup_for.
+# Warns if Control Plane 0.10 may refuse the backup because the instance whose id sorts first is a replica: see
+# lacks_backup_for. That happens after a failover, or if an older release of these scripts added the replicas first.
 warn_if_replica_sorts_first() {
   local database="$1" node="$2"
   local directory replica

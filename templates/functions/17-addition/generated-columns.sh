@@ -1,6 +1,7 @@
-# Spock cannot copy a generated column, so its source leaves it out for as long as the copy takes.
+# Spock cannot copy a generated column to a new node. For the duration of the copy, the source node's replication sets
+# therefore get column lists that leave the generated columns out.
 
-# Leaves the generated columns out of the replication sets of these nodes (a JSON array), and of no others, or fails.
+# Sets these temporary column lists on the given nodes (a JSON array) and removes them from all other nodes, or fails.
 set_column_lists() {
   local database="$1" sources="$2"
   local sql
@@ -15,7 +16,8 @@ omit_generated_columns() {
     || warn "could not leave out the generated columns of database ${database}, so its copy may fail: plan-recovery/log says why"
 }
 
-# A list that stayed would keep a later column from replicating, and verification does not see these lists.
+# Removes the temporary column lists, and exits if that fails. A list that stayed behind would keep any column that is
+# added later from replicating, and verification ignores these lists, so nothing else would report it.
 remove_column_lists() {
   local database="$1"
   local problem="could not remove the temporary column lists of database ${database}: plan-recovery/log says why"

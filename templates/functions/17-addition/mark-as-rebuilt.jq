@@ -1,4 +1,5 @@
-# Reads profiles, and prints a baseline in which the rebuilt node has an entry, or nothing if it has one. A baseline
-# counts only if some node comes from it, so the source gets an entry too.
+# Reads the profiles and the baseline. If the copied node has no entry in the baseline, prints the baseline with a
+# placeholder whose system identifier matches no node, so that the node keeps counting as rebuilt. The node's source
+# gets an entry too, because a baseline is ignored unless some node's system identifier matches it.
 .profiles[.rebuilt].source as $source | select($source and .baseline[.rebuilt] == null)
 | {($source): (.profiles[$source] | {system})} + .baseline + {(.rebuilt): {system: "unknown"}}

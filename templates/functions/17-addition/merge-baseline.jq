@@ -1,6 +1,9 @@
-# Reads profiles and their gaps, and prints the new baseline, or nothing while a node that the old one knows has been
-# rebuilt and is not complete. What is recorded about a node that is away, and the subscriptions to it, are kept,
-# except for objects that the others have changed since: their old records were all that showed that.
+# Reads the nodes' current profiles with the old baseline, and then their gaps. Prints the new baseline.
+# Prints nothing while a node in the old baseline has been rebuilt but is still incomplete, because its gaps would
+# become the expected state.
+# The entry of a node that is currently absent is kept for its rebuild, and so are the subscriptions to that node. If an
+# object has changed on the surviving nodes, the absent node's entry gets the new definition too: once the survivors'
+# old entries are overwritten, nothing else would show that the change was deliberate.
 input as {$profiles, $baseline} | input as $gaps
 | [$profiles | to_entries[] | select($baseline[.key]) | .value.system == $baseline[.key].system] as $are_same
 | if $are_same | any then $baseline else {} end

@@ -1,5 +1,6 @@
-# Spock copies one database's schema from the source. So a new node lacks what only the lost one had, and all that is
-# outside that schema: the database's settings and grants, and other databases. One comparison finds all of it.
+# Spock copies only the schema of one database from the source node. A new node therefore lacks the objects that only
+# the lost node had, and whatever is outside that schema, such as the database's settings and grants, and other
+# databases. These functions find all such differences with one comparison, restore the safe ones, and report the rest.
 
 # Reads profiles as {NODE: PROFILE}, and adds the `objects` of each, or fails. See sql_describe_instance.
 add_objects() {
@@ -45,7 +46,8 @@ restore_settings_and_grants() {
   done <<<"${statements}"
 }
 
-# What is left needs a decision or a secret. It does not keep the node closed.
+# Reports the objects that still differ on a copied node. Restoring those needs an operator's decision or a secret, so
+# they become warnings and repair notes, and do not keep the node closed.
 report_missing_objects() {
   local database="$1" node="$2"
   local findings text
@@ -59,8 +61,8 @@ report_missing_objects() {
   done <<<"${findings}"
 }
 
-# Records the nodes as they are now. From then on, a rebuilt node counts as an original one, so this records nothing
-# until it is complete.
+# Saves each node's replication sets, sequences and objects as the baseline. Saves nothing while a rebuilt node is
+# incomplete, because that node would count as an original from then on, and its gaps would become the expected state.
 record_baseline() {
   local database="$1"
   local database_file="${SCRATCH}/baseline-database.json" name profiles gaps baseline
@@ -74,7 +76,8 @@ record_baseline() {
   baseline=$(jq_merge_baseline -nc <<<"${profiles} ${gaps}") || return
   if [[ -z "${baseline}" ]]; then return 0; fi
   save_baseline "${database}" <<<"${baseline}" || return
-  # The sequence of a column moves all the time, and is restored from the rows that have used it.
+  # Flags the baseline as changed, unless the only difference is the position of sequences that feed a column. Those
+  # advance all the time, and their position can be recovered from the values in the column.
   if is_true -n '[input.baseline, input] | del(.[][].sequences[]? | select(.table).next) | first != last' \
     <<<"${profiles} ${baseline}"; then
     : >"${SCRATCH}/changed-baseline"

@@ -1,4 +1,4 @@
-# Prints what an addition needs to know about the hosts and the options. The lists have an item on each line.
+# Prints what an addition needs to know about the hosts and the options. Each list argument has one item per line.
 def lines: . / "\n" - [""];
 
 {$api, $host, $now, candidates: ($candidates | lines), up: ($up | lines), voters: ($voters | lines),

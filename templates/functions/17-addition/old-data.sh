@@ -1,4 +1,9 @@
-# The Control Plane starts an instance on whatever is in its directory, instead of copying it.
+# A host that returns with its disk may still have the data of instances that were dropped while it was away. The
+# Control Plane would start a new instance on that stale data instead of copying the current data, and the copy would
+# never finish. A host therefore gets an instance back only after it has recorded that its old data is set aside. If a
+# new node turns out to have started on old data anyway, its update is cancelled.
+
+# Exits unless each host has set aside the data of its dropped instances.
 
 require_cleared_hosts() {
   local database="$1" hosts="$2"
@@ -15,8 +20,9 @@ require_cleared_hosts() {
   done
 }
 
-# Checks the hosts that get an instance from the next action. The Control Plane has deleted the data of a rebuilt node
-# itself, and an update that an earlier run has sent can only be waited for.
+# Checks for old data on each host that gets an instance from the next action. Two cases need no check: a node that was
+# dropped from a running host to be rebuilt, because the Control Plane has deleted its data, and an update that an
+# earlier run has already sent, because this run can only wait for it.
 require_no_old_data() {
   local database="$1"
   local directory hosts kind resumed
@@ -31,8 +37,9 @@ require_no_old_data() {
   if [[ -z "${resumed}" ]]; then require_cleared_hosts "${database}" "${hosts}"; fi
 }
 
-# A copy on old data never finishes. An earlier release may have begun one, or the disk was mounted after its host was
-# cleared. Its Postgres is then older than its instance, by more than the clocks can differ.
+# Cancels the update and exits if a new node has started on old data, because its copy would never finish. That can
+# happen if an older release of these scripts began the copy, or if the old disk was mounted after its host was checked.
+# Old data is recognized by an initdb time at least 60 s before the instance was created, which allows for clock skew.
 cancel_copy_on_old_data() {
   local path="$1" database="$2"
   local current copies node host initialized created

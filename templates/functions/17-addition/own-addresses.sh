@@ -1,5 +1,6 @@
-# A Spock node connects to itself when it subscribes to a new one. The Control Plane sets that address once, to the instances
-# that the node is created with. So no node can be added while another's primary is a later replica, or has moved.
+# Adds each node's current instances to the connection string with which Spock connects to the node itself. Spock uses
+# that string when the node subscribes to a new node. The Control Plane sets the string only once, to the instances that
+# the node was created with, so adding a node would fail if an existing node's primary was added later or has moved.
 
 extend_own_addresses() {
   local database="$1"
@@ -16,7 +17,8 @@ extend_own_addresses() {
   done
 }
 
-# Only the primary accepts the statement. Fails if no instance of the node does.
+# Updates one node's own connection string. Only the primary accepts the statement, so each instance is tried in turn.
+# Fails if none accepts it.
 extend_own_address() {
   local database="$1" database_name="$2" instances="$3"
   local instance addresses sql answer

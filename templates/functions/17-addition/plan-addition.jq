@@ -1,5 +1,6 @@
-# Reads the observation of a database, and prints the `actions` that are left. Each transition sees the database as the
-# one before will leave it. A run takes them from top to bottom, and never goes back.
+# Reads the observed state of a database, and prints the `actions` that are left to give it its hosts back. The table at
+# the end lists the possible transitions in order. Each condition is evaluated against the state that the earlier
+# actions will leave. A run takes the transitions from top to bottom, and never goes back to an earlier one.
 include "addition-facts";
 include "addition-actions";
 
@@ -12,7 +13,8 @@ def transition($stage; condition; action):
       (action + {$stage, transition}) as $action | .actions += [$action] | after($action)
     else . end;
 
-# A node is dropped only if it can be added again at once. Until then, nothing else may happen to it.
+# A node is dropped only if it can be added again in the same run. Otherwise no action at all is planned. The
+# same goes for a half-added node, while other hosts have to join before the next attempt.
 (if .removal then after(removal) else . end) as $remaining
 | ($remaining | awaited_hosts) as $awaited_hosts
 | (.removal != null and ($remaining | hosts_to_add == [])) as $cannot_add_again

@@ -1,7 +1,8 @@
-# Reads profiles and then their gaps. If the rebuilt node does not subscribe to a set of its source yet, prints:
-#   source, others       its providers
-#   subscription, sets   the subscription to the source, and what it lacks
-#   tables               those that only these sets replicate. Partitions are copied with their parent
+# Reads the nodes' profiles and then their gaps. If the rebuilt node should subscribe to further replication sets of the
+# node that it was copied from, prints what has to be copied:
+#   source, others       the node that it was copied from, and its other providers
+#   subscription, sets   its subscription to the source, and the sets that this subscription lacks
+#   tables               the tables that only those sets replicate. Partitions are copied with their parent
 input as {$profiles, $rebuilt} | $profiles[$rebuilt] as {$source, $subscriptions, $tables}
 | [input[] | select(.kind == "subscription" and .node == $rebuilt and .provider == $source).set] as $sets
 | select($sets != []) | $subscriptions[$source] as $subscription

@@ -2,8 +2,9 @@
 
 # Requires that the instances whose data is missing here can be removed, and that an option names any database that would
 # be deleted.
-# The Control Plane still lists the instances that were on this host's previous disk, and only rebuilds them after they
-# have been removed. Sets REMOVALS to their databases, and DELETIONS to those that have nothing else.
+# If this host has a new disk, the Control Plane still lists the instances that were on the old one, and rebuilds them
+# only after they have been removed from their databases. Sets REMOVALS to those databases, and DELETIONS to the
+# databases that have no node on any other host.
 plan_lost_instance_removals() {
   local database directory lost rebuilt
   REMOVALS=() DELETIONS=()
@@ -49,7 +50,7 @@ plan_additions() {
   done
 }
 
-# Prints the part of an observation that is the same for all databases.
+# Prints the facts about hosts and options that the plans of all databases share.
 observe_hosts() {
   local candidates="$1"
   local now up voters moves retired accepts_any_name
@@ -88,7 +89,8 @@ plan_addition() {
   require_no_old_data "${database}"
 }
 
-# Prints true if a patroni.yaml lacks a voter. No record says so if somebody else's update has left it out.
+# Prints true if any instance's patroni.yaml lacks a voting member of etcd. The files themselves are read, because the
+# removal record does not show what an update by somebody else has written to them.
 probe_outdated_patroni() {
   local database="$1"
   local directory instances voters sql
@@ -100,11 +102,11 @@ probe_outdated_patroni() {
     | jq_lacks_etcd_server --arg voters "${voters}"
 }
 
-# Writes observation.json, from what load_database has read and what is known besides:
+# Writes observation.json, the input of the planner, from the files of load_database and the facts in `known`:
 #   request, state, record   the database as it is now
 #   update                   the last update that these scripts had sent when this run began: see get_noted_update
-#   removal                  what has to leave the database first: see jq_plan_removal
-#   last_transition          the last one that this run has taken
+#   removal                  the plan for instances that must be removed first: see jq_plan_removal
+#   last_transition          the number of the last transition that this run has taken in the planner's table
 #   the hosts and options    see jq_observe_hosts
 observe_addition() {
   local database="$1" known="$2"
@@ -208,14 +210,16 @@ require_safe_copies() {
   fi
 }
 
-# An older Control Plane would ignore the field. Its version is no guide, because a build from source reports none.
+# Succeeds if the API supports pg_hba_conf, which is needed to close a node. An older Control Plane would silently
+# ignore that field. The API's schema is checked instead of its version, because a build from source reports no version.
 can_close_nodes() {
   local answer http_error=22
   answer=$(api_query /v1/openapi.json 'any(.. | objects; has("pg_hba_conf"))') || has_status "${http_error}" || abort
   [[ "${answer}" == 'true' ]]
 }
 
-# The rule alone does not stop every client: see can_move in closing.jq.
+# Warns about closed nodes that cannot be moved to another port: see can_move in closing.jq. The pg_hba.conf rule alone
+# does not stop clients on the node's own host, and it makes libpq fail instead of trying its next host.
 warn_of_kept_ports() {
   local database="$1"
   local nodes
@@ -225,8 +229,8 @@ warn_of_kept_ports() {
 pooler on its own host, and take it out of the host lists of libpq clients"
 }
 
-# A survivor keeps all of its WAL from the start of a copy until the new node has caught up. A full disk stops Postgres,
-# but this is an estimate, so it only warns.
+# Warns if a surviving node may run out of disk space, which would stop its Postgres. A replication slot retains all WAL
+# from the start of a copy until the new node has caught up. The amount is only an estimate, so this is not an error.
 check_room_for_wal() {
   local database="$1"
   local usage findings finding

@@ -1,5 +1,6 @@
--- Restarts each table copy whose worker has died, and returns those tables. In Spock 5.0, a worker can die as it
--- catches up. The subscription then waits for it forever, and a new worker would collide with the rows of the old one.
+-- Restarts each table copy whose sync worker has died, and returns those tables. In Spock 5.0, such a worker can die
+-- while it catches up, and the subscription then waits for it forever. The rows copied so far are deleted first,
+-- because a new copy would conflict with them.
 -- Writes: DELETE of the rows that have been copied, which does not replicate, and a restart of the subscription
 DO $$ DECLARE copy record; restarted text[] := '{}';
 BEGIN
@@ -10,7 +11,8 @@ BEGIN
   LOOP
     EXECUTE format('LOCK %s IN EXCLUSIVE MODE', copy.name);
     PERFORM spock.repair_mode(true);
-    -- Partitions are part of the copy, but tables that inherit are not. A row without an origin is a client's.
+    -- The copy includes partitions, but not tables that inherit from this one. Rows without a replication
+    -- origin were written by a local client, and are kept.
     PERFORM FROM pg_temp.run_as_owner(copy.name::regclass, 'result int', format(
       'WITH deleted AS (DELETE FROM %s %s WHERE (pg_xact_commit_timestamp_origin(xmin)).roident <> 0) SELECT 1',
       (SELECT 'ONLY' FROM pg_class WHERE oid = copy.name::regclass AND relkind <> 'p'), copy.name)) AS (result int);

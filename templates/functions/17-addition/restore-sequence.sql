@@ -1,6 +1,10 @@
--- Gives a sequence its recorded definition, and continues it after the last key that it has produced since the backup.
--- Its keys are those a whole number of steps beyond its recorded position. If another node's position is among them,
--- the widest gap before it separates the two ranges. A sequence that was unused stays so unless that gap is wide.
+-- Gives a sequence on a rebuilt node the definition that the baseline recorded, and moves it past the last key that the
+-- lost node generated. The lost node kept generating keys after the backup, so that key has to be found in the column.
+-- The candidates are the keys at or beyond the recorded position that differ from it by a multiple of the increment.
+-- Normally the last candidate is taken. If another node's sequence has a position in that same series, some candidates
+-- belong to that node, and the widest gap before its position is taken as the boundary between the two ranges.
+-- A sequence that was unused at the backup is advanced only if a candidate exists and is followed by a gap of at least
+-- 1000 steps.
 -- Writes: ALTER SEQUENCE and setval, on this node only
 SET plan.sequence = :'sequence';
 DO $$ DECLARE s record; boundary numeric; last_step numeric; width numeric;

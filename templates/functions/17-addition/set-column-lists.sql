@@ -1,6 +1,7 @@
--- Spock 5 cannot copy a generated column. On the nodes in `sources`, each table that has one gets a list of its other
--- columns, and subscribers compute the value themselves. On all other nodes, these lists are removed. They name their
--- first column twice, which tells them from the user's. A replica returns false.
+-- Spock 5 cannot copy a generated column. On the nodes in `sources`, this gives each table that has such a column a
+-- column list with only its other columns, and the subscribers compute the value themselves. On all other nodes, it
+-- removes those temporary lists. A temporary list names its first column twice, which distinguishes it from a list that
+-- the user has defined. Returns false on a replica.
 -- Writes: UPDATE spock.replication_set_table
 SELECT set_config('plan.sources', :'sources', false);
 DO $$ BEGIN

@@ -1,2 +1,2 @@
-# Every database can be queried from here.
+# There is nothing to report on Swarm, where every database can be queried from this host.
 report_remote_verifications() { :; }

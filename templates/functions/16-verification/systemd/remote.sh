@@ -1,4 +1,5 @@
-# Says where to verify each database that has no instance on this host. The repair notes stay here, so they become --compare.
+# Tells the operator where to verify each database that has no instance on this host. The other host cannot see this
+# host's repair notes, so the command for a database that needs repair includes --compare.
 report_remote_verifications() {
   local reports="$1"
   local database host option directory="${SELF%/*}"

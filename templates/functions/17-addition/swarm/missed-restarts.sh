@@ -1,2 +1,3 @@
-# Swarm replaces a container whose published port changes, so an opening cannot miss the restart.
+# There is nothing to retry on Swarm. A node gets its own port back when it is opened, and Swarm always replaces a
+# container whose published port changes, so the restart cannot be missed.
 retry_opening_after_restart() { :; }

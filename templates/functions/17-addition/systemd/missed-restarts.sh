@@ -1,7 +1,9 @@
-# A closed node gets its port back only when Postgres restarts. The Control Plane misses that restart if it asks Patroni
-# too early, and is denied it unless localhost resolves to ::1. Every update then fails to connect to the node.
+# A closed node listens on a temporary port, and gets its own port back only when Postgres restarts. The Control Plane
+# skips that restart if it asks Patroni before Patroni has read the new port, and Patroni refuses the restart unless
+# localhost resolves to ::1. In both cases, every later update fails to connect to the node.
 
-# An update stops at the first such node, so each may need an attempt of its own.
+# If the update that opens the nodes has failed, restarts the instances that still need it and repeats the update. An
+# update stops at the first node that it cannot reach, so there may be one attempt for each node.
 retry_opening_after_restart() {
   local database="$1"
   local node_count attempt
@@ -14,8 +16,9 @@ retry_opening_after_restart() {
   done
 }
 
-# Restarts those that are waiting for their port, or fails. The Control Plane's API refuses to restart a failed instance,
-# but Patroni's accepts requests from the database's hosts. Patroni may not have read the new port yet.
+# Restarts the instances that need a restart to change their port, or fails. The request goes to Patroni's API, which
+# accepts it from the database's hosts, because the Control Plane's API refuses to restart a failed instance. The
+# function first waits for a pending restart, because Patroni may not have read the new port yet.
 restart_closed_instances() {
   local database="$1"
   local instance url
@@ -31,7 +34,7 @@ restart_closed_instances() {
   done <"${SCRATCH}/missed-restarts"
 }
 
-# Prints yes or no, and saves the list to a file.
+# Prints yes if any instance needs a restart to change its port, or else no. Saves those instances to a file.
 probe_missed_restarts() {
   local database="$1"
   local nodes
