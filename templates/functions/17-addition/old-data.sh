@@ -4,7 +4,6 @@
 # new node turns out to have started on old data anyway, its update is cancelled.
 
 # Exits unless each host has set aside the data of its dropped instances.
-
 require_cleared_hosts() {
   local database="$1" hosts="$2"
   local cleared host
