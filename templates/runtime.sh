@@ -1,7 +1,7 @@
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it, with the changes that it may make. If the title has
-# further lines, they are the step's plan, which is shown instead.
+# Prints a step's title and calls its function. A dry run only prints the title and the changes that the step may make.
+# Any further lines of the title are the step's detailed plan, which a dry run prints instead of those changes.
 step() {
   local title line
   local -a plan
@@ -9,14 +9,15 @@ step() {
   shift
   announce_part # the last step may have started another script
   log "== ${title}"
-  # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
+  # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
+  # screen it could be confused with the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_detail "  ${title}"
     for line in "${plan[@]}"; do print_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
-    # Under recover.sh, what a step does only if needed is reported when it happens.
+    # Under recover.sh, omit the title's conditional part ("If ..."). The step reports that action if it happens.
     if is_guided; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
@@ -25,7 +26,7 @@ step() {
   fi
 }
 
-# Under recover.sh, names the part of the review that this script belongs to, unless it was the last to be named.
+# Under recover.sh, prints which part of the review document covers this script, unless that part was printed last.
 announce_part() {
   local last
   if ! is_guided; then return 0; fi
@@ -66,12 +67,12 @@ report_interrupt() {
   exit "${status}"
 }
 
-# Leaves no process and no secret behind, however the script exits.
+# Stops this script's background jobs and deletes its temporary files, which may contain secrets, on every exit.
 clean_up() {
   local status="$1"
   local hook
   trap - ERR
-  trap '' TERM # a second one would cut this short
+  trap '' TERM # a second signal would interrupt the cleanup
   set +e
   if ((status == 70)); then status=1; fi # see `die`
   stop_jobs
@@ -85,8 +86,8 @@ clean_up() {
   exit "${status}"
 } 2>/dev/null
 
-# Locks the data directory and makes it the working directory. Child processes inherit the lock, so a tool that
-# outlives a killed script keeps the next run out.
+# Locks the data directory and makes it the working directory. Child processes inherit the lock, so if the script is
+# killed while a tool that it started keeps running, no new run can start until that tool has exited.
 enter_data_dir() {
   local directory
   directory=$(get_existing_parent "${DATA_DIR}")
@@ -97,13 +98,13 @@ enter_data_dir() {
       "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
   fi
   if [[ ! -d "${DATA_DIR}" ]]; then
-    directory="${SCRATCH}/empty" # a new machine: no relative path may find anything
+    directory="${SCRATCH}/empty" # on a new machine, relative paths must not match any file
     mkdir -- "${directory}"
   fi
   cd -P -- "${directory}"
 }
 
-# Nothing is written to disk until the preflight checks have passed.
+# Moves the log from memory to the data directory. Nothing is written to disk until the preflight checks have passed.
 start_log() {
   local given_options="$1"
   if [[ ! -d "${DATA_DIR}" ]]; then
@@ -116,7 +117,8 @@ start_log() {
   cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
 }
 
-# The header says what a script may be unable to undo. One that recover.sh asks about says what is true of this run.
+# Works out the consequences of this particular run, for the operator to confirm. They replace the header's general
+# statement of what cannot be undone. This applies only to scripts that describe their consequences.
 assess_consequences() {
   if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || is_held_to_confirmation; then
