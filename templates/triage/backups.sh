@@ -1,7 +1,7 @@
 # The backups that triage.sh offers as restore sources.
 
-# Checks the backups named by --from and the inventory, the newest local ones, and snapshots of earlier recoveries.
-# Only the first is worth waiting for.
+# Starts a check of each candidate backup: those named by --from and the inventory, the newest local ones, and the
+# snapshots of earlier recoveries. Only the check of the first candidate may delay the report.
 start_backup_checks() {
   local listing file count=0
   local -a newest=()
@@ -20,7 +20,7 @@ start_backup_checks() {
   done
 }
 
-# Like is_responding, but also notes the path for the report.
+# Like is_responding, but also records a path whose file system hangs, so that the report can name it.
 is_backup_reachable() {
   local path="$1"
   if is_responding "${path}"; then return 0; fi
@@ -55,14 +55,14 @@ check_backup_file() {
     echo "manifest ${manifest//$'\n'/}"
   fi
 
-  # One at a time, so that the first is verified even if the time runs out.
+  # Verify the backups one at a time, so that at least the first is verified before the time limit.
   while ((number > 1)) && [[ ! -e "${SCRATCH}/probes/snapshot.$((number - 1)).status" ]]; do sleep 0.1; done
   if is_one_of "${kind}" saved raw; then require_etcd_tools 'etcdutl'; fi
-  open_backup "${file}" "${directory}" & # in a condition, errexit would not apply to it
+  open_backup "${file}" "${directory}" & # run as a job, because errexit does not apply within a condition
   wait "$!" || status="$?"
   if ((status == 78)) && [[ "${kind}" == 'saved' ]] && ! has_valid_trailer "${file}"; then
     echo 'checksum bad'
-  elif ((status == 78)) && [[ "${kind}" != 'encrypted' ]]; then # there, the key may be at fault
+  elif ((status == 78)) && [[ "${kind}" != 'encrypted' ]]; then # an encrypted one may just have the wrong key
     echo 'kind broken'
   fi
   if ((status != 0)); then exit "${status}"; fi

@@ -1,7 +1,7 @@
 # Ranks the server hosts and their backups by etcd revision, and recommends a recovery host.
 # Input: [{file, evidence}], or {file, problem} for a file that could not be parsed.
 # Arguments: $now (epoch seconds), $without (hosts to exclude), $preferred (the host that wins a tie).
-# Any problem makes the recommended host null, because a wrong choice loses committed writes.
+# If the evidence has any problem, no host is recommended (null), because a wrong choice loses committed writes.
 
 def comma_list: join(", ");
 def plural($noun): "\(.) \($noun)\(if . == 1 then "" else "s" end)";
@@ -23,7 +23,7 @@ def validate_file:
   if .problem != null or (.evidence | is_evidence) then .
   else {file, problem: "not the output of triage.sh --json (format evidence/1)"} end;
 
-# An observation is what one report says about one server host: its own, or a peer.
+# An observation is what one triage report says about one server: the host that wrote the report, or a peer.
 def stamp: {observer: .host, time, at: (.time | epoch)};
 def own_observation: {state: "unread"} + (.data // {}) + {host, etcd: .hosts[.host].etcd} + stamp;
 def peer_observations:
@@ -35,8 +35,8 @@ def latest: sort_by(.at, .etcd == "leader") | last;
 def server_ids:
   reduce (.[].hosts | to_entries[] | select(.value.mode == "server") | .key) as $id ([]; . + ([$id] - .));
 
-# Picks the observation that counts for a host: its own latest, or else that of a peer.
-# A revision that --deep read stays valid until the data is written again.
+# Picks the observation to trust for a host: the latest from the host itself, or else one from a peer. A
+# revision that --deep has read from a copy of the data stays valid until the data is written again.
 def summarize_host($id; $reports):
   ([$reports[] | own_observation | select(.host == $id)] | sort_by(.at)) as $own
   | ([$reports[] | peer_observations | select(.host == $id)] | sort_by(.at)) as $remote
@@ -102,7 +102,7 @@ def stale_problems($newest):
         else "\($host.host) went back from revision \($highest) to \($host.revision) at \($host.time | format_time). "
           + "Its data was replaced" end);
 
-# A host that is up with an unknown revision may be ahead of the best known one.
+# Reports a host that is up but whose revision is unknown, because it may be ahead of the best known host.
 def unknown_revision_problem($best):
   "or exclude it with --without \(.host)" as $alternative
   | if .state == "stopped" then "\(.host) is stopped and its revision is unknown"
@@ -140,7 +140,7 @@ def unverified_backup_note($best):
   | "backup \(.path) on \(.host) (revision \(.revision // "unknown")) is not verified and was not compared. Run triage.sh "
     + if .kind == "encrypted" then "--identity KEYFILE there" else "--limit 60 there" end;
 
-# Repeats the problems of the recovery host, except those that any quorum loss causes.
+# Repeats the problems that triage found on the recommended host, except those that every quorum loss causes.
 def local_notes($reports; $host):
   [$reports[] | select(.host == $host)] | max_by(.time) | .findings[]?
   | select(.level == "problem" and (.about | IN("hosts", "controlPlane") | not))
@@ -169,7 +169,7 @@ map(validate_file) as $files
     | . + {$host, lastWrite: .written}] as $backups
 | ($backups | map(select(is_verified)) | unique_by([-.revision, .host, .path])) as $verified
 | [$verified[] | select($ranking == [] or .revision > $ranking[0].revision)][0] as $best_backup
-# With nothing to compare it with, the only host that has data needs no revision.
+# If only one host has data and there is no verified backup, recommend that host even without its revision.
 | ([$hosts[] | select((.state | IN("stopped", "unread")) or (.state != "absent" and .reachable))]
     | if length == 1 and $ranking == [] and $verified == [] and .[0].state != "seen" then .[0] else null end) as $sole_host
 | ($best_backup // $ranking[0] // $sole_host) as $best
@@ -177,7 +177,7 @@ map(validate_file) as $files
     ($files[] | select(.problem != null) | "\(.file): \(.problem). Collect it again, or omit the file"),
     (select($reports == []) | "there is no evidence to compare. Run bash triage.sh --json on each host"),
     identity_problems($reports; $hosts),
-    # Restoring next to a leader causes split brain, even if that host is excluded.
+    # Restoring while any host has an etcd leader causes split brain, so excluded hosts are checked too.
     ([$reports[] | own_observation, peer_observations] | group_by(.host)[] | latest | leader_problem),
     ($hosts[] | stale_problems($newest)),
     ($hosts[] | select(.revision == null and .host != $sole_host.host) | unknown_revision_problem($ranking[0])),

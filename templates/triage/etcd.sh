@@ -8,7 +8,8 @@ get_client_urls() {
   done | paste -sd ,
 }
 
-# Prints "DATABASE:NODE held" for each hold. etcd has them all, but only while it has a leader.
+# Prints "DATABASE:NODE held" for each promotion hold. Reads both the local hold files and etcd, because etcd has the
+# complete list but answers only while it has a leader.
 collect_holds() {
   local endpoints
   list_hold_files | sed 's/$/ held/'
@@ -17,7 +18,8 @@ collect_holds() {
     | sed -n 's,^plan-recovery/holds/\(.*\),\1 held,p'
 }
 
-# With an alarm, etcd keeps its leader but rejects writes. Prints the alarm, and the commands that clear NOSPACE.
+# Prints etcd's active alarm, if any, and the commands that clear a NOSPACE alarm. The quorum check does not notice an
+# alarm, because etcd keeps its leader while it rejects writes.
 collect_alarm() {
   local response endpoints script
   local -a lines

@@ -1,4 +1,4 @@
-# Turns the output of the probes into the facts of evidence/1. A value that no probe reported stays null.
+# Turns the output of the probes into facts for the report (format evidence/1). A value that no probe reported is null.
 # Input: "PROBE:LINE" lines. The functions below take an object with the lines of each probe.
 
 def read_probes:
@@ -25,7 +25,8 @@ def clock_gap($probe):
   [(first_match($probe; "^date: (.*) GMT") | strings | strptime("%a, %d %b %Y %H:%M:%S") | mktime)
     - (fields($probe).received | numbers) | fabs][0];
 
-# A learner keeps naming a leader that is gone, so only a successful read proves quorum.
+# Classifies the etcd member at one address. A learner keeps reporting a leader that is gone, so a reported
+# leader does not prove quorum. Only a successful health check or API request does.
 def member_state($row; $api):
   fields("client.\($row)").port as $client_port | fields("peer.\($row)") as $peer | fields("metrics.\($row)") as $metrics
   | [bodies("client.\($row)") | objects] as [$health, $member_list]
@@ -53,15 +54,15 @@ def member_state($row; $api):
       voters: (if $members == null then null else [$members[] | select(.isLearner | not) | .name // ""] end)
     };
 
-# A member that responds only to peers has either restarted without a leader or is stalled. It counts as leaderless
-# only if too few members respond to elect one.
+# Classifies the members that respond only on their peer port. Such a member has either restarted without a
+# leader or is stalled. It counts as leaderless only if too few members respond to elect a leader.
 def resolve_peer_only:
   ([.[] | select(.etcd | IN(null, "silent", "closed") | not).id] | unique) as $responding
   | map(if .etcd != "peer-only" then .
       elif (.voters - $responding | length) * 2 >= (.voters | length) then .etcd = "no-leader"
       else .etcd = "mute" end);
 
-# Lists the hosts in inventory order. The most informative address speaks for each.
+# Lists the hosts in inventory order. For a host with several addresses, the most informative result is used.
 def read_hosts:
   {leader: 0, "no-leader": 1, unsettled: 2, unasked: 3, broken: 4, mute: 5, none: 6, closed: 7, silent: 8} as $rank
   | [(.endpoints | keys[]) as $row | (.endpoints[$row] | split(" ")) as [$id, $mode, $service, $address]
@@ -96,7 +97,8 @@ def read_checks:
     | {$name, claim: .[$name + ".claim"][0], status: exit_status($name), last_line: (.[$name] // [] | last),
        error: first_match($name; "^[0-9:]+ +ERROR: (.*)"), fix: first_match($name; "^[0-9:]+ +Fix: (.*)")}];
 
-# Inside a condition, bash reports an error and carries on, so the exit status does not show every crash.
+# Finds bash errors in the output of the probes. Inside a condition, bash reports an error and carries on, so
+# the exit status of a probe does not reveal every crash.
 def read_crashes:
   [keys[] as $name | {$name, error: first_match($name; "(triage[.]sh: line [0-9]+: .*)")} | select(.error)];
 
@@ -124,6 +126,6 @@ def read_facts:
       holds: ([.holds[]? | select(endswith(" held")) | rtrimstr(" held")] | unique),
       alarm: {name: fields("alarm").alarm, commands: [.alarm[]? | select(startswith("command ")) | ltrimstr("command ")]},
       recoveries: [pairs("recoveries") | {folder: .key, state: .value}],
-      # The probes of an orchestrator print their part of the evidence themselves.
+      # The orchestrator probes print ready-made JSON for the report, which is merged here.
       extra: (reduce (pairs(keys[]) | select(.key == "evidence").value | objects) as $part ({}; . * $part))
     };

@@ -1,4 +1,4 @@
-# Describes the facts for an operator, and assembles the evidence.
+# Turns the facts into findings for the operator, and assembles the report (format evidence/1).
 
 def finding($level; $about; $what): {$level, $about, $what};
 def host_label: "\(.id) (\(if .id == $host then "this host" else .address end))";
@@ -103,7 +103,8 @@ def recovery_finding:
   select(.state | IN("returned", "closed", "undone") | not)
   | finding("note"; "recoveries"; "recovery \(.folder) is unfinished on this host") + {remedy: "bash recover.sh --status"};
 
-# Only status 78 disproves a claim. Any other failure leaves it open.
+# Turns the result of a check into a finding. Only exit status 78 means that the check has found a problem. Any
+# other failure means that the check was inconclusive.
 def check_finding:
   (.name | split(".")[0]) as $about
   | if .status == 0 then finding("ok"; $about; .claim)
@@ -119,7 +120,8 @@ def crash_finding:
   finding("unknown"; .name | split(".")[0]; "the \(.name) check crashed: \(.error)")
   + {remedy: "this says nothing about the cluster. Report it as a bug in plan"};
 
-# Backups are verified in turn, so all but the first that timed out were never reached.
+# Omits the backup checks that never started. Backups are verified one at a time, so of the checks that timed
+# out, only the first was running.
 def reportable_checks:
   . - (map(select(.status == null and (.name | startswith("snapshot.")))) | sort_by(.name | length, .) | .[1:]);
 

@@ -6,7 +6,7 @@ load_local_host() {
   row=$(get_local_endpoint)
   read -r _ MODE SERVICE ADDRESS API_URL CLIENT_URL PEER_URL DATA_DIR <<<"${row}"
   cd -P -- "${DATA_DIR}" 2>/dev/null || cd -- "${SCRATCH}"
-  load_credentials "${DATA_DIR}" || true # the certificates are enough
+  load_credentials "${DATA_DIR}" || true # most probes need only the certificates
 }
 
 start_data_probes() {
@@ -54,7 +54,7 @@ check_certificates() {
   require_certified_address certificates
 }
 
-# Reads only file metadata, because a running etcd holds the database.
+# Describes the local etcd data from file metadata only, because a running etcd has its database file locked.
 collect_data_files() {
   local database='etcd/member/snap/db' lock_status=0
   local -a logs=(etcd/member/wal/*.wal) raft_snapshots=(etcd/member/snap/*.snap)
@@ -67,7 +67,7 @@ collect_data_files() {
   if ((lock_status == 0)); then echo 'inUse false'; elif ((lock_status == 75)); then echo 'inUse true'; fi
   date -u -r "${database}" '+lastWrite %FT%TZ'
   stat -L -c 'databaseBytes %s' "${database}"
-  if [[ "${logs[-1]}" =~ -([0-9a-f]{16})\.wal$ ]]; then # named after the index that follows the previous file
+  if [[ "${logs[-1]}" =~ -([0-9a-f]{16})\.wal$ ]]; then # the name has the file's first raft index
     echo "logFiles ${#logs[@]}"
     echo "raftIndexAtLeast $((16#${BASH_REMATCH[1]} > 0 ? 16#${BASH_REMATCH[1]} - 1 : 0))"
   fi
@@ -78,7 +78,7 @@ collect_data_files() {
   du -sb etcd/member/ | awk '{ print "bytes", $1 }'
 }
 
-# The evidence format has names of its own for some states.
+# Prints the state of each recovery on this host, translated to the names that the JSON report uses.
 collect_recoveries() {
   local directory state
   for directory in plan-recovery/*-[0-9]*; do
@@ -104,7 +104,8 @@ create_copy_dir() {
   fi
 }
 
-# A stopped member's log may be ahead of its database, so only etcd can tell its revision. It runs on a copy.
+# Reads the revision of a stopped member by starting etcd on a copy of its data. The member's write-ahead log may be
+# ahead of its database file, so the revision is known only after etcd has replayed that log.
 check_stopped_member() {
   local client_url='http://127.0.0.1:32379' peer_url='http://127.0.0.1:32380'
   local etcd_pid last_line

@@ -15,13 +15,14 @@ start_network_probes() {
   done
 }
 
-# Ends the probe unless the port is open. Unlike is_listening, it tells a refusal, which proves that the machine is up,
-# from silence. Bash reports the errno only as text.
+# Prints the state of the port, and ends the probe unless the port is open. Unlike is_listening, this distinguishes a
+# refused connection, which proves that the machine is up, from a timeout. It has to match the error message, because
+# bash reports the errno only as text.
 require_open_port() {
   local endpoint="${1#*://}"
   local error
   endpoint="${endpoint//[][]/}"
-  echo 'port unreachable' # stands if the attempt times out
+  echo 'port unreachable' # the default; a later line overrides it
   # shellcheck disable=SC2016  # expanded by the inner bash
   if error=$(timeout "${LIMIT}" bash -c '</dev/tcp/"$0"/"$1"' "${endpoint%:*}" "${endpoint##*:}" 2>&1); then
     echo 'port open'
@@ -65,7 +66,8 @@ collect_membership() {
   local url="$1" metrics_file="$2"
   require_open_port "${url}"
   etcd_http_request "${LIMIT}" --http1.1 --include "${url}/members"
-  # Asking for the revision here makes the member hash all of its keys, so give the metrics a head start.
+  # The hashkv request also returns the revision, but makes the member hash all of its keys. So send it only if the
+  # metrics have not arrived after a short wait.
   sleep 0.5
   if [[ ! -s "${metrics_file}" ]]; then
     echo

@@ -1,6 +1,7 @@
 # The orchestrator checks of triage.sh. A bundle carries only those of its own orchestrator.
 
-# Phase 1 can revive only a Swarm that this machine still manages, unlocked and with a running manager.
+# Checks that the Swarm works on this machine, and otherwise says whether phase 1 can revive it. A revival requires that
+# this machine is still a manager, that the Swarm is not locked, and that the manager is running.
 check_swarm() {
   local state docker_root complaint is_expired='no'
   local start_over='if no other manager is left, run docker swarm leave --force; phase 1 then creates a new Swarm'
@@ -12,7 +13,7 @@ check_swarm() {
     die 75 "Docker does not respond: ${complaint:-$(<"${SCRATCH}/docker-error")}" 'systemctl status docker'
   fi
 
-  # If etcd has quorum, findings.jq gives its own advice, which needs the address.
+  # Print the node's address for findings.jq, which suggests a manual revival if etcd still has quorum.
   get_docker_info '"address \(.Swarm.NodeAddr | strings)"'
   docker_root=$(get_docker_info .DockerRootDir)
   if has_expired "${docker_root}/swarm/certificates/swarm-node.crt"; then is_expired='yes'; fi
@@ -59,7 +60,8 @@ get_swarm_state() {
   esac
 }
 
-# Also succeeds if Docker names no manager, because that proves nothing.
+# Succeeds if this worker can connect to a Swarm manager. Also succeeds if Docker lists no manager, because an empty
+# list does not prove that the managers are down.
 has_reachable_manager() {
   local listing listening
   local -a managers

@@ -13,10 +13,12 @@ start_probe() {
   AWAITED_PROBES+=("$!")
 }
 
-# Lets the latest probe run for LIMIT seconds, and beyond that only while others are still running.
+# Marks the probe that was started last as optional. It may run for LIMIT seconds, and after that only as long as a
+# required probe is still running.
 make_probe_optional() { unset 'AWAITED_PROBES[-1]'; }
 
-# Starts a probe that becomes a finding: the claim if it succeeds, otherwise the error that it exits with.
+# Starts a probe whose result becomes a finding. The report shows the claim (such as "the backup is intact") if the
+# probe succeeds, and otherwise the probe's error.
 start_check() {
   local name="$1" claim="$2"
   printf '%s\n' "${claim}" >"${SCRATCH}/probes/${name}.claim"
@@ -43,7 +45,8 @@ has_awaited_probe() {
   return 1
 }
 
-# Each parent is stopped first, so that it cannot report its child's death as a result.
+# Kills all descendants of a process. Each one is suspended before its children are killed, so that it cannot report the
+# death of a child as the result of a probe.
 kill_descendants() {
   local parent="$1"
   local child children=''

@@ -1,6 +1,7 @@
 # Formats evidence for the terminal: the verdict, the findings from worst to best, and the next command.
 
-# Phase 1 stops the Control Plane, so a recovery may have begun on a server that is up without one.
+# Warns about other servers that are up while their etcd is not listening. Phase 1 stops the Control Plane, so a
+# recovery may already have begun on such a server.
 def look_first:
   .host as $host | [.hosts | to_entries[] | select(.key != $host and .value.etcd == "closed" and .value.api != "409").key]
   | select(. != []) | "First, a recovery may have begun on \(join(", ")). There, run: bash recover.sh --status";

@@ -1,6 +1,7 @@
 def orchestrator_probe: "swarm";
 
-# Phase 1 refuses to run while etcd has quorum, so a Swarm that has lost its own needs other advice.
+# Replaces the advice for a Swarm that has lost quorum while etcd has kept it. Phase 1 would normally revive the
+# Swarm, but it refuses to run while etcd has quorum.
 def with_orchestrator_advice($facts; $verdict):
   if .about != "swarm" or $verdict.state != "kept" then .
   elif $facts.orchestrator_state.revivable then
@@ -12,5 +13,6 @@ def with_orchestrator_advice($facts; $verdict):
       + "on every host, which stops its containers, then bash recover.sh on one server: it creates a new Swarm"
   else . end;
 
-# Takes a host whose Control Plane is down. Swarm's error names a missing image, mount or node.
+# Prints advice for a host whose Control Plane is down. The Swarm task error names a missing image, mount or
+# node.
 def service_advice: "to see why, run on a Swarm manager: docker service ps --no-trunc \(.service)";

@@ -1,9 +1,10 @@
-# Applies the rule of phase 1 (quorum-rule.jq) to the facts, and words its verdict.
+# Decides whether quorum is lost, with the same rule as phase 1 (quorum-rule.jq), and puts the verdict into words.
 
 def servers_in(states): [.hosts[] | select(.etcd | IN(states)).id];
 def servers: [.hosts[] | select(.mode == "server").id];
 
-# Translates the facts into the rule's input. A learner may name a leader that is gone, but it cannot have one alone.
+# Translates the facts into the input of the quorum rule. A learner that responds counts as running even if it
+# reports a leader, because a learner keeps reporting a leader that is gone.
 def survey:
   (.data.state | IN("stopped", "copy")) as $has_data
   | [.hosts[].voters[]?] as $voters
@@ -17,13 +18,14 @@ def survey:
       voters: (.voters | if . == null then null else map(sub("^$"; "(unstarted)")) end)
     });
 
-# The voters according to a member with a leader, if there is one.
+# Lists the voting members as the servers report them, preferring the report of a member that has a leader.
 def voter_lists:
   if all(.hosts[]; .voters == null) and servers_in("leader") != [] then [servers_in("leader")]
   else survey | reported_voter_lists end;
 def unknown_voters: survey | list_unknown_voters;
 
-# With wrong ports in the inventory, a healthy cluster would be silent too.
+# True if the local etcd does not respond but may be running. If the inventory has the wrong ports, a healthy
+# cluster does not respond either, which must not be mistaken for quorum loss.
 def may_run_on_other_ports:
   (.own.etcd | IN("silent", "closed")) and .own.api != "409"
   and (.service_state == "running" or .is_misconfigured or .data.inUse != false
@@ -31,7 +33,8 @@ def may_run_on_other_ports:
 
 def servers_of($cluster_id): [.hosts[] | select(.etcd == "leader" and .clusterId == $cluster_id).id];
 
-# The old cluster still lists the recovery host as a voting member, while the restored one lists none of the old servers.
+# In a split brain, lists the servers of the old cluster. The old cluster still lists the recovery host as a
+# voting member, whereas the restored cluster does not list the servers that have not rejoined.
 def old_cluster_hosts:
   [.hosts[] | select(.etcd == "leader" and .clusterId)] as $serving
   | [$serving[] | . as $own | select(any($serving[]; .clusterId != $own.clusterId and IN(.id; $own.voters[]?))).id]

@@ -1,6 +1,6 @@
 # The etcd checks of watch.sh.
 
-# Needs only the client certificate, not a login, so it works without quorum.
+# Sends an HTTP request to an etcd member. It uses only the client certificate and no login, so it works without quorum.
 fetch_from_member() {
   curl -q -s --globoff --noproxy '*' --http1.1 --max-time 2 --cacert certificates/ca.crt \
     --cert certificates/etcd-user.crt --key certificates/etcd-user.key "$@"
@@ -144,7 +144,8 @@ check_membership() {
   fi
 }
 
-# With an alarm, etcd keeps its leader but rejects writes.
+# Checks etcd's alarms and quota. The quorum check misses an alarm, because etcd keeps its leader while rejecting
+# writes.
 check_storage() {
   local response alarm_help='Whether etcd has raised an alarm.' size quota percent
   if [[ -z "${HEALTHY_URL}" ]]; then return 0; fi # check_quorum has reported it

@@ -1,4 +1,5 @@
-# The figures of the last rehearsal's table: what the loss of how many hosts would cost.
+# Reports what the last rehearsal has calculated: how many host failures would cost quorum, stop a database's writes or
+# destroy its last copy.
 
 check_exposure() {
   local kind name read_only last_copy off_host age

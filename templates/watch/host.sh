@@ -65,7 +65,8 @@ check_etcd_certificates() {
   check_expiry etcd certificate certificates/*.crt
 }
 
-# The inventory does not name the server's certificate, so that one is read from a TLS handshake.
+# Checks when the API's certificates expire. The inventory has no path for the server certificate, so that certificate
+# is read from a TLS handshake.
 check_api_certificates() {
   local ca="$1" certificate="$2" key="$3" row url handshake
   if [[ "${HEALTH["${HOST}"]:-}" == 'down' ]]; then
@@ -96,7 +97,8 @@ get_status_field() {
   return 1
 }
 
-# A timestamp in the future would look recent indefinitely, so it counts as missing.
+# Warns if an event, such as the last backup, is missing or too old. A timestamp in the future also causes a warning,
+# because it would keep looking recent.
 check_age() {
   local subject="$1" metric="$2" timestamp="$3" max_age="$4" age elapsed
   if [[ ! "${timestamp}" =~ ^[1-9][0-9]*$ ]]; then
@@ -144,7 +146,8 @@ check_backup() {
   check_age backup snapshot "${timestamp}" "${BACKUP_MAX_AGE}"
 }
 
-# Without a target in the inventory, other backup software can write the status file.
+# Checks the age of the last off-host copy of the backup. If the inventory names no target for such copies, other backup
+# software can write the status file instead.
 check_off_host_copy() {
   local timestamp
   if timestamp=$(get_status_field off-host-copy time); then
@@ -173,7 +176,8 @@ check_holds() {
   fi
 }
 
-# Until a recovery is finished, servers may be missing or depend on their gates.
+# Warns about an unfinished recovery. Until it is finished, servers may be missing, or may be kept from starting with
+# their old data only by their gates.
 check_recovery() {
   local directory state='none' unfinished=0
   directory=$(get_current_run plan-recovery)
@@ -219,7 +223,8 @@ check_rehearsal() {
   fi
 }
 
-# Deploying a stack file that pins a replaced node stops that host's Control Plane, which can lose quorum.
+# Warns if the stack file has a placement constraint for a Swarm node that no longer exists. Deploying that file would
+# stop the Control Plane of the replaced host, which can cost the cluster its quorum.
 check_node_pins() {
   local stack_file="$1" pins nodes swarm_info id fix='correct it'
   local -a stale=()

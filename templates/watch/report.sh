@@ -11,8 +11,8 @@ add_result() {
   MESSAGES[status]+="${message}; "
 }
 
-# A value that could not be determined is never added, so it cannot be mistaken for 0. Samples are collected by
-# metric, because Prometheus requires those of one metric to stand together.
+# Adds a Prometheus sample. Callers omit a value that could not be determined, so that it cannot be mistaken for 0.
+# Samples are grouped by metric, because the text format requires all samples of a metric to be adjacent.
 add_metric() {
   local name="plan_$1" value="$2" help="$3" labels="${4:-}"
   if [[ -z "${SAMPLES_OF["${name}"]:-}" ]]; then
