@@ -1,6 +1,7 @@
-# An --approve ID stays in shell histories and in jobs, and the same kind of difference can appear again later. So an ID
-# is a hash of what the operator was shown, and is used up once it has been applied. etcd keeps the used IDs of each
-# database. If a later choice would get a used ID, that ID is hashed again, so the old command matches no choice.
+# The operator approves a repair by passing its ID to --approve. That command stays in shell histories and automated
+# jobs, and must not approve a similar difference that appears later. So an ID is a hash of what the operator was shown,
+# and it can be applied only once. etcd keeps the used IDs of each database. If a later choice would get a used ID, the
+# hash is hashed again to give a new ID, so that the old command matches no choice.
 
 # Prints the used IDs as a JSON array, or fails.
 get_used_approvals() {
@@ -21,8 +22,8 @@ use_up_approvals() {
   run etcdctl_timed put "plan-recovery/approvals/${database}" <<<"${updated}"
 }
 
-# Prints the ID of the choice that this text describes, or fails. Choices on rows get their IDs in the same way from
-# make_id in offer-choices.sql, because their description never leaves Postgres.
+# Prints the approval ID of the choice that this text describes, or fails. The IDs for row repairs are computed in the
+# same way by make_id in offer-choices.sql, because the descriptions of those choices never leave Postgres.
 get_approval_id() {
   local database="$1" description="$2"
   local used hash

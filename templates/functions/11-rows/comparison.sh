@@ -1,8 +1,9 @@
-# Runs a comparison. A session in the database `postgres` of one primary reads from all nodes, so no row passes through
-# this script, and no application's VACUUM waits for it. Each call takes seconds, and the next one goes on from there.
+# Compares the rows of a database's nodes. One session, in the database `postgres` of one primary, reads from all nodes.
+# So no table data passes through this script, and the session's transaction does not block VACUUM in the application's
+# database. The work is split into calls of a few seconds, each of which resumes where the last one stopped.
 #
-# A database's request, in request.json, has:
-#   nodes                        [{node, instance, id, dsn, replayed, recent_from, copy_of}]. The first runs the session
+# The input of a comparison is its request, in request.json:
+#   nodes                        [{node, instance, id, dsn, replayed, recent_from, copy_of}]; the first has the session
 #   losses, tables, is_total     what the nodes have missed, further tables to compare, and whether to compare all
 #   checked, accepted, earlier_gaps   from the last verdict
 #   approved, source, is_accepting   the operator's decisions, which last for this `run` of the script
@@ -57,7 +58,7 @@ call_comparison() {
   return "${status}"
 }
 
-# Stops the work on the server, which would outlive its client. It is an exit hook too.
+# Terminates the comparison's sessions in Postgres, which would keep running after psql has exited. Also an exit hook.
 stop_comparison() {
   local sql stopped
   if ((${#COMPARISON[@]} == 0)); then return 0; fi
@@ -71,8 +72,9 @@ stop_comparison() {
   COMPARISON=()
 }
 
-# Compares until there is a plan, or until the deadline, and writes plan.json: see sql_advance_comparison. Fails if the
-# nodes could not be compared. A range that has been started may take until DEADLINE_FRESH later.
+# Compares rows until there is a repair plan or the deadline has passed, and writes plan.json (see
+# sql_advance_comparison). Fails if the nodes could not be compared. A range of keys that is already being compared may
+# overrun the deadline by up to DEADLINE_FRESH.
 plan_repair() {
   local database="$1" deadline="$2"
   local plan_file prelude definitions sql now seconds progress status=0
@@ -97,7 +99,7 @@ plan_repair() {
   return 1
 }
 
-# Drops what the comparison has kept, so that the next one starts afresh.
+# Drops the comparison's saved progress, so that the next comparison starts from the beginning.
 end_comparison() {
   local database="$1"
   local request_file instance sql
@@ -119,7 +121,7 @@ show_plan() {
   while IFS= read -r line; do info "${line}"; done <<<"${lines}"
 }
 
-# A key may be personal data, so this bypasses the log.
+# Prints queries that show the differing rows. They are not logged, because the keys in them may be personal data.
 show_lookups() {
   local database="$1"
   local plan_file line
@@ -127,7 +129,8 @@ show_lookups() {
   jq_format_lookups -r "${plan_file}" | while IFS= read -r line; do print_line "  ${line}"; done
 }
 
-# Applies the plan as this repair, or undoes the repair on some nodes. Writes outcome.json: see jq_describe_outcome.
+# Applies the plan and records its changes under the given repair ID. If nodes are given, undoes that repair on those
+# nodes instead. Writes outcome.json: see jq_describe_outcome.
 change_nodes() {
   local database="$1" repair="$2" nodes_to_undo="${3:-null}"
   local prelude sql

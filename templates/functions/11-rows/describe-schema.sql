@@ -1,9 +1,11 @@
--- This node's `schema`, as {OBJECT: {PART: DEFINITION}}, and the `local` tables that it does not replicate. It reads only
--- the catalogs. Materialized views and sequences belong to each node, and are left out. So are the objects of extensions.
--- `digests` has both in the short form that a baseline keeps, as {OBJECT: {definition}}.
+-- Returns this node's `schema`, as {OBJECT: {PART: DEFINITION}}, and the `local` tables that it does not replicate.
+-- Reads only the catalogs. Materialized views and sequences are left out, because each node has its own, and so are the
+-- objects of extensions. `digests` has the same information as one hash for each object, {OBJECT: {definition}}, which
+-- is the form that is saved with a backup for later comparison.
 --
--- A copied node has parsed its expressions twice, which moves casts and parentheses, and nodes may generate different
--- names for constraints and indexes. So those go by their text, without the casts and parentheses.
+-- Equal schemas can look different. A node that was copied from another has parsed its expressions twice, which moves
+-- casts and parentheses, and nodes may generate different names for constraints and indexes. So constraints and indexes
+-- are identified by their definitions, without casts and parentheses.
 SET TimeZone = UTC;
 WITH schemas AS (
     SELECT * FROM pg_namespace
@@ -70,7 +72,8 @@ WITH schemas AS (
       FROM pg_enum WHERE enumtypid = types.oid), format_type(typbasetype, typtypmod)) FROM types
     UNION ALL SELECT name, 'grant to ' || CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END,
       string_agg(DISTINCT privilege_type, ', ')
-    -- Each update of the database grants the Control Plane's own roles whatever has been created since the last.
+    -- Ignore grants to the Control Plane's own roles. Each update of the database adds such grants for newly
+    -- created objects, so they may differ between nodes.
     FROM lists, aclexplode(nullif(acl, '{}'))
     WHERE privilege_type <> 'MAINTAIN' AND grantee::regrole::text !~ '^pgedge_' GROUP BY 1, 2),
   parts AS (

@@ -1,16 +1,21 @@
--- What has gone wrong with this node's replication since its rows were last compared. It reads no application table.
+-- Reports what has gone wrong with this node's replication since its rows were last compared. Reads no application
+-- table.
 --   has_discards   Spock has discarded transactions
 --   recent_from    the start of the incident by this node's clock, or the last comparison if that is later
---   replayed       after a crash or a promotion, the range of transactions in which commits may have been applied
---                  twice, or null. It is empty if the crash belongs to this incident, but is too far back to tell
+--   replayed       after a crash or a promotion, the range of transaction IDs in which commits may have been applied
+--                  twice, or null. It is empty if the crash belongs to this incident, but is too far back to search
 --
--- A commit's time then appears again after later ones. Spock also repeats the latest time whenever it saves its progress,
--- so for the last commit before a crash, only the WAL can tell. Postgres remembers only its latest crash, so every repeat
--- since the incident began is suspect. The node's own commits say when that was: the others carry another clock's time.
--- With delta-apply columns, a time also comes back after any conflict, so it counts only if the crash lies in between.
+-- A replicated commit keeps the commit time that it had on its origin, so a commit that was applied twice shows up as a
+-- repeated commit time, typically after later times. That is only a suspicion, for these reasons:
+-- - Spock also repeats the latest time whenever it saves its progress. So only the WAL can tell whether the last commit
+--   before a crash was applied twice.
+-- - Postgres remembers only its latest crash, so every repeat since the start of the incident is suspect. That start is
+--   located by the node's own commits, because replicated commits carry the time of another node's clock.
+-- - With delta-apply columns, an old time also reappears after any conflict. There, a repeat counts only if the crash
+--   lies between the two commits.
 WITH since AS (SELECT coalesce(nullif(:'checked', '')::timestamptz, '-infinity') AS at),
   incident AS (SELECT now() - :'incident_age'::bigint * interval '1 s' AS began),
-  crash AS ( -- it resets the statistics
+  crash AS ( -- a crash resets the statistics
     SELECT ended AS at, least(ended, greatest(began, since.at)) AS earliest,
       ended > began - interval '1 day' AS is_recent
     FROM pg_stat_bgwriter, greatest(stats_reset, pg_last_xact_replay_timestamp()) AS ended, since, incident

@@ -1,6 +1,7 @@
-# A crash matters for the rows only if it belongs to this incident. The recovery host knows when that began.
+# After a crash, a node may apply some commits twice. The search for such commits is limited to the current incident, so
+# it needs to know when the incident began. The recovery host knows that time, and other hosts read it from etcd.
 
-# Prints how many seconds ago that was, or fails.
+# Prints how many seconds ago the incident began, or fails.
 get_incident_age() {
   local began now
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
@@ -13,12 +14,13 @@ get_incident_age() {
   echo "$((now > began ? now - began : 0))"
 }
 
-# Prints when the recovery in RUN_DIR began. Attempts in the preceding 24 hours count as the same incident.
+# Prints when the incident began: the start of the recovery in RUN_DIR, or of the earliest recovery attempt in the 24
+# hours before it.
 get_incident_start() {
   local current first file began
   if has_marker id; then current=$(stat -c %Y -- "${RUN_DIR}/id") || return; else current=$(date +%s) || return; fi
   first="${current}"
-  for file in plan-recovery/*-[0-9]*/id; do # not snapshots/, which may hang
+  for file in plan-recovery/*-[0-9]*/id; do # skips snapshots/, whose file system may hang
     if [[ ! -e "${file}" ]]; then continue; fi
     began=$(stat -c %Y -- "${file}") || return
     if ((began < first && began > current - 86400)); then first="${began}"; fi

@@ -1,8 +1,9 @@
-# A loss says which commits a node has missed. Its times are those of the origin's clock, in seconds:
-#   {node, origin, after, before}    those of the origin between two times
-#   {node, origin, after, reached}   those after a time, up to the furthest that any node has reached
+# A loss records which commits a node has missed from another node, the origin. Its times are commit times on the
+# origin's clock, in seconds. There are two forms:
+#   {node, origin, after, before}    the origin's commits between these two times
+#   {node, origin, after, reached}   the origin's commits after this time, up to the latest that any node has reached
 
-# The evidence for a loss does not last, so it waits in etcd until all nodes can be compared.
+# Saves a loss in etcd until all nodes can be compared, because the replication positions that reveal it do not last.
 record_loss() {
   local database="$1" loss="$2"
   local name
@@ -26,8 +27,9 @@ forget_losses() {
   run etcdctl_timed del --prefix "plan-recovery/losses/${database}/"
 }
 
-# For what no comparison can show. Verification repeats the note until the operator deletes its file. Its time tells it from
-# an earlier note with the same words, which a comparison has covered.
+# Records a possible loss that no comparison of the nodes can reveal. Verification repeats this repair note until the
+# operator deletes its file. The timestamp distinguishes the note from an identical earlier one, which a comparison has
+# already covered.
 add_repair_note() {
   local database="$1" note="$2"
   local time

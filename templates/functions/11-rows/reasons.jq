@@ -1,4 +1,5 @@
-# Reads an observation (see observe_rows), and gives each reason why the rows of the nodes may differ.
+# Reads the observed state of a database (see observe_rows), and lists each reason why its nodes may have different
+# rows.
 def describe_loss:
   if .node == .origin then "\(.node) may have lost commits of its old primary"
   else "\(.node) may have missed commits of \(.origin)" end;

@@ -1,7 +1,8 @@
-# Rows are read and written by a script of their own, which the removal, the addition and verification start.
+# Only the repair script reads or writes application rows. The scripts that remove a host, add a node or verify the
+# databases start it through these functions.
 
 # Requires that the options for row repair name only databases that exist.
-# A misspelled database would leave its rows as they are, without a word.
+# Otherwise a misspelled database name would silently leave that database's rows unrepaired.
 require_valid_repair_options() {
   local flag choices choice
   for flag in --source-of-truth --compare --rebuild; do
@@ -10,7 +11,7 @@ require_valid_repair_options() {
   done
 }
 
-# Prints what an option of the form DB=NODE,... names for a database.
+# Prints the node that an option of the form DB=NODE,... names for a database.
 get_named_node() {
   local flag="$1" database="$2"
   if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi
@@ -18,8 +19,8 @@ get_named_node() {
     <<<"${OPTIONS["${flag}"]}"
 }
 
-# Prints the node that --source-of-truth names for a database, or nothing. Any other name would count as a node that
-# has no rows.
+# Prints the node that --source-of-truth names for a database, or nothing. Exits if that is not one of the remaining
+# nodes, because the comparison would treat an unknown name as a node without any rows.
 get_source_of_truth() {
   local database="$1" nodes="$2"
   local source choices

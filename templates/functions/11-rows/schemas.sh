@@ -1,11 +1,12 @@
-# A schema change can be missed like any other commit. Rows do not show that, but replication stops at the next write.
+# A node can miss a schema change like any other commit. Comparing rows does not reveal that, but replication stops at
+# the next write that depends on the change. So the schemas are compared as well.
 
 # Prints the differences between the schemas of these primaries, given as {NODE: INSTANCE}, or fails.
 compare_schemas() {
   local differences
   differences=$(read_schema_differences "$@") || return
   if [[ -z "${differences}" ]]; then return 0; fi
-  sleep 2 # a migration may be on its way
+  sleep 2 # a schema change may still be replicating, so look again
   read_schema_differences "$@"
 }
 

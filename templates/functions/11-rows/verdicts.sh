@@ -1,4 +1,5 @@
-# The repair script leaves its verdict on a database in etcd, so that verification need not read any row.
+# The repair script saves the result of comparing a database's rows, its verdict, in etcd. Verification can then report
+# that result without reading any rows.
 
 # Prints the latest verdict, or {}. See jq_build_verdict.
 get_verdict() {
@@ -12,8 +13,9 @@ save_verdict() {
   run etcdctl_timed put "plan-recovery/verdicts/${database}" <<<"${verdict}"
 }
 
-# Prints {verdict, losses, notes, nodes} for these primaries, given as {NODE: INSTANCE}, or fails. Each of the nodes has
-# its `node`, its `instance`, and the result of sql_find_irregularities.
+# Collects the evidence that decides whether a database's rows must be compared. Takes the primaries as {NODE:
+# INSTANCE}, and prints {verdict, losses, notes, nodes}, or fails. Each entry of `nodes` has its `node`, its `instance`,
+# and the result of sql_find_irregularities.
 observe_rows() {
   local database="$1" database_name="$2" primaries="$3"
   local verdict losses age listing instance checked sql answers notes=''

@@ -1,22 +1,23 @@
--- Scans for a few seconds, or plans the repair once all is scanned. A table that fails is tried again by the next call,
--- which sees whether it has been dropped or altered. After three failures it is left out, but a lock ends the comparison:
--- that says nothing about the table, and may be gone in a minute. Returns the plan so far:
+-- Scans tables for a few seconds, or plans the repair once all tables are scanned. If a table fails, the next call
+-- retries it, and notices if it has been dropped or altered. After three failures the table is left out. If the third
+-- failure is a lock timeout, the comparison ends instead, because a lock says nothing about the table and may be gone
+-- in a minute. Returns the plan so far:
 --   is_planned          false while there is more to do
 --   compared, waiting   the number of tables that have been compared, and the names of the rest, with `percent` of their rows
 --   tables              the number of replicated tables
---   checked             {NODE: TIME} up to which the plan covers what the node has discarded
+--   checked             {NODE: TIME}: the plan covers the transactions that the node has discarded up to that time
 --   accepted            {TABLE: ROWS} that the operator has decided to leave, as far as they still differ
 --   changes             [{node, table, evidence, inserts, updates, deletes}] that are proposed or approved
---   proposal            {id, is_approved, is_open_ended, open_copies, lookups} of the first choice, or null
+--   proposal            {id, is_approved, is_open_ended, open_copies, lookups} for the changes with evidence, or null
 --   approvals           [{id, changes_rows}] for the --approve IDs that have taken a choice in this run
 --   questions           [{table, rows, obstacle, is_blocking, is_expected, answer, choices: [{id, source, counts}]}], with
 --                       the `reason` for asking, how many rows are `busy` and how many of those `unseen`, and a `lookup` query.
---                       It `needs_pause` if only its busy rows keep it from being settled
+--                       A question `needs_pause` if only rows that keep being written prevent it from being settled
 --   joint_choices       [{id, source, tables}] that answer several questions at once
---   balances            the compared tables that have deltas
---   complete, gaps      the complete node or null, and [{node, name, cause}] why the others are not
---   lagging             [{node, rows, tables}] that lack commits, and the rows that only they have
---   doubts              [{node, origin, text}] why the missed commits may have done more than is proved
+--   balances            the compared tables that have delta-apply columns
+--   complete, gaps      a node with no known missed commit, or null, and [{node, name, cause}] for what others may lack
+--   lagging             [{node, rows, tables}]: the nodes that lack commits, and the rows that only those nodes have
+--   doubts              [{node, origin, text}]: why the missed commits may have changed more than the WAL shows
 -- Writes: plan_comparison
 CREATE FUNCTION pg_temp.advance(deadline timestamptz) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE failed record;
@@ -42,7 +43,7 @@ EXCEPTION WHEN OTHERS THEN
   RETURNING name, failures INTO failed;
   IF NOT FOUND THEN RAISE; END IF;
   IF failed.failures >= 3 AND SQLSTATE = '55P03' THEN
-    PERFORM pg_temp.open_connection('locks of ' || node, nodes) FROM nodes; -- the others may be in the middle of a query
+    PERFORM pg_temp.open_connection('locks of ' || node, nodes) FROM nodes; -- the existing ones may be busy
     RAISE '% stays locked%', failed.name,
       (SELECT coalesce(string_agg(pg_temp.describe_blockers('locks of ' || node) || ' on ' || node, ''), '') FROM nodes);
   END IF;
@@ -52,7 +53,8 @@ END $$;
 DELETE FROM plan_comparison.changes;
 UPDATE plan_comparison.state SET advanced_at = now();
 SELECT pg_temp.choose_tables();
--- Each call first describes every table. So that this stays linear, a call works for longer if there are many.
+-- Each call starts by describing every table. With many tables, a call therefore scans for longer, so that this
+-- overhead does not make the total time quadratic.
 CREATE TEMP TABLE result AS
 SELECT pg_temp.advance(clock_timestamp() + least(:'seconds_left'::int, greatest(count(*) / 50, 10)) * interval '1 s')
   AS is_planned FROM tables;

@@ -1,4 +1,5 @@
-# Reads a plan, and prints how to rebuild the node that lacks commits and what that loses, or nothing if none is known to.
+# Reads a repair plan, and prints how to rebuild the node that lacks commits, and which rows a rebuild would lose.
+# Prints nothing if no node is known to lack commits.
 include "plan-words";
 
 .lagging // [] | min_by(.rows) | values

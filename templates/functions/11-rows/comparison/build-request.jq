@@ -1,5 +1,5 @@
-# Reads an observation (see observe_rows), the nodes' addresses, {NODE: SOURCE} of the new copies and the used approval
-# IDs. Prints the request.
+# Prints the request, which is the input of a comparison. Reads the observed state of a database (see observe_rows), the
+# addresses of its nodes, {NODE: SOURCE} for the nodes that are new copies, and the approval IDs that are used up.
 include "closing-rule";
 
 input | . as {$verdict} | input as $addresses | input as $copies | input as $used
@@ -10,9 +10,9 @@ input | . as {$verdict} | input as $addresses | input as $copies | input as $use
   is_total: ($is_requested or $is_accepting or $verdict.is_total or $has_new_notes),
   earlier_gaps: ($verdict.gaps + [.nodes[] | {node, name: null, cause: (
     (select($has_new_notes) | "may lack rows, according to a repair note"),
-    # Verdicts up to 0.4 do not say which node lacks what.
+    # Verdicts saved by plan 0.4 or earlier do not say which node lacks what, so every node is suspect.
     ($verdict | select(.gaps == null and any(.questions, .accepted; length > 0)) | "has differed from another before"))}]),
   approved: ($approved / ","), $used, closing_rule: closing_rule, notes} + ($verdict | {checked, tables, accepted})
-# The request has to fit into one argument of psql. "*" stands for every table that is compared.
+# Shorten long lists, because the request must fit into one argument of psql. "*" means every compared table.
 | if (.tables | length) > 500 then .is_total = true | .tables = [] else . end
 | .earlier_gaps |= (if length > 200 then map(.name = (null, (.name | values | "*"))) else . end | unique)

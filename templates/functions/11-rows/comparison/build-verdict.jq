@@ -1,11 +1,13 @@
-# Reads a request and its last plan, and prints the verdict. $obstacle says why the plan was not applied, if it was not.
-#   run                        the run of the repair script that has made it
-#   findings, remarks          sentences on what is left to do, and on what is left on purpose
+# Reads a request and its last repair plan, and prints the verdict, which is the result that is saved for later runs.
+# $obstacle says why the plan was not applied, and is empty otherwise.
+#   run                        the run of the repair script that produced the verdict
+#   findings, remarks          sentences on what is left to do, and on the differences that are left on purpose
 #   changes, questions         what is left of the plan. `plan_id` approves those changes that no question covers
-#   is_unfinished, is_total    the comparison has run out of time, and was to cover all tables
-#   tables                     what to compare again
-#   gaps                       why nodes are not complete. Their evidence is dropped, so they are kept while rows differ
-#   checked, notes, accepted   the discarded transactions and the repair notes that it covers, and {TABLE: ROWS} to leave
+#   is_unfinished, is_total    whether the comparison ran out of time, and whether it was to cover all tables
+#   tables                     the tables to compare again
+#   gaps                       why nodes may lack commits. Kept while rows differ, as the original evidence is deleted
+#   checked, notes             the discarded transactions and the repair notes that the comparison has covered
+#   accepted                   {TABLE: ROWS} for the differences that the operator has decided to leave
 include "plan-words";
 
 def remaining_gaps: (INDEX(.changes[].table, open_questions[].table; .) + .accepted) as $differing

@@ -1,10 +1,11 @@
--- Applies the plan, or undoes a repair. Every repair passes through here, so this is where the promise is kept that rows
--- change only on approval: a node's transaction is rolled back if find-unapproved.sql objects to any of its changes.
--- An undo needs no approval, because the operator has typed --undo with the name of the repair.
+-- Applies the plan, or undoes a repair. Every repair passes through this file, so this is where approval is enforced: a
+-- node's transaction is rolled back if find-unapproved.sql finds an unapproved change in it. An undo needs no approval,
+-- because the operator has typed --undo with the name of the repair.
 --
 -- Each node gets all of its changes in one transaction, or none. This session sends the COMMIT, so nothing more is
 -- committed once the session has been terminated. Returns an array of {node, table, inserts, updates, deletes} and
--- {node, error, is_rejection}. A table whose proved changes are rejected twice becomes a question.
+-- {node, error, is_rejection}. If a node rejects a table's proposed changes twice, the operator is asked about that
+-- table.
 -- Writes: INSERT, UPDATE and DELETE on the nodes: see write-rows.sql
 CREATE FUNCTION pg_temp.apply_plan(target text, repair text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE wanted text;
@@ -15,14 +16,15 @@ BEGIN
       target, wanted));
     PERFORM pg_temp.perform(target, format('pg_temp.write_rows(%L, %L)', repair, wanted));
   END LOOP;
-  -- A closed copy gets the rows of its source, even if they violate a foreign key there.
+  -- Check foreign keys, except on a new copy that is closed to clients. Such a copy must match its source, even
+  -- if the source violates a foreign key.
   FOR wanted IN
     SELECT DISTINCT name FROM plan_comparison.changes
     WHERE node = target AND node NOT IN (SELECT node FROM pg_temp.list_closed_copies()) ORDER BY 1
   LOOP
     PERFORM pg_temp.perform(target, format('pg_temp.check_references(%L)', wanted));
   END LOOP;
-  -- This comes last, because a copy may have been opened while its rows were being written.
+  -- Check the approval last, because a new copy may have been opened to clients while its rows were written.
   wanted := NULL;
   IF target IN (SELECT node FROM pg_temp.find_unapproved()) THEN
     RAISE 'the changes are not approved, and the node is not a new copy that is closed to clients';
@@ -34,7 +36,8 @@ EXCEPTION WHEN OTHERS THEN
   RAISE USING MESSAGE = SQLERRM, TABLE = wanted;
 END $$;
 
--- Leaves the node's transaction open. One that meets an application's lock gives up its own, and starts over.
+-- Writes a node's changes, and leaves its transaction open. If the transaction runs into an application's lock,
+-- it rolls back to release its own locks, and starts over.
 CREATE FUNCTION pg_temp.write_node(target text, repair text, is_undoing boolean) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE deadline timestamptz := clock_timestamp() + patience * interval '1 s' FROM request;
 BEGIN
@@ -79,7 +82,7 @@ BEGIN
     RETURN;
   END;
   PERFORM pg_temp.execute(target, 'COMMIT');
-  -- An origin takes one of the node's few places for them.
+  -- Drop the repair's replication origin, because a node can track only a limited number of origins.
   PERFORM pg_temp.perform(target, 'pg_replication_origin_session_reset()');
   PERFORM pg_temp.perform(target, $sql$ pg_replication_origin_drop('plan_recovery') $sql$);
 END $$;

@@ -29,11 +29,12 @@ EXCEPTION WHEN connection_exception THEN
   RAISE 'could not connect to node %: %', n.node, reason;
 END $$;
 
--- dblink refuses a statement that returns rows.
+-- Calls a function on a node and discards the result. dblink refuses to execute a statement that returns rows.
 CREATE FUNCTION pg_temp.perform(connection text, call text) RETURNS void LANGUAGE sql AS $$
   SELECT FROM pg_temp.query(connection, format('SELECT count(*) FROM %s', call)) AS (count bigint) $$;
 
--- Spock holds a node's changes back until its synchronous standby has them.
+-- Names the nodes that lack a synchronous standby, for an error message. Spock sends a node's changes only once
+-- its synchronous standby has them, so the other nodes cannot catch up with such a node.
 CREATE FUNCTION pg_temp.describe_missing_standbys() RETURNS text LANGUAGE sql AS $$
   SELECT string_agg(format('. Commits on %s wait for a synchronous standby (%s): see no-primary.md', node, names), '')
   FROM nodes, pg_temp.query(node, $sql$
@@ -41,7 +42,8 @@ CREATE FUNCTION pg_temp.describe_missing_standbys() RETURNS text LANGUAGE sql AS
     WHERE names <> '' AND (SELECT count(*) FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum'))
       < coalesce(substring(names, '(\d+) *\(')::int, 1) $sql$) AS (names text) $$;
 
--- Names the transactions that have kept more than a reader's lock on a node. A prepared one has no session.
+-- Names the oldest transactions on a node that have more than a read lock, for an error message. Prepared
+-- transactions are listed separately, because they have no session.
 CREATE FUNCTION pg_temp.describe_blockers(node text) RETURNS text LANGUAGE sql AS $$
   SELECT '. Look at ' || string_agg(name, ', and ') FROM pg_temp.query(node, $sql$
     SELECT name FROM (
@@ -53,7 +55,8 @@ CREATE FUNCTION pg_temp.describe_blockers(node text) RETURNS text LANGUAGE sql A
       WHERE database = current_database()) AS blockers (name, began)
     ORDER BY began LIMIT 3 $sql$) AS (name text) $$;
 
--- An apply worker that has received a commit applies it even after its provider is gone, and so would a repair.
+-- Waits until no node is still applying a commit from a lost node. An apply worker finishes a commit that it
+-- has received even after its provider is gone, so a repair at the same time would apply those changes twice.
 CREATE FUNCTION pg_temp.wait_for_lost_providers() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE held record; deadline timestamptz := clock_timestamp() + patience * interval '1 s' FROM request;
 BEGIN
@@ -102,8 +105,9 @@ SELECT pg_temp.wait_for_lost_providers();
 SELECT pg_temp.catch_up();
 SELECT pg_temp.execute(node, prelude) FROM nodes, request;
 
--- A filter sees only the key of a deleted row, so it may hold the delete back. Only in a table that `is_strict`
--- must a row be on all nodes or on none. The node with the most rows divides it into ranges.
+-- The replicated tables of all nodes. A table `is_strict` if each row must be on all nodes or on none. That is
+-- not so with a row filter, which sees only the key of a deleted row and may not pass the delete on. The node
+-- with the most rows later divides the table into ranges of keys.
 CREATE TEMP TABLE tables AS
 SELECT name COLLATE "C", count(*) = (SELECT count(*) FROM nodes) AND min(shape) = max(shape) AS is_alike,
   every(has_key) AS has_key, every(has_deletes AND NOT has_filter) AS is_strict, max(size) AS size,
@@ -116,7 +120,8 @@ FROM nodes, pg_temp.query(node,
 GROUP BY 1;
 CREATE UNIQUE INDEX ON tables (name);
 
--- A node is meant to lack the changes of a set that only other subscriptions have, unless another set brings them.
+-- The tables that differ by design, and so cannot be compared: only some subscriptions include their
+-- replication set, and no other set delivers the same changes to all nodes.
 CREATE TEMP TABLE split_tables AS
 WITH subscriptions AS (
     SELECT sets FROM nodes, pg_temp.query(node, 'SELECT sub_replication_sets FROM spock.subscription') AS (sets text[])),
@@ -138,7 +143,7 @@ UPDATE tables SET is_alike = false WHERE name IN (TABLE split_tables);
 CREATE TEMP VIEW links AS
 SELECT DISTINCT root, other FROM nodes, pg_temp.query(node, 'TABLE links') AS (root text, other text);
 
--- Replaces what a node has staged with the rows of a query, a few megabytes at a time.
+-- Replaces the rows in a node's staging table with the result of a query, a few megabytes at a time.
 CREATE FUNCTION pg_temp.stage(connection text, query text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE batch text;
 BEGIN

@@ -1,18 +1,20 @@
--- A row names only its last writer, so no single row can prove that it is the better version. Only a whole node is
--- therefore proposed as the source of a repair: one for which no missed or discarded commit is on record. Spock can skip
--- a change without a trace, so that node's rows are only the first choice, which the operator still has to approve.
+-- A row records only the transaction that wrote it last, so it does not show whether it includes all earlier writes,
+-- and no single row can prove that it is the better version. The source of a repair is therefore a whole node, the
+-- "complete" node: one for which no missed or discarded commit is on record. Spock can skip a change without a trace,
+-- so that node's rows are only a proposal, which the operator still has to approve.
 --
 -- Defines `complete_node`, which is empty if there is no such node.
 -- Writes: temporary tables
 
--- Why a node is not complete, with each table that this is known to concern. A gap `is_new` unless an earlier
--- comparison has found it, and has left a difference.
+-- The reasons why a node is not complete, with each table that is known to be affected. `is_new` is false for a gap
+-- that an earlier comparison has already found, and whose rows still differed afterwards.
 CREATE TEMP TABLE gaps (node text, name text COLLATE "C", cause text, is_new boolean DEFAULT true);
 
 CREATE TEMP VIEW complete_node AS
 SELECT node FROM nodes WHERE copy_of IS NULL AND node NOT IN (SELECT node FROM gaps) ORDER BY node LIMIT 1;
 
--- Applying a commit twice does harm only where it adds: to a balance, or to a table without a key.
+-- Collects the gaps. A commit that was applied twice counts only where repeating it changes the result: in a
+-- delta-apply column, or in a table without a key.
 CREATE FUNCTION pg_temp.find_gaps() RETURNS void LANGUAGE sql AS $$
   INSERT INTO gaps
   SELECT node, name, 'has missed commits of ' || origin FROM plan_comparison.evidence WHERE origin IS NOT NULL

@@ -1,12 +1,13 @@
 -- A repair can destroy the only copy of a row, and no script can know which version the application needs. So a change
--- is made only if the operator has approved it. The one exception makes a new copy equal to its source while the copy is
--- closed to clients, because nobody can have relied on its rows yet.
+-- is made only if the operator has approved it. There is one exception: a new copy of a node is made equal to its
+-- source without approval while it is closed to clients, because nobody can have relied on its rows yet.
 --
 -- `find_unapproved` is the only definition of that rule. change-nodes.sql enforces it before each commit, and the
 -- planner uses it to know what to ask.
 -- Writes: temporary functions
 
--- The node itself is asked, each time. The removal record and the spec only say what a node is meant to be.
+-- Lists the new copies that are closed to clients right now. It reads each node's authentication rules on every call,
+-- because the removal record and the spec only say what state a node should be in.
 CREATE FUNCTION pg_temp.list_closed_copies() RETURNS TABLE (node text, source text) LANGUAGE sql AS $$
   SELECT node, copy_of FROM request, nodes, pg_temp.query(node, format(
     $sql$ SELECT %L = ANY (string_to_array(pg_read_file(current_setting('hba_file')), E'\n')) $sql$, closing_rule))
@@ -16,7 +17,8 @@ CREATE FUNCTION pg_temp.list_closed_copies() RETURNS TABLE (node text, source te
 CREATE FUNCTION pg_temp.classify_change(old_row jsonb, new_row jsonb) RETURNS text LANGUAGE sql IMMUTABLE
 RETURN CASE WHEN old_row IS NULL THEN 'insert' WHEN new_row IS NULL THEN 'delete' ELSE 'update' END;
 
--- Returns the choices and nodes that have a planned change which no approved term covers: see offer-choices.sql.
+-- Returns the choices and nodes that have a planned change which the operator's approvals do not cover. See
+-- offer-choices.sql for the terms that an approval consists of.
 CREATE FUNCTION pg_temp.find_unapproved() RETURNS TABLE (subject text, node text) LANGUAGE plpgsql AS $$
 BEGIN
   RETURN QUERY

@@ -1,4 +1,5 @@
-# Reads a plan, and prints a query for the first rows of each choice that is still open. A key must not control the terminal.
+# Reads a repair plan, and prints for each undecided choice a query that shows its first rows. Control characters are
+# replaced, so that a key cannot send escape sequences to the terminal.
 include "plan-words";
 
 [(select(needs_approval).proposal.lookups[]?), open_questions[].lookup | values] | select(. != [])

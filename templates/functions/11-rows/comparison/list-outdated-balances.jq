@@ -1,5 +1,5 @@
-# Reads a plan and the result of applying it. Prints the tables of balances with rows that were left alone, because an
-# application had written them since the plan was made.
+# Reads a repair plan and the result of applying it. Prints the tables with delta-apply columns (balances) in which the
+# repair has skipped rows, because an application had written those rows since the plan was made.
 def count_updates($table): map(select(.table == $table).updates) | add;
 
 input as $plan | input | select(any(.error) | not)

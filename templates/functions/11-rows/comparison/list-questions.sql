@@ -1,6 +1,7 @@
 -- Without evidence, only the application's owner can say which version of a row is right. So each table with a
--- difference that prove-changes.sql has not explained is a question for the operator. If no node is complete, so is each
--- table that the missing commits have written, because equal rows can be equally wrong.
+-- difference that prove-changes.sql has not explained becomes a question for the operator. If every node may lack
+-- commits, each table that those commits have written also becomes a question, because its rows can be equal on all
+-- nodes and still be wrong.
 --
 -- Defines `list_questions`.
 -- Writes: plan_comparison, and temporary tables
@@ -10,7 +11,8 @@ CREATE TEMP TABLE questions (name text COLLATE "C" PRIMARY KEY, rows bigint, obs
   is_expected boolean, answer text, reason text, busy bigint, unseen bigint, lookup text, has_deltas boolean,
   needs_pause boolean, may_be_intended boolean DEFAULT false);
 
--- A key on which the nodes have been seen to agree is not read again.
+-- Lists the differing keys that no proposed change explains. It also drops the candidate keys on which the
+-- nodes have turned out to agree, so that they are not read again.
 CREATE FUNCTION pg_temp.list_unexplained() RETURNS void LANGUAGE sql AS $$
   INSERT INTO unexplained
   SELECT name, key, greatest(max(copies) - min(copies), 1), false FROM states
@@ -22,7 +24,8 @@ CREATE FUNCTION pg_temp.list_unexplained() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.candidates
   SELECT name, key FROM unexplained UNION SELECT name, key FROM plan_comparison.changes $$;
 
--- Of the tables that may differ on purpose, finds those with a differing row whose write or delete was discarded.
+-- Some tables may differ between nodes on purpose. This finds those in which a difference is not on purpose,
+-- because Spock has discarded the write or the delete of a differing row.
 CREATE FUNCTION pg_temp.list_incomplete_tables() RETURNS SETOF text LANGUAGE plpgsql AS $$
 DECLARE scan scans;
 BEGIN
@@ -42,16 +45,16 @@ BEGIN
   PERFORM pg_temp.turn_to(NULL);
 END $$;
 
--- The tables that may be wrong on every node.
+-- The tables that may be wrong on every node, because no node is known to have every commit.
 CREATE TEMP VIEW disputed AS
 SELECT name FROM scans
 WHERE NOT EXISTS (TABLE complete_node) AND (
   name IN (SELECT name FROM gaps, request WHERE is_new OR accepted->name IS NULL)
   OR has_deltas AND EXISTS (SELECT FROM plan_comparison.evidence WHERE kind = 'doubt'));
 
--- A question `is_blocking` if the missed commits may have touched its rows, because the proved changes are then
--- only a part of those commits. It `is_expected` if replication does not keep these rows equal anyway,
--- unless a node has discarded a change to one of them.
+-- A question `is_blocking` if the missed commits may have touched its rows. The proposed changes then cover
+-- only part of those commits, and must wait for the answer. A question `is_expected` if replication is not
+-- meant to keep these rows equal, and no node has discarded a change to one of them.
 CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
   WITH doubts AS (SELECT node FROM plan_comparison.evidence WHERE kind = 'doubt'),
     written AS (
@@ -62,7 +65,8 @@ CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
       UNION SELECT name FROM unexplained WHERE EXISTS (TABLE doubts)
       UNION SELECT name FROM unexplained JOIN missed_writes USING (name, key)
       WHERE node IN (SELECT node FROM gaps) AND (NOT is_busy OR name IN (SELECT name FROM withheld))
-      -- A row names only its last writer, but keeps parts of earlier writes: a sum, or a large value.
+      -- A row can differ because of a missed commit even if a later commit wrote it last: it keeps parts of
+      -- earlier writes, such as a sum, or a large value that the later update left unchanged.
       UNION SELECT name FROM written JOIN tables USING (name) WHERE has_deltas
       UNION SELECT name FROM unexplained JOIN states USING (name, key) WHERE name IN (TABLE written)
       GROUP BY name, key, origin, at HAVING min(hash) <> max(hash))
@@ -92,8 +96,9 @@ CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
   WHERE is_accepting OR NOT is_blocking AND rows BETWEEN 1 AND (accepted->>name)::bigint
     AND NOT EXISTS (SELECT FROM gaps WHERE is_new AND gaps.name = q.name) $$;
 
--- An answer may be applicable only together with one for the tables that foreign keys tie to it. So those are
--- compared too, and are asked about even if their difference has been accepted, or may be intended.
+-- The tables that a foreign key links to an undecided table. Repairing only one side could violate the foreign
+-- key. So these tables are compared too, and the operator is asked about them even if their difference has been
+-- accepted or may be intended.
 CREATE TEMP VIEW tied AS
 SELECT name FROM tables WHERE root IN (
   SELECT other FROM questions JOIN tables USING (name) JOIN links USING (root)
@@ -114,7 +119,8 @@ CREATE FUNCTION pg_temp.describe_rows(wanted text, keys text[]) RETURNS text LAN
     AS (text text)
   WHERE name = wanted $$;
 
--- If no row is known to differ, or the table cannot be compared, the query has no keys to name.
+-- Adds to each question the reason for asking, and a query that shows the differing rows. If no row is known to
+-- differ, or the table cannot be compared, that query shows any five rows.
 CREATE FUNCTION pg_temp.explain_questions() RETURNS void LANGUAGE sql AS $$
   UPDATE questions AS q SET busy = counts.busy, unseen = counts.unseen, has_deltas = tables.has_deltas,
     reason = CASE WHEN q.name IN (TABLE disputed) THEN 'the right value may be on neither node'
@@ -128,8 +134,9 @@ CREATE FUNCTION pg_temp.explain_questions() RETURNS void LANGUAGE sql AS $$
   WHERE tables.name = q.name AND obstacle IS NULL;
   UPDATE questions SET lookup = format('SELECT * FROM ONLY %s LIMIT 5;', name) WHERE rows = 0 AND name <> 'the schema' $$;
 
--- The nodes that lack commits, with the rows that a rebuild would take from them. One that has only discarded some
--- comes second, because it may have the only copy of what another has missed.
+-- The nodes that lack commits, and so could be rebuilt, with the rows that a rebuild would lose. A node that
+-- has only discarded transactions is listed only if no node has missed commits, because it may have the only
+-- copy of the commits that another node has missed.
 CREATE TEMP VIEW lagging AS
 WITH behind AS (SELECT node FROM plan_comparison.evidence WHERE origin IS NOT NULL),
   versions AS (

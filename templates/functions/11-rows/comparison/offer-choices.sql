@@ -1,15 +1,17 @@
 -- The operator approves a plan minutes after reading it, and the rows are read again in between. An approval must not
--- reach further than what was shown. So each choice has a list of terms, its ID is a hash of those terms, and approving
--- the ID approves exactly those terms. If the rows have changed, the ID matches no choice, and the script asks again.
+-- cover more than what was shown. So each choice has a list of the changes that it allows, its "terms". The choice's ID
+-- is a hash of those terms, and approving the ID approves exactly those terms. If the rows have changed meanwhile, the
+-- ID matches no choice, and the script asks again.
 --
 -- A choice has a `subject` and an `answer`:
 --   'the proposal'   'apply'                    the first choice: the changes of prove-changes.sql
 --   a table          a node, or 'leave it'      that node is right, or the difference stays
 --
--- A term allows one `kind` of change to a table on a node, with the rows of a source. It names the row by its `key`, and
--- by the `xid` of the version that would be replaced, unless applications keep writing that row. Where the set of rows
--- itself keeps changing, no ID would last until it is typed. Such a choice `is_open_ended`: it has terms without a key,
--- which cover any row, but no other kind of change, table, node or source.
+-- A term allows one `kind` of change (insert, update or delete) to a table on a node, using the rows of a source node.
+-- It identifies the row by its `key`, and also by the `xid` of the version to be replaced, unless applications keep
+-- writing that row. If the set of differing rows itself keeps changing, the ID would change before the operator could
+-- type it. Such a choice `is_open_ended`: its terms have no key, so they cover any row, but no other kind of change,
+-- table, node or source.
 --
 -- Defines `offer_choices` and `take_answers`.
 -- Writes: plan_comparison, and temporary tables
@@ -18,11 +20,11 @@ CREATE TEMP TABLE choices (subject text COLLATE "C", answer text, is_open_ended 
 CREATE INDEX ON choices (subject);
 CREATE TEMP TABLE terms (subject text COLLATE "C", answer text, node text, name text COLLATE "C", source text,
   kind text, key text COLLATE "C", xid bigint, copies bigint);
--- A joint choice takes one choice for each undecided table. `members` are their IDs.
+-- A joint choice gives the same answer for all undecided tables. `members` are the IDs of the single choices.
 CREATE TEMP TABLE joint_choices (answer text, id text, members text[]);
 
--- What each node would have to change if `source` is right. A row that is being written cannot be replaced, and a
--- balance that is being written cannot be copied, so such a change is not possible until the writes pause.
+-- What each node would have to change if `source` is right. Some changes are not possible until the writes
+-- pause: replacing a row that is being written, and copying a delta-apply value that is being written.
 CREATE TEMP VIEW alternatives AS
 SELECT source.node AS source, own.node, own.name, own.key, change.*, is_busy OR has_deltas AS keeps_changing,
   NOT is_busy OR own.is_unmoved AND source.is_still_there AND NOT has_deltas AS is_possible
@@ -34,7 +36,7 @@ CREATE FUNCTION pg_temp.count_changes(inserts numeric, deletes numeric, total nu
 RETURN jsonb_build_object('inserts', coalesce(inserts, 0), 'deletes', coalesce(deletes, 0),
   'updates', total - coalesce(inserts, 0) - coalesce(deletes, 0));
 
--- An ID that has been used is never offered again: see approvals.sh.
+-- Hashes the description of a choice into an ID, skipping the IDs that are used up: see approvals.sh.
 CREATE FUNCTION pg_temp.make_id(description text) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE hash text := database || ' ' || description FROM request;
 BEGIN
@@ -45,8 +47,9 @@ BEGIN
   RETURN left(hash, 8);
 END $$;
 
--- A node that lacks a row discards each further transaction that updates the row, so the missed rows grow in
--- number until they are repaired. The terms for them are open-ended, while those for an open copy name each row.
+-- Offers the proposed changes as one choice. A node that lacks a row discards each further transaction that
+-- updates that row, so more rows go missing until the repair. The terms for missed rows are therefore
+-- open-ended, whereas the terms for a new copy that is open to clients name each row.
 CREATE FUNCTION pg_temp.offer_first_choice() RETURNS void LANGUAGE sql AS $$
   INSERT INTO terms
   SELECT DISTINCT subject, 'apply', node, name, source, pg_temp.classify_change(old_row, new_row), exact.*
@@ -55,7 +58,9 @@ CREATE FUNCTION pg_temp.offer_first_choice() RETURNS void LANGUAGE sql AS $$
   WHERE node NOT IN (SELECT node FROM pg_temp.list_closed_copies());
   INSERT INTO choices SELECT subject, answer, bool_or(key IS NULL), true FROM terms GROUP BY 1, 2 $$;
 
--- Balances are approved while they are being written, so choosing a complete node is open-ended for updates.
+-- Offers the choices for each undecided table: take one node's rows, or leave the difference. Delta-apply
+-- values keep changing while the operator decides, so choosing a node without gaps allows updates of any such
+-- row.
 CREATE FUNCTION pg_temp.offer_table_choices() RETURNS void LANGUAGE sql AS $$
   INSERT INTO choices
   SELECT name, offered.answer, has_deltas IS TRUE AND offered.answer NOT IN (SELECT node FROM gaps), is_blocking
@@ -81,7 +86,8 @@ CREATE FUNCTION pg_temp.offer_table_choices() RETURNS void LANGUAGE sql AS $$
   INSERT INTO terms SELECT subject, answer, node, subject, answer, 'update' FROM choices JOIN nodes ON node <> answer
   WHERE is_open_ended AND answer IN (SELECT node FROM nodes);
 
-  -- Leaving a table changes no row. Its only term has a summary of the difference in place of a key.
+  -- The choice to leave a table changes no row. Its only term has a summary of the difference in place of a
+  -- key, so that the approval does not extend to another difference.
   INSERT INTO terms (subject, answer, key)
   SELECT subject, choices.answer,
     CASE WHEN is_open_ended THEN (rows = 0)::text ELSE ROW(rows, obstacle, keys)::text END
@@ -90,8 +96,8 @@ CREATE FUNCTION pg_temp.offer_table_choices() RETURNS void LANGUAGE sql AS $$
     AS differing USING (name)
   WHERE choices.answer = 'leave it' $$;
 
--- Terms without a key do not say which rows they are about, so an ID also covers the circumstances: which nodes are
--- incomplete, and for a choice on missed commits, which commits those are.
+-- Builds all choices and their IDs. Open-ended terms do not name their rows, so the hash also includes the
+-- circumstances: which nodes are incomplete and, for a choice about missed commits, which commits those are.
 CREATE FUNCTION pg_temp.offer_choices() RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.offer_first_choice();
   SELECT pg_temp.offer_table_choices();
@@ -112,9 +118,9 @@ CREATE FUNCTION pg_temp.offer_choices() RETURNS void LANGUAGE sql AS $$
     AND (choices.answer = offered.answer OR rows = 0)
   GROUP BY 1 HAVING count(*) > 1 AND (offered.answer = 'leave it' OR sum(rows) > 0) $$;
 
--- The choices that the operator's options take, each with the ID that was given, if any. A table's own ID goes
--- before a joint one, and a joint one before --source-of-truth. Two answers of the same rank contradict each other,
--- so neither counts.
+-- The choices that the operator's options select, each with the ID that was given, if any. A table's own ID
+-- overrides a joint ID, which overrides --source-of-truth. Two different answers of the same rank contradict
+-- each other, so both are ignored.
 CREATE TEMP VIEW taken AS
 SELECT DISTINCT ON (subject) subject, min(answer) AS answer, min(id) AS id FROM (
   SELECT subject, answer, id, 1 AS rank FROM choices, request WHERE id = ANY (approved)
@@ -128,9 +134,10 @@ SELECT DISTINCT ON (subject) subject, min(answer) AS answer, min(id) AS id FROM 
 ) AS given
 GROUP BY subject, rank HAVING count(DISTINCT answer) = 1 ORDER BY subject, rank;
 
--- A repair can take several rounds, and what is left of a choice has another ID in each. So approved terms are kept
--- until the end of the script's run, unless they are open-ended and their source turns out to be incomplete.
--- --source-of-truth needs no ID, and takes its choices afresh in each round.
+-- Saves the approved terms until this run of the script ends. A repair can take several rounds, and the
+-- remainder of a choice gets a new ID in each round, which the operator should not have to approve again.
+-- Open-ended terms are revoked if their source turns out to be incomplete. --source-of-truth needs no ID, so
+-- its choices are selected again in each round.
 CREATE FUNCTION pg_temp.record_approvals() RETURNS void LANGUAGE sql AS $$
   DELETE FROM plan_comparison.approvals
   WHERE run <> (SELECT run FROM request) OR id IS NULL OR key IS NULL AND source IN (SELECT node FROM gaps);
@@ -142,7 +149,7 @@ CREATE FUNCTION pg_temp.record_approvals() RETURNS void LANGUAGE sql AS $$
     WHERE earlier.subject = taken.subject AND (earlier.id = taken.id OR earlier.answer <> taken.answer));
   ANALYZE plan_comparison.approvals $$;
 
--- Answers the questions, and plans the changes that follow from the answers.
+-- Applies the operator's approvals to the questions, and plans the changes that follow from those answers.
 CREATE FUNCTION pg_temp.take_answers() RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.record_approvals();
   UPDATE questions SET answer = approved.answer FROM (
@@ -163,14 +170,16 @@ CREATE FUNCTION pg_temp.take_answers() RETURNS void LANGUAGE sql AS $$
     UPDATE questions SET answer = NULL WHERE name IN (SELECT subject FROM pg_temp.find_unapproved()) RETURNING name)
   DELETE FROM plan_comparison.changes WHERE subject IN (TABLE reopened);
 
-  -- A new copy stays closed while a busy row may be wrong on it. The other changes come first, because they may
-  -- settle such a row, unless it is a balance.
+  -- Ask for a pause in writes where rows keep changing, if the operator has chosen a node or if a new copy
+  -- cannot be opened until those rows are verified. Other changes are applied first, because they may make the
+  -- pause unnecessary, except for a table with delta-apply columns.
   UPDATE questions AS q SET needs_pause = true FROM tables, request
   WHERE tables.name = q.name AND busy > 0 AND (q.has_deltas OR NOT EXISTS (TABLE plan_comparison.changes))
     AND CASE WHEN answer IS NOT NULL THEN answer <> 'leave it'
       ELSE is_strict AND accepted->q.name IS NULL AND EXISTS (SELECT FROM nodes WHERE copy_of IS NOT NULL) END $$;
 
--- The first choice, with a query for five rows of each table. Deletes come first there, because they lose the most.
+-- The choice for the proposed changes, with a query that shows five rows of each table. Rows to be deleted are
+-- shown first, because a delete loses the most data.
 CREATE TEMP VIEW proposal AS
 SELECT id, is_open_ended, 'the proposal' NOT IN (SELECT subject FROM pg_temp.find_unapproved()) AS is_approved,
   ARRAY(SELECT DISTINCT node FROM terms WHERE subject = 'the proposal' AND key IS NOT NULL ORDER BY 1) AS open_copies,

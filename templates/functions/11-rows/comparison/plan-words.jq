@@ -1,4 +1,4 @@
-# The words for a plan: see advance-comparison.sql.
+# Helpers that describe and classify a repair plan. advance-comparison.sql documents the fields of a plan.
 def count($noun): "\(.) \($noun)\(if . == 1 then "" else "s" end)";
 def list: (.[:3] | join(", ")) + if length > 3 then " and \(length - 3) more" else "" end;
 def describe_counts: . as $all

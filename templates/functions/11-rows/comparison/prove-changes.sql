@@ -5,7 +5,7 @@
 -- Defines `prove_changes`. Whether a change may be made is decided elsewhere: see find-unapproved.sql.
 -- Writes: plan_comparison, and temporary tables
 
--- What each node has of a key. It `is_unmoved` if both readings agree.
+-- Each node's version of each candidate key. A version `is_unmoved` if it did not change between the two readings.
 CREATE TEMP TABLE states (name text COLLATE "C", key text COLLATE "C", node text, copy_of text, has_key boolean,
   hash bigint, copies bigint, origin oid, at timestamptz, row_json jsonb, is_repaired boolean,
   is_unmoved boolean, is_still_there boolean, xid bigint);
@@ -30,7 +30,8 @@ CREATE FUNCTION pg_temp.collect_states() RETURNS void LANGUAGE sql AS $$
   FROM readings JOIN tables USING (name), nodes WHERE NOT has_key GROUP BY 1, 2, 3, 4;
   ANALYZE states (name, key, node, has_key, origin, at) $$;
 
--- The change that gives a node what another has of a key, if they differ. `xid` has written the old row.
+-- Returns the change that makes a node's version of a key equal to the source's, or nothing if they are equal.
+-- `xid` is the transaction that wrote the old row.
 CREATE FUNCTION pg_temp.follow(own states, source states)
 RETURNS TABLE (old_row jsonb, new_row jsonb, copies bigint, xid bigint) LANGUAGE sql STABLE AS $$
   SELECT CASE WHEN own.has_key OR own.copies > source.copies THEN own.row_json END,
@@ -38,8 +39,8 @@ RETURNS TABLE (old_row jsonb, new_row jsonb, copies bigint, xid bigint) LANGUAGE
     greatest(abs(own.copies - source.copies), 1), own.xid
   WHERE (own.hash, own.copies) IS DISTINCT FROM (source.hash, source.copies) $$;
 
--- The writes that a node has missed, or has applied twice. A delete has no hash. Identical rows without a key
--- can only be counted, so `copies` says how many the node lacks, or has too many if it is negative.
+-- The writes that a node has missed, or has applied twice. A delete has no hash. In a table without a key,
+-- identical rows can only be counted, so `copies` is the number that the node lacks (negative for a surplus).
 CREATE TEMP TABLE missed_writes (name text COLLATE "C", key text COLLATE "C", node text, at timestamptz,
   hash bigint, copies bigint, reason text);
 
@@ -54,14 +55,15 @@ CREATE FUNCTION pg_temp.list_missed_writes() RETURNS void LANGUAGE sql AS $$
   UNION ALL SELECT name, key, node, at, NULL, -1, 'discarded since the loss' FROM discarded_deletes
   UNION ALL SELECT name, key, node, evidence.at, NULL, -1, 'missed commits of ' || evidence.origin
   FROM readings JOIN plan_comparison.evidence USING (node, name) WHERE kind = 'deleted' AND detail = stored_key
-  -- A delete can overtake the repair that inserts its row, and then finds nothing.
+  -- A replicated delete can arrive before the repair inserts its row. It then has no effect, and the row stays.
   UNION ALL SELECT name, key, node, at, NULL, -1, 'deleted during this repair' FROM states WHERE is_repaired
   UNION ALL SELECT name, key, node, at, hash, max(copies) - sum(copies), 'applied twice'
   FROM readings JOIN tables USING (name) JOIN nodes USING (node) WHERE NOT has_key AND origin <> id AND at > '-infinity'
   GROUP BY name, key, node, origin, at, hash HAVING count(*) > 1;
   ANALYZE missed_writes $$;
 
--- The tables that need a choice of their own. One rejection may be due to a concurrent write.
+-- The tables that are excluded from the proposal, so that the operator decides on each separately. A rejected
+-- repair counts only the second time, because the first rejection may be due to a concurrent write.
 CREATE TEMP TABLE withheld (name text COLLATE "C", reason text);
 
 CREATE FUNCTION pg_temp.withhold_tables() RETURNS void LANGUAGE sql AS $$
@@ -74,8 +76,8 @@ CREATE FUNCTION pg_temp.withhold_tables() RETURNS void LANGUAGE sql AS $$
   ) AS reasons (name, reason)
   GROUP BY name $$;
 
--- The missed writes have to account for the difference, and the node must have no later version of its own.
--- If --source-of-truth names another node, these rows are left to that.
+-- Proposes the complete node's version of a row, if the missed writes explain the difference and the lagging
+-- node has no later version of its own. Proposes nothing if --source-of-truth names a different node.
 CREATE FUNCTION pg_temp.prove_missed_writes() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.changes
   SELECT own.node, name, key, change.*, reason, source.node
@@ -92,8 +94,9 @@ CREATE FUNCTION pg_temp.prove_missed_writes() RETURNS void LANGUAGE sql AS $$
         AND own.is_unmoved AND (own.hash IS NULL OR own.at <= missed.at)
       ELSE source.copies - own.copies BETWEEN SYMMETRIC 0 AND missed.copies END $$;
 
--- A new copy has no data of its own, except what a client may have written there, which stays. If the copy is
--- open and --source-of-truth names another node than its source, its rows are left to that option.
+-- Proposes the source's version of each row that differs on a new copy, because a copy has no data of its own.
+-- A row that a client has written on the copy is kept. If the copy is open to clients and --source-of-truth
+-- names a node other than its source, nothing is proposed, and that option decides.
 CREATE FUNCTION pg_temp.prove_copies() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.changes
   SELECT own.node, own.name, own.key, change.*, 'new copy of ' || source.node, source.node

@@ -1,6 +1,8 @@
--- Defines `read_candidates`, which fills `readings` with every node's version of each candidate, twice: in one snapshot
--- of the node, which holds only whole commits, and again after all nodes have caught up. A change that was merely on its
--- way has arrived by then.
+-- A key that differed during the scan, a "candidate", may only have had a change that was still replicating. So every
+-- node's version of each candidate is read twice: in one snapshot of the node, which contains only whole commits, and
+-- again after all nodes have caught up. A change that was merely in flight has arrived by the second reading.
+--
+-- Defines `read_candidates`, which stores both in `readings`.
 -- Writes: temporary tables
 CREATE TEMP TABLE cutoffs (node text, id oid, at timestamptz, wall_time timestamptz);
 CREATE TEMP TABLE discards (node text, origin oid, at timestamptz);
@@ -9,7 +11,8 @@ CREATE TEMP TABLE readings (name text COLLATE "C", node text, is_later boolean, 
   xid bigint, origin oid, at timestamptz, is_shared boolean, copies bigint, row_json jsonb, stored_key text);
 CREATE INDEX ON readings (name);
 
--- A cutoff is the time of a commit, because pgEdge's commit clock follows the fastest clock of all nodes.
+-- Opens a snapshot on each node, and records its time as that node's cutoff. The time is taken from a commit
+-- instead of the system clock, because pgEdge's commit timestamps follow the fastest clock of all nodes.
 CREATE FUNCTION pg_temp.take_snapshots() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM pg_temp.open_connection(node || ' snapshot', nodes) FROM nodes;
@@ -28,8 +31,8 @@ END $$;
 CREATE FUNCTION pg_temp.is_before_cutoff(origin oid, at timestamptz) RETURNS boolean LANGUAGE sql
 RETURN NOT EXISTS (SELECT FROM cutoffs WHERE id = $1 AND cutoffs.at < $2);
 
--- The time of the first commit that a node has missed, if any: one of a known loss, or one that a broken connection
--- has cost it during this incident.
+-- Returns the time of the first commit that any node has missed, or null. That commit is either part of a known
+-- loss, or was discarded during this incident because a connection broke.
 CREATE FUNCTION pg_temp.find_first_miss() RETURNS timestamptz LANGUAGE sql AS $$
   SELECT least(
     (SELECT min(at) FROM plan_comparison.evidence WHERE kind = 'written'),
@@ -39,9 +42,10 @@ CREATE FUNCTION pg_temp.find_first_miss() RETURNS timestamptz LANGUAGE sql AS $$
       pg_temp.query(node, format('SELECT pg_temp.find_first_interruption(%L)', recent_from)) AS (at timestamptz)
       WHERE NOT is_accepting)) $$;
 
--- A node that lacks a row discards every transaction that updates it. So what has been discarded since the first
--- missed commit is part of the loss. An older entry of the log is not. What has been discarded since the
--- comparison began proves nothing either, but may concern rows that have been scanned already.
+-- Reads Spock's log of discarded transactions. A node that lacks a row discards every transaction that updates
+-- that row, so discards since the first missed commit are part of the loss, and older ones are not. Keys that
+-- were discarded since the comparison began become candidates too, even without a loss, because the scan may
+-- already have passed them.
 CREATE FUNCTION pg_temp.read_discards() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
   since timestamptz := pg_temp.find_first_miss();
@@ -103,7 +107,8 @@ BEGIN
       row_json jsonb, stored_key text);
 END $$;
 
--- Most candidates of a busy table, and all that have been repaired, are equal by the later reading.
+-- Drops the candidates that are equal on all nodes in the later reading. That is true of most candidates in a
+-- busy table, and of all rows that have been repaired.
 CREATE FUNCTION pg_temp.drop_equal_keys(wanted text) RETURNS void LANGUAGE sql AS $$
   WITH equal AS (
       SELECT key FROM readings WHERE name = wanted GROUP BY key
@@ -111,7 +116,8 @@ CREATE FUNCTION pg_temp.drop_equal_keys(wanted text) RETURNS void LANGUAGE sql A
     dropped AS (DELETE FROM plan_comparison.candidates WHERE name = wanted AND key IN (TABLE equal))
   DELETE FROM readings WHERE name = wanted AND key IN (TABLE equal) $$;
 
--- The rows of a table without a key never change, so one reading up to the cutoffs is enough.
+-- Reads the candidates of all tables. In a table without a key, rows are never updated, so it is enough to read
+-- them once and count those that were committed before the cutoffs.
 CREATE FUNCTION pg_temp.read_candidates() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE scan scans;
 BEGIN

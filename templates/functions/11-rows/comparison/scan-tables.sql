@@ -1,11 +1,13 @@
--- Defines `scan_tables`, which finds the `candidates`. It compares one range of keys at a time, each in a transaction of
--- about a second on every node: first by buckets, and then the rows of the buckets that differ.
+-- Defines `scan_tables`, which finds the `candidates`: the keys whose rows seem to differ between nodes. It compares
+-- one range of keys at a time, in a transaction of about a second on every node. It first compares checksums of groups
+-- of rows ("buckets"), and then the individual rows of the buckets that differ.
 -- Writes: plan_comparison, and temporary tables
 CREATE TEMP VIEW scans AS
 SELECT scans.*, tables.has_key, tables.is_strict, tables.size, tables.largest, tables.has_deltas
 FROM plan_comparison.scans JOIN tables USING (name) WHERE is_alike AND failures < 3;
 
--- A table that has vanished may have been renamed, so all tables count from then on.
+-- Chooses the tables to compare. If one of them no longer exists, it may have been renamed, so all are
+-- compared.
 CREATE FUNCTION pg_temp.choose_tables() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.scans (name)
   SELECT name FROM plan_comparison.evidence WHERE name IS NOT NULL
@@ -20,10 +22,10 @@ CREATE FUNCTION pg_temp.choose_tables() RETURNS void LANGUAGE sql AS $$
     OR EXISTS (SELECT FROM plan_comparison.scans WHERE name NOT IN (SELECT name FROM pg_temp.tables))
   ON CONFLICT DO NOTHING $$;
 
--- Adds the keys of a range on which the nodes disagree. Changes that are on their way are among them.
+-- Adds to the candidates the keys in a range that differ between nodes, including changes still in flight.
 CREATE FUNCTION pg_temp.compare_range(wanted text, bounds text[], rows bigint) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-  -- Small buckets cost more to compare, and pay off where many rows differ.
+  -- Use smaller buckets once the table has shown a difference. They cost more, but pay off if many rows differ.
   has_differed boolean := EXISTS (SELECT FROM plan_comparison.candidates WHERE name = wanted);
   buckets int := least(rows / CASE WHEN has_differed THEN 15 ELSE 100 END + 100, 100000);
   differing bigint[];
@@ -45,7 +47,8 @@ BEGIN
   END IF;
 END $$;
 
--- Notes which table is being read. Unlike a row or a setting, a sequence keeps that when an error rolls back.
+-- Records which table is being read, so that the error handler can name it. A sequence stores the table's
+-- number, because a row or a setting would be rolled back by the error.
 CREATE TEMP TABLE table_numbers AS SELECT name, row_number() OVER () AS number FROM tables;
 CREATE UNIQUE INDEX ON table_numbers (name);
 CREATE TEMP SEQUENCE current_table MINVALUE 0;

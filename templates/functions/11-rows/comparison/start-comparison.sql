@@ -1,5 +1,6 @@
--- Starts a comparison: finds out what the nodes have missed, and which tables that concerns. One that was left unfinished
--- less than a day ago, with the same request, goes on instead. Its state is kept in the database `postgres`:
+-- Starts a comparison: finds out which commits the nodes have missed, and which tables those commits touched. If a
+-- comparison with the same request was left unfinished less than a day ago, it is resumed instead. The state of a
+-- comparison is kept in these tables, in the database `postgres`:
 --   scans        the tables to compare, how far each has got, and why a node has rejected its changes
 --   candidates   the keys whose rows seemed to differ
 --   evidence     what the missed commits have done: see read-wal.sql
@@ -35,7 +36,8 @@ BEGIN
   SET LOCAL search_path = pg_catalog, pg_temp;
 END $$;
 
--- Asks a node what the commits have done that a call puts into its `commits`. To itself, a node is origin 0.
+-- Asks a node what certain commits have changed, according to its WAL. The given call selects those commits, by
+-- filling the node's `commits`. On each node, its own commits have origin 0.
 CREATE FUNCTION pg_temp.examine(holder text, origin_id oid, call text)
 RETURNS TABLE (kind text, name text, detail text, at timestamptz) LANGUAGE sql AS $$
   SELECT pg_temp.execute(holder, 'TRUNCATE commits, records');
@@ -67,7 +69,7 @@ BEGIN
   UNION SELECT loss.node, origin, 'doubt', NULL, format('may have made %s discard others, which it does not log', other.node)
   FROM plan_comparison.losses AS loss, nodes AS other WHERE NOT pg_temp.is_logging_discards(other.node);
 
-  -- A commit that was applied twice proves nothing by itself, but says which tables to compare.
+  -- A commit that was applied twice does not prove that rows differ, but shows which tables to compare.
   INSERT INTO plan_comparison.evidence (node, kind, name)
   SELECT DISTINCT node, CASE kind WHEN 'doubt' THEN 'anything' ELSE 'replayed' END, name
   FROM nodes, pg_temp.examine(node, 0, format('pg_temp.find_replays(%L, %L)', replayed->>0, replayed->>1))

@@ -1,5 +1,5 @@
--- Ends the sessions of a comparison, which makes the nodes roll back what is not committed. A call that is still
--- on its way then finds no plan to apply.
+-- Terminates the sessions of a comparison, which makes the nodes roll back any uncommitted repair. Also deletes the
+-- planned changes, so that a delayed call that reaches Postgres afterwards finds nothing to apply.
 -- Writes: pg_terminate_backend for our own sessions, and DELETE in plan_comparison
 DO $$ BEGIN
   PERFORM pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE application_name = :'session';

@@ -1,4 +1,4 @@
-# Reads a plan that has no changes left, and says where the nodes stand.
+# Reads a repair plan that has no changes left, and says whether the nodes now agree.
 include "plan-words";
 
 if open_questions != [] then "NOT SETTLED. It needs your decision on \(open_questions | map(.table) | list)"

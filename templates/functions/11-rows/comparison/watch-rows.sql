@@ -1,12 +1,13 @@
--- Two readings say nothing about a row that was written between them, and calling it equal could hide a lost write. So
--- such a row is read again, on all nodes at once, until the nodes are seen to agree or the time is up.
+-- Each candidate row is read twice. If the row was written between the two readings (it is "busy"), they prove nothing,
+-- and assuming that the nodes agree could hide a lost write. So a busy row is read again, on all nodes at once, until
+-- the nodes are seen to agree or the time is up.
 --
 -- Defines `watch_busy_rows`. The rows that it leaves in `busy` differ, or could not be compared.
 -- Writes: temporary tables
 CREATE TEMP TABLE busy (name text COLLATE "C", key text COLLATE "C", mismatches int DEFAULT 0);
 CREATE TEMP TABLE samples (name text COLLATE "C", key text COLLATE "C", hash bigint, at timestamptz);
 
--- One mismatch may be a delete that is on its way.
+-- Keep reading a row until it has differed three times, because one mismatch may be a delete still in flight.
 CREATE TEMP VIEW watched AS SELECT * FROM busy WHERE mismatches < 3;
 
 -- Fills `samples`, and returns a time before which every commit had reached every node.
@@ -33,13 +34,15 @@ BEGIN
     pg_temp.query(c, format('SELECT pg_temp.find_earliest_unseen(%L)', snapshots->>c)) AS (at timestamptz);
 END $$;
 
--- Where an update carries the whole row, a difference is gone once every node has replaced its version.
+-- Lists the keys that every node has overwritten since the first reading. If updates replicate the whole row,
+-- any earlier difference in such a row is gone.
 CREATE FUNCTION pg_temp.list_overwritten_keys() RETURNS TABLE (name text, key text) LANGUAGE sql AS $$
   SELECT name, key FROM readings JOIN tables USING (name) WHERE has_whole_updates GROUP BY name, key
   HAVING count(*) FILTER (WHERE is_later) = (SELECT count(*) FROM nodes)
     AND min(at) FILTER (WHERE is_later) > max(at) FILTER (WHERE NOT is_later) $$;
 
--- A wrong balance looks right while a deposit of the same amount is on its way. So it counts only if none was.
+-- Reads the busy rows until they agree. A wrong delta-apply value can look right while a change of the same
+-- amount is still replicating, so such a row counts as equal only if no change to it was in flight.
 CREATE FUNCTION pg_temp.watch_busy_rows() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE deadline timestamptz := clock_timestamp() + interval '15 s'; horizon timestamptz;
 BEGIN

@@ -1,8 +1,9 @@
--- Defines `check_references`, which fails if this transaction's changes to a table have broken a foreign key. Postgres
--- checks none in a replica session, and its own checks would cascade. Each side is read as its owner.
+-- Defines `check_references`, which fails if this transaction's changes to a table have broken a foreign key. A repair
+-- runs in the replica role, in which Postgres does not check foreign keys. Enabling Postgres's own checks would also
+-- cascade the changes to other tables. Each of the two tables is read with the privileges of its owner.
 -- Writes: temporary tables
 
--- The keys of a table and those that refer to it, with the SQL that matches a row `t` of either side to `s.key`.
+-- Lists the foreign keys from and to a table, with the SQL that matches a row `t` of either side to `s.key`.
 CREATE FUNCTION pg_temp.list_foreign_keys(relation regclass)
 RETURNS TABLE (name name, child regclass, parent regclass, child_columns text[], parent_columns text[],
   is_child boolean, is_parent boolean, child_match text, parent_match text) LANGUAGE sql AS $$
@@ -27,7 +28,7 @@ RETURNS TABLE (name name, child regclass, parent regclass, child_columns text[],
 CREATE FUNCTION pg_temp.pick_values(row_json jsonb, names text[]) RETURNS text[] LANGUAGE sql
 RETURN ARRAY(SELECT row_json->>name FROM unnest(names) AS name);
 
--- The staged keys for which a table has a row.
+-- Returns the staged keys for which a table has a row.
 CREATE FUNCTION pg_temp.find_staged(relation regclass, condition text) RETURNS SETOF text[] LANGUAGE sql AS $$
   SELECT key FROM pg_temp.run_as_owner(relation, 'key text[], old_row jsonb, new_row jsonb', format(
     'SELECT s.key, NULL::jsonb, NULL::jsonb FROM pg_temp.staged AS s WHERE EXISTS (SELECT FROM %s %s AS t WHERE %s)',
@@ -35,7 +36,7 @@ CREATE FUNCTION pg_temp.find_staged(relation regclass, condition text) RETURNS S
     AS (key text[], old_row jsonb, new_row jsonb)
   WHERE EXISTS (TABLE staged) $$;
 
--- The lock keeps an application from deleting a parent before the repair commits.
+-- Locks the parent rows that it finds, so that no application can delete them before the repair commits.
 CREATE FUNCTION pg_temp.check_references(wanted text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE link record; present text[];
 BEGIN

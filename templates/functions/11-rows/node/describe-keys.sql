@@ -1,5 +1,6 @@
--- Defines the stored form of a key, which is how the WAL names a deleted row. It calls the library of pageinspect without
--- creating the extension, and runs no function of the key's type.
+-- The WAL identifies a deleted row only by the on-disk bytes of its key. These functions extract those bytes from a WAL
+-- record and from a live row, so that the two can be matched. They call the library of pageinspect without creating the
+-- extension, and run no function of the key's data type.
 -- Writes: temporary functions
 CREATE FUNCTION pg_temp.read_page(text, bigint) RETURNS bytea STRICT LANGUAGE c AS 'pageinspect', 'get_raw_page_1_9';
 CREATE FUNCTION pg_temp.list_items(bytea, OUT lp smallint, OUT lp_off smallint, OUT lp_flags smallint,
@@ -23,7 +24,7 @@ CREATE FUNCTION pg_temp.describe_logged_key(t tables, tuple bytea) RETURNS text 
   FROM CAST(get_byte(tuple, 0) + 256 * get_byte(tuple, 1) AS int) AS infomask2,
     CAST(get_byte(tuple, 2) + 256 * get_byte(tuple, 3) AS int) AS infomask);
 
--- The row has to be visible to an open snapshot, which keeps it in its place.
+-- Returns the on-disk key of a live row. An open snapshot must see the row, so that vacuum cannot remove it.
 CREATE FUNCTION pg_temp.describe_stored_key(t tables, tid tid) RETURNS text LANGUAGE sql RETURN (
   SELECT pg_temp.describe_key(t, t_data, t_infomask, t_infomask2, t_bits)
   FROM CAST(tid::text AS point) AS place, pg_temp.list_items(pg_temp.read_page(t.name, place[0]::bigint))

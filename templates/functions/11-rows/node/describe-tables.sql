@@ -1,12 +1,13 @@
--- Lists the tables that this node replicates, with the SQL for a row `t` and for an entry `s` of `staged`:
+-- Lists the tables that this node replicates, with SQL fragments for building queries. In those fragments, `t` is a row
+-- of the table, and `s` is a row of `staged`, the temporary table of keys to read or write:
 --   shape       what has to be the same on all nodes to compare the table
 --   key_text    the row's key as an array of text. Without a key, it is the row's hash
---   hash        of what replication keeps equal
---   scan_hash   the same, but a balance that is being written never matches, because it may be equal by chance
---   is_shared   whether the row has been sent or received
+--   hash        a hash of the columns that replication keeps equal
+--   scan_hash   the same, but a recently written delta-apply row never matches, because it may be equal by chance
+--   is_shared   whether the row is replicated: it passes the row filter, or came from another node
 --   key_match   whether the row has the staged key. Operators are named with their schema, so that no other can match
--- An update is added to the row if the table `has_deltas`, and replaces all of it if the table `has_whole_updates`. A
--- `caveat` says why only the operator may have it repaired.
+-- A table `has_deltas` if it has delta-apply columns. It `has_whole_updates` if a replicated update replaces the entire
+-- row. A `caveat` says why no repair of the table is proposed, so that the operator has to choose one.
 -- Writes: temporary tables
 CREATE TEMP TABLE members AS
 SELECT set_reloid::oid AS id, set_att_list, pg_get_expr(set_row_filter, set_reloid) AS filter,
@@ -17,8 +18,8 @@ WHERE set_name::text IN (SELECT unnest(sub_replication_sets) FROM spock.subscrip
   AND relnamespace::regnamespace::text NOT IN ('spock', 'plan_recovery');
 CREATE INDEX ON members (id);
 
--- The stored form of an enum, an array or a composite holds ids, which differ between nodes. Recent releases of
--- Postgres give every column the option pg_attver, which like n_distinct does not affect its rows.
+-- Enums, arrays and composites are not portable: their on-disk form has OIDs, which differ between nodes. The
+-- options pg_attver (which recent Postgres releases add to every column) and n_distinct do not affect rows.
 CREATE TEMP TABLE columns AS
 SELECT attrelid AS id, attnum AS number, attname::text AS name, format_type(atttypid, atttypmod) AS type, place,
   ARRAY(SELECT option_name FROM pg_options_to_table(attoptions) WHERE option_name !~ '^(n_distinct|pg_attver)') AS options,
@@ -61,7 +62,8 @@ WHERE CASE contype WHEN 'f' THEN to_jsonb(c) @> '{"conperiod": true}' OR EXISTS 
 CREATE FUNCTION pg_temp.get_root(relation regclass) RETURNS text LANGUAGE sql
 RETURN coalesce(pg_partition_root(relation), relation)::text;
 
--- The tables that a foreign key ties together, in both directions. A partitioned table stands for its partitions.
+-- The pairs of tables that a foreign key links, in both directions. Partitions are listed under their root
+-- table.
 CREATE TEMP VIEW links AS
 SELECT pg_temp.get_root(one) AS root, pg_temp.get_root(other) AS other
 FROM pg_constraint, LATERAL (VALUES (conrelid, confrelid), (confrelid, conrelid)) AS sides (one, other)
@@ -98,7 +100,8 @@ SELECT id, id::regclass::text COLLATE "C" AS name, pg_temp.get_root(id) AS root,
   ROW(key_definition, definition, has_updates, has_deletes)::text AS shape,
   key_list, key_definition, key_match, key_names, key_numbers, has_portable_key, has_plain_key,
   row_json, whole_json, hash, caveat, has_deltas,
-  -- An update leaves out the large values that it does not change. pg_relation_size would wait for a lock.
+  -- A replicated update omits unchanged TOAST values, so the TOAST file must be empty. Its size is read from
+  -- the file, because pg_relation_size would wait for a lock.
   caveat IS NULL AND coalesce((pg_stat_file(pg_relation_filepath(reltoastrelid), true)).size, 0) = 0
     AND id NOT IN (SELECT tgrelid FROM pg_trigger WHERE tgenabled IN ('A', 'R') AND NOT tgisinternal)
     AS has_whole_updates,
@@ -112,7 +115,8 @@ SELECT id, id::regclass::text COLLATE "C" AS name, pg_temp.get_root(id) AS root,
   coalesce('(' || filter || ' OR (pg_xact_commit_timestamp_origin(t.xmin)).roident <> 0) IS TRUE', 'true') AS is_shared
 FROM sets JOIN rows USING (id) LEFT JOIN keys USING (id) JOIN pg_class ON oid = id
 LEFT JOIN (SELECT id, string_agg(DISTINCT caveat, '; ') AS caveat FROM caveats GROUP BY id) AS found USING (id),
-  -- A record's hash is a weighted sum. Mixed again, it shows even if two rows have swapped values.
+  -- A record's hash is a weighted sum of its columns. Hash it again, or the sum over a bucket would not change
+  -- if two rows swapped values.
   format('hashint4extended(0, hash_record_extended(ROW(%s), 0))',
     CASE WHEN has_updates OR key_list IS NULL THEN hashed_row ELSE hashed_key END) AS hash;
 CREATE UNIQUE INDEX ON tables (name);
@@ -129,6 +133,7 @@ BEGIN
   RETURN t;
 END $$;
 
--- The index finds the row. Its text has to match too, because keys such as 1.0 and 1.00 are equal.
+-- Builds the condition that finds the row with a staged key. It compares the keys by value, to use the index,
+-- and also as text, because keys such as 1.0 and 1.00 are equal by value.
 CREATE FUNCTION pg_temp.match_key(t tables) RETURNS text LANGUAGE sql
 RETURN concat(t.key_match || ' AND ', t.key_text, ' = s.key');

@@ -7,8 +7,8 @@ SELECT remote_origin AS origin, remote_commit_ts AS at, retry_errored_at AS disc
   remote_old_tup, remote_new_tup
 FROM spock.exception_log;
 
--- If a connection breaks in the middle of a transaction, Spock takes it for one that has failed, and discards it.
--- Every entry of such a transaction then blames an error elsewhere, and none has an error of its own.
+-- Returns when Spock first discarded a valid transaction because its connection broke, which Spock mistakes for
+-- a failure. In the log, every entry of such a transaction refers to an error elsewhere, and none has its own.
 CREATE FUNCTION pg_temp.find_first_interruption(since timestamptz) RETURNS timestamptz LANGUAGE sql AS $$
   SELECT min(retry_errored_at) FROM spock.exception_log GROUP BY remote_origin, remote_commit_ts
   HAVING min(retry_errored_at) > since
@@ -19,7 +19,7 @@ CREATE FUNCTION pg_temp.pick_key(t tables, tuple jsonb) RETURNS jsonb LANGUAGE s
 RETURN (SELECT jsonb_object_agg(attname, value) FROM jsonb_to_recordset(tuple) AS (attname text, value jsonb)
   WHERE attname = ANY (t.key_names) HAVING count(value) = cardinality(t.key_names));
 
--- The keys that these transactions have written in a table, with one copy, or have deleted, with none.
+-- Lists the keys in a table that discarded transactions have written (copies = 1) or deleted (copies = 0).
 CREATE FUNCTION pg_temp.list_discarded_keys(wanted text, since timestamptz) RETURNS SETOF version
 LANGUAGE plpgsql AS $$ DECLARE t tables := pg_temp.get_table(wanted);
 BEGIN

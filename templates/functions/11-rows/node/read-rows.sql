@@ -1,4 +1,5 @@
--- Defines how a node reads an application's table. `bounds` are two keys or nulls: after the first, up to the second.
+-- Defines how a node reads an application's table. `bounds` limits a read to the keys after its first element, up to
+-- and including its second. A null element means no limit.
 -- Writes: temporary functions
 CREATE TYPE pg_temp.checksum AS (key text, hash bigint);
 CREATE TYPE pg_temp.version AS (key text, hash bigint, xid bigint, origin oid, at timestamptz, is_shared boolean,
@@ -15,9 +16,9 @@ BEGIN
   RETURN QUERY EXECUTE 'FETCH ALL FROM plan_result';
 END $$;
 
--- Even planning a query can call the owner's functions, so it runs as the owner. Unlike SET ROLE, SECURITY DEFINER
--- cannot be reset by them. Whatever they have done is then rolled back, and only the result is kept.
--- One function serves all reads, because a session never frees those that it has compiled.
+-- Runs a query as the table's owner, because even planning it can call the owner's functions, which must not
+-- run as superuser. Unlike SET ROLE, SECURITY DEFINER cannot be reset by them. Their side effects are rolled
+-- back. All reads share one function, because a session never frees the functions that it has compiled.
 CREATE FUNCTION pg_temp.read_as_owner(shape anyelement, t tables, query text) RETURNS SETOF anyelement
 LANGUAGE plpgsql AS $$
 BEGIN
@@ -32,7 +33,8 @@ BEGIN
 EXCEPTION WHEN SQLSTATE 'PR000' THEN RETURN;
 END $$;
 
--- Two rows are compared with one operator. So if the key has a type of an extension, only its first column counts.
+-- Builds the SQL that selects a range of keys. A row comparison uses one operator for all columns, so if the
+-- key has a type from an extension, the range uses only the key's first column.
 CREATE FUNCTION pg_temp.select_range(t tables, bounds text[]) RETURNS text LANGUAGE sql
 RETURN format('ONLY %s AS t WHERE ', t.name) || (
   SELECT coalesce(string_agg(condition, ' AND '), 'true')
@@ -43,7 +45,8 @@ RETURN format('ONLY %s AS t WHERE ', t.name) || (
     FROM columns WHERE id = t.id AND (place = 0 OR place > 0 AND t.has_plain_key)) AS range (condition)
   WHERE bound IS NOT NULL);
 
--- Rows without a key can only be counted, which needs an end. `cutoffs` has one for each origin, by its own clock.
+-- Rows without a key can only be counted, so all nodes must count up to the same point. `cutoffs` has that
+-- commit time for each origin, by the origin's own clock.
 CREATE TEMP TABLE cutoffs (origin oid, at timestamptz);
 CREATE FUNCTION pg_temp.is_counted(t tables) RETURNS text LANGUAGE sql
 RETURN CASE WHEN t.has_key THEN 'true' ELSE (
@@ -51,14 +54,14 @@ RETURN CASE WHEN t.has_key THEN 'true' ELSE (
     <= CASE (pg_xact_commit_timestamp_origin(t.xmin)).roident %s ELSE 'infinity' END ELSE true END$$,
     min(at), string_agg(format('WHEN %s THEN %L::timestamptz', origin, at), ' ')) FROM cutoffs) END;
 
--- The key that is this many rows after another, or null.
+-- Returns the key that lies this many rows after the given key, or null at the end of the table.
 CREATE FUNCTION pg_temp.find_bound(name text, after text, rows int) RETURNS text LANGUAGE sql AS $$
   SELECT key FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::checksum, t, format(
     'SELECT %s::text, 0::bigint FROM (SELECT %s FROM %s ORDER BY %2$s OFFSET %4$s LIMIT 1) AS t',
     t.key_text, t.key_list, pg_temp.select_range(t, ARRAY[after]), rows)) $$;
 
--- The sum of the hashes in each bucket. OFFSET 0 keeps Postgres from sorting whole rows, and from hashing them
--- twice. The key chooses the bucket, so that list_hashes finds a row there even if it has been updated since.
+-- Sums the row hashes in each bucket. OFFSET 0 keeps Postgres from sorting whole rows and hashing them twice. A
+-- row's bucket depends only on its key, so that list_hashes finds the row there even after an update.
 CREATE FUNCTION pg_temp.sum_buckets(name text, bounds text[], buckets int) RETURNS SETOF checksum LANGUAGE sql AS $$
   SELECT sums.* FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::checksum, t, format(
     'SELECT mod(%1$s, %2$s)::text, mod(sum(hash), 9223372036854775807)::bigint
@@ -66,7 +69,8 @@ CREATE FUNCTION pg_temp.sum_buckets(name text, bounds text[], buckets int) RETUR
     CASE WHEN t.has_key THEN 'key_hash' ELSE 'hash' END, buckets, coalesce(t.key_hash, '0'), t.scan_hash,
     pg_temp.select_range(t, bounds), t.is_shared, pg_temp.is_counted(t))) AS sums $$;
 
--- The rows of some buckets: each key with its hash, or in a table without a key with its number of rows.
+-- Lists the rows of some buckets: each key with its hash or, in a table without a key, each hash with its
+-- count.
 CREATE FUNCTION pg_temp.list_hashes(name text, bounds text[], buckets int, wanted bigint[]) RETURNS SETOF checksum
 LANGUAGE sql AS $$
   SELECT hashes.* FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::checksum, t, format(
@@ -75,7 +79,8 @@ LANGUAGE sql AS $$
     pg_temp.is_counted(t), coalesce(t.key_hash, t.hash), buckets, wanted,
     CASE WHEN NOT t.has_key THEN 'GROUP BY 1' END)) AS hashes $$;
 
--- The rows with the staged keys. Identical rows of one transaction are counted.
+-- Reads the rows with the staged keys. Without a key, identical rows of one transaction are grouped and
+-- counted.
 CREATE FUNCTION pg_temp.read_versions(name text, needs_values boolean) RETURNS SETOF version LANGUAGE sql AS $$
   SELECT versions.* FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::version, t, format(
     CASE WHEN t.has_key THEN $sql$
@@ -91,7 +96,8 @@ CREATE FUNCTION pg_temp.read_versions(name text, needs_values boolean) RETURNS S
     t.hash, t.is_shared, CASE WHEN needs_values THEN t.row_json ELSE 'NULL::jsonb' END, t.name,
     pg_temp.match_key(t), pg_temp.is_counted(t))) AS versions $$;
 
--- The earliest time of a commit that a snapshot did not see. Spock repeats an older one to save its progress.
+-- Returns the earliest commit time that a snapshot did not see. A time counts only if its first transaction was
+-- unseen, because Spock repeats an older time when it saves its progress.
 CREATE FUNCTION pg_temp.find_earliest_unseen(snapshot pg_snapshot) RETURNS timestamptz LANGUAGE sql AS $$
   SELECT timestamp FROM (
       SELECT generate_series(greatest(pg_snapshot_xmax(snapshot)::text::bigint - 10000, 3),
@@ -108,7 +114,7 @@ CREATE FUNCTION pg_temp.describe_lookup(name text, keys text[]) RETURNS text LAN
     FROM unnest(keys) AS key))
   FROM pg_temp.get_table(name) AS t $$;
 
--- To a snapshot from before it was rewritten, a table looks empty, or all its rows look new.
+-- Fails if a table has been rewritten since the snapshot, to which it would look empty or entirely new.
 CREATE FUNCTION pg_temp.require_same_storage(name text) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   IF NOT EXISTS (SELECT FROM pg_class WHERE oid = name::regclass AND relfilenode = pg_relation_filenode(oid)) THEN

@@ -1,9 +1,11 @@
--- Defines `examine_commits`, which reads from this node's WAL what some of its commits have done.
+-- Defines `examine_commits`, which reads from this node's WAL which tables certain commits have written, and which keys
+-- they have deleted. That shows what another node lacks if it has missed those commits.
 -- Writes: temporary tables
 CREATE TEMP TABLE commits (xid xid, at timestamptz);
 CREATE TEMP TABLE records AS SELECT *, now() AS at FROM pg_temp.list_records(NULL, NULL) WITH NO DATA;
 
--- Spock adds a delta to a newer row in a subtransaction, which takes that row's origin and time instead of its commit's.
+-- The subtransactions in which Spock has added a delta to a newer row. Each one carries the origin and time of
+-- that row, instead of those of its own commit.
 CREATE TEMP VIEW merges AS SELECT xid FROM records WHERE record_type = 'SUBTRANS_TS';
 
 -- Fills `commits` with those of an origin between two times, and returns whether it has looked back far enough.
@@ -34,9 +36,10 @@ CREATE FUNCTION pg_temp.find_replays(first bigint, last bigint) RETURNS boolean 
   WHERE roident <> 0 GROUP BY roident, timestamp;
   SELECT true $$;
 
--- Fills `records` with those of the `commits`, and returns whether that is all of them. It starts at about the
--- right segment, and reads outward until it has a commit record for every time, a record from before the first
--- transaction began, and one of the last. Several may share a time, and a subtransaction has no commit record.
+-- Fills `records` with the WAL records of the `commits`, and returns whether it has found them all. It starts
+-- near the right segment, and reads outward until it has seen a commit record for every commit time, a record
+-- from before the first transaction, and a record of the last. It matches by time, which several transactions
+-- may share, because a subtransaction has no commit record.
 CREATE FUNCTION pg_temp.find_records(origin oid) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
   first_age int := max(age(xid)) FROM commits;
@@ -57,7 +60,7 @@ BEGIN
       kept AS (INSERT INTO records SELECT all_records.*, at FROM all_records JOIN commits USING (xid))
     SELECT has_start OR EXISTS (SELECT FROM all_records WHERE CASE record_type
       WHEN 'RUNNING_XACTS' THEN age(substring(description FROM 'nextXid ([0-9]+)')::xid) >= first_age
-      -- Spock applies one origin's transactions one after the other.
+      -- Spock applies an origin's transactions serially, so an older commit of that origin precedes them all.
       WHEN 'COMMIT' THEN origin <> 0 AND age(xid) > first_age AND (pg_xact_commit_timestamp_origin(xid)).roident = origin
     END), has_end OR EXISTS (SELECT FROM all_records WHERE age(xid) <= last_age) INTO has_start, has_end;
     IF has_start AND has_end AND NOT EXISTS (
@@ -82,8 +85,8 @@ CREATE FUNCTION pg_temp.read_old_key(r records) RETURNS bytea LANGUAGE sql AS $$
     least(r.end_lsn, page + size) AS high
   GROUP BY length HAVING length > 0 $$;
 
--- Returns what the `commits` have done, and when: each table that they have `written`, the stored form of each key
--- that they have `deleted`, and each `doubt` that this is all.
+-- Returns what the `commits` have done, and when. Each row is a table that they have `written`, the on-disk
+-- form of a key that they have `deleted`, or a `doubt`: a reason why this list may be incomplete.
 CREATE FUNCTION pg_temp.examine_commits(origin oid)
 RETURNS TABLE (kind text, name text, detail text, at timestamptz)
 LANGUAGE plpgsql AS $$
@@ -96,7 +99,7 @@ BEGIN
       FROM records AS r, string_to_array(substring(block_ref FROM 'rel ([0-9/]+)'), '/') AS place
       WHERE record_type ~ 'INSERT|UPDATE|DELETE' AND xid NOT IN (TABLE merges)
         AND place[2]::oid = (SELECT oid FROM pg_database WHERE datname = current_database())),
-    -- A node's own commits include its local tables, and what it has written in Spock's repair mode.
+    -- A node's own commits may include deletes that are not replicated, such as those in Spock's repair mode.
     deletes AS (
       SELECT t, (r).at, pg_temp.read_old_key(r) AS tuple FROM changes JOIN tables AS t ON id = relation
       WHERE (r).main_data_length > CASE (r).record_type WHEN 'DELETE' THEN 8 ELSE 14 END AND (r).record_type !~ 'INSERT'

@@ -1,8 +1,10 @@
--- Defines how a node writes the `staged` changes of a table. Each one has a key, and the row as it was read and as it
--- should be, or null for none. A row that has been written since is left alone, whatever its value.
+-- Defines how a node writes the `staged` changes of a table. Each change has a key, the old row as it was read, and the
+-- new row. The old row is null for an insert, and the new row is null for a delete. A row that has been written since
+-- it was read is left alone, whatever its value.
 -- Writes: INSERT, UPDATE and DELETE in the application's tables, and CREATE SCHEMA plan_recovery for the record of them
 
--- With an origin, Spock does not replicate the transaction. Its commit time lets every later change win against it.
+-- Gives the repair's transaction a replication origin, so that Spock does not replicate it. Its commit time is set back
+-- to the given time, so that every later change wins a conflict against the repair.
 CREATE FUNCTION pg_temp.begin_repair(at timestamptz) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM pg_replication_origin_create('plan_recovery') WHERE pg_replication_origin_oid('plan_recovery') IS NULL;
@@ -25,12 +27,13 @@ BEGIN
     AS written (key text[], old_row jsonb, new_row jsonb);
 END $$;
 
--- The SQL for the columns that a row has, and for their values in s.new_row.
+-- Builds the SQL lists of the columns in a sample row, and of their values in s.new_row.
 CREATE FUNCTION pg_temp.list_columns(t tables, sample jsonb, OUT names text, OUT new_values text) LANGUAGE sql AS $$
   SELECT string_agg(quote_ident(name), ', '), string_agg(format('(s.new_row ->> %L)::%s', name, type), ', ')
   FROM columns WHERE id = t.id AND is_writable AND sample ? name $$;
 
--- An undo knows only the values that its repair has written.
+-- Builds the condition that a row is unchanged. An undo has no transaction ID to check, only the written
+-- values.
 CREATE FUNCTION pg_temp.match_old_row(t tables) RETURNS text LANGUAGE sql
 RETURN format('%s AND %s @> s.old_row AND (s.old_xid IS NULL OR t.xmin::text::bigint = s.old_xid)',
   pg_temp.match_key(t), t.whole_json);
@@ -80,7 +83,8 @@ CREATE FUNCTION pg_temp.insert_rows(repair text, t tables) RETURNS void LANGUAGE
     t.name, names, new_values, CASE WHEN t.has_key THEN pg_temp.match_key(t) ELSE 'false' END, t.key_text, t.row_json))
   FROM (SELECT new_row FROM staged WHERE old_row IS NULL LIMIT 1) AS sample, pg_temp.list_columns(t, new_row) $$;
 
--- A transaction keeps its locks, and if they fill the shared table, the applications' statements fail too.
+-- Fails before the repair fills Postgres's shared lock table, which would make the applications' statements
+-- fail.
 CREATE FUNCTION pg_temp.require_free_locks() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   IF count(*) > 0.9 * current_setting('max_locks_per_transaction')::int * current_setting('max_connections')::int
@@ -89,8 +93,9 @@ BEGIN
   END IF;
 END $$;
 
--- The plan already has what a trigger wrote to other tables, so none may fire: not even one that Spock would.
--- Deletes come first, because they may free a unique value.
+-- Writes a table's staged changes. No trigger may fire, not even one that fires for Spock, because the plan
+-- already includes what triggers wrote to other tables. Deletes come first, because they may free a unique
+-- value.
 CREATE FUNCTION pg_temp.write_rows(repair text, name text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE t tables := pg_temp.get_table(name); disable text; enable text;
 BEGIN
@@ -110,7 +115,7 @@ END $$;
 CREATE FUNCTION pg_temp.undo_repair(undone text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE part record; missing text;
 BEGIN
-  PERFORM pg_temp.begin_repair('2000-01-02'); -- older than any change that is on its way
+  PERFORM pg_temp.begin_repair('2000-01-02'); -- so that any change in flight wins a conflict
   FOR part IN
     SELECT DISTINCT xid, table_name FROM plan_recovery.changes WHERE repair = undone AND NOT is_undone
     ORDER BY xid DESC
