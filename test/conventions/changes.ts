@@ -43,7 +43,8 @@ const harmless = [
   /^assess_consequences: describe_consequences$/u, // it is judged in the scripts that have one
   /^log: > \$\{LOG_FILE/u,
   /^(start|notify)_heartbeat: (>|mkfifo|disown) /u, // a pipe
-  /^require_etcd_tools: \$\{name\} \$\{argument\}$/u, // prints the version
+  /^print_version: \$\{program\} (--)?version$/u,
+  /^has_options: \$@$/u, // df and find, with options that only print
   /^get_tool_version: \$@$/u, // prints the version
   /^decode_backup: \$\{decoder\} -dc$/u, // a decompressor, to standard output
   /^call_rclone: rclone /u, // lists features; transfers go through run
@@ -90,7 +91,8 @@ export function unwrap(words: readonly string[]): readonly string[] {
   const [name] = words;
   const isLimit = (word: string, index: number) =>
     index > 0 && !word.startsWith('-') && words[index - 1] !== '-k';
-  if (/^(run|command|is_successful|get_response)$/u.test(name ?? '')) return unwrap(words.slice(1));
+  if (/^(run|command|is_read_by_tar)$/u.test(name ?? '')) return unwrap(words.slice(1));
+  if (/^(is_successful|get_response)$/u.test(name ?? '')) return unwrap(words.slice(2));
   if (name === 'timeout' || name === 'with_timeout')
     return unwrap(words.slice(words.findIndex(isLimit) + 1));
   return words;

@@ -5,6 +5,7 @@ import { expect, test } from 'vitest';
 import { type BashFunction, parseFunctions } from '../../compiler/bash/functions.ts';
 import { everyScript } from '../tools/every-script.ts';
 import {
+  findAmbiguousAssignments,
   findFailuresAsAnswers,
   findJqConditions,
   findMaskedSubstitutions,
@@ -52,7 +53,31 @@ test('a predicate aborts if it cannot tell, unless its caller asks again or then
     'has_new_node', // the operator is sent to that machine, which knows
     'has_too_few_managers', // nothing is revived, and the next script requires a leader
     'has_workflow_ended', // the wait for the task asks again
+    'is_decodable', // it judges the status itself
     'is_successful', // it judges the status itself
+    'is_unknown_node', // the removal of the node is attempted, and warns if it fails
+  ]);
+});
+
+test('a read in a condition has a branch for its failure, unless that takes the careful way', () => {
+  expect(listCallers(functions.flatMap(findAmbiguousAssignments))).toEqual([
+    'follow_task', // it asks again, and a task without progress ends the wait with an error
+    'get_latest_container', // it asks again, and then exits
+    'inspect_database', // the verdict is that the inspection has failed
+    'is_unknown_node', // it goes on to read the error
+    'list_stack_environment', // locate_file starts no program, and fails only if there is no such file
+    'list_unresolved_instances', // it goes on to read the error
+    'observe_held_node', // the node stays held either way, and only the advice differs
+    'probe_host_health', // the host's API is asked instead
+    'probe_member_health', // the member is not reported healthy, and the wait asks again
+    'probe_remote_service', // the service is not reported stopped
+    'probe_server_at', // the revision is asked for in another way
+    'refresh_stale_snapshot', // the snapshot is saved again
+    'require_no_busybox', // type starts no program, and fails only if there is no such command
+    'require_reviewed_tools', // the tools are hashed again
+    'revoke_logins', // it exits in both cases
+    'survey_database', // it gives up on the database in both cases
+    'write_request', // it exits in both cases
   ]);
 });
 
@@ -76,6 +101,12 @@ test.each([
   ['a() { if jq -e .x file >/dev/null; then :; fi; }', checkEach(findJqConditions), 1],
   ['is_a() { x=$(b) || return; [[ -n $x ]]; }', checkEach(findFailuresAsAnswers), 1],
   ['is_a() { x=$(b) || abort; [[ -n $x ]]; }', checkEach(findFailuresAsAnswers), 0],
+  ['a() { if x=$(b) && [[ -d $x ]]; then c; else d; fi; }', checkEach(findAmbiguousAssignments), 1],
+  ['a() { if c; then :; elif c && x=$(b); then c; fi; }', checkEach(findAmbiguousAssignments), 1],
+  ['a() { if x=$(b); then c; fi; }', checkEach(findAmbiguousAssignments), 1],
+  ['a() { if ! x=$(b) || [[ -z $x ]]; then c; fi; }', checkEach(findAmbiguousAssignments), 1],
+  ['a() { if c && ! x=$(b); then die; fi; }', checkEach(findAmbiguousAssignments), 0],
+  ['a() { if x=$(b); then c; else die; fi; }', checkEach(findAmbiguousAssignments), 0],
 ])('the rules judge %j', (source, find, count) => {
   expect(find(parseFunctions(source))).toHaveLength(count);
 });

@@ -185,3 +185,48 @@ export function findJqConditions(one: BashFunction): readonly Lapse[] {
     .map(({ node }) => describe(one, node))
     .filter(({ code }) => /^jq\w* (-\w+ )*-[a-z]*e[a-z]* .* >\/dev\/null( 2>&1)?$/su.test(code));
 }
+
+const unwrapNegation = (node: SyntaxNode): SyntaxNode =>
+  node.type === 'Pipeline' && node.commands.length === 1 ? (node.commands[0] ?? node) : node;
+
+function isAssignedRead(operand: SyntaxNode): boolean {
+  const node = unwrapNegation(operand);
+  return node.type === 'Command' && node.name === undefined && listNodes(node).some(isSubstitution);
+}
+
+/** The reads in a condition whose failure takes the same branch as some answer, or no branch at all. */
+function findSharedBranches(
+  clause: SyntaxNode,
+  hasElse: boolean,
+  text: string,
+): readonly SyntaxNode[] {
+  const last = listChildren(clause).at(-1);
+  if (last?.type !== 'Statement') return [];
+  const { command } = last;
+  const operands = command.type === 'AndOr' ? command.commands : [command];
+  const hasAlternatives = command.type === 'AndOr' && command.operators.includes('||');
+  const hasTests = !operands.every(isAssignedRead);
+  return operands
+    .filter(isAssignedRead)
+    .filter(({ pos }) => (text[pos] === '!' ? hasTests && hasAlternatives : hasTests || !hasElse));
+}
+
+/**
+ * A read in a condition needs a branch for its failure alone: `if ! x=$(...); then`, or `if x=$(...); then ... else`.
+ * A loop is left out, because it asks again.
+ */
+export function findAmbiguousAssignments(one: BashFunction): readonly Lapse[] {
+  return listNodes(parse(one.text))
+    .flatMap((node) =>
+      node.type === 'If'
+        ? [node, ...node.elif].flatMap(({ clause }, index) =>
+            findSharedBranches(
+              clause,
+              node.else !== undefined || index < node.elif.length,
+              one.text,
+            ),
+          )
+        : [],
+    )
+    .map((node) => describe(one, node));
+}

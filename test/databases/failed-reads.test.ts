@@ -5,6 +5,8 @@ import { expect, test } from 'vitest';
 import { expectExit, startHost } from './host.ts';
 
 const kill = (name: string) => `${name}() { kill -KILL "$BASHPID"; }`;
+const fail = (name: string, status: number, words: string) =>
+  `${name}() { echo '${words}' >&2; return ${status}; }`;
 
 test('ask_each prints all answers in order, and fails if one of them is missing', async () => {
   const { call } = await startHost();
@@ -81,5 +83,72 @@ test.for(['cat', 'gzip'])(
     const readers = ['sha256sum', 'hash_stream', 'stream_snapshot', 'get_backup_format'];
     for (const reader of encoder === 'gzip' ? [...readers, 'decode_backup'] : readers)
       expectExit(await open(kill(reader)), 1, 'ERROR: could not read');
+
+    const fullDisk = 'tar: manifest.json: Cannot write: No space left on device';
+    expectExit(await open(fail('tar', 2, `${fullDisk}; Not found in archive`)), 75, fullDisk);
+    expectExit(await open(fail('tar', 2, 'tar: surprise')), 1, 'failed: tar: surprise');
+    expectExit(await open(fail('sha256sum', 1, 'surprise')), 1, 'failed: surprise');
+    if (encoder === 'cat') return;
+    const halfway = `gzip() { command gzip "$@" | head -c 600; echo 'gzip: surprise' >&2; return 1; }`;
+    expectExit(await open(halfway), 1, /gzip failed: .*gzip: surprise/u);
   },
 );
+
+test.for([
+  [1, 'Error: cannot allocate memory', 75, 'cannot allocate memory'],
+  [2, 'runtime/cgo: pthread_create failed', 1, 'failed: runtime/cgo: pthread_create failed'],
+  [1, 'Error: invalid database', 78, 'is damaged'],
+  [2, 'panic: assertion failed: Page expected to be: 2', 78, 'is damaged'],
+] as const)('etcdutl exits with %i and says "%s"', async ([status, words, expected, message]) => {
+  const { call } = await startHost();
+  const result = await call(
+    'prepare',
+    `head -c 4096 /dev/zero >"$SCRATCH/backup.db"; ${fail('timeout', status, words)}
+    open_snapshot "$SCRATCH/backup.db" "$SCRATCH"`,
+  );
+  expectExit(result, expected, message);
+});
+
+test.for([
+  ['is_certificate "$SELF"', 'openssl', 1, 'Unable to load certificate'],
+  ['covers_address "$SELF" 192.0.2.1', 'openssl', 1, 'IP 192.0.2.1 does NOT match certificate'],
+  ['has_address 192.0.2.1', 'ip', 2, 'RTNETLINK answers: Network is unreachable'],
+  ['has_options df', 'df', 1, 'df: unrecognized option: output=avail'],
+] as const)('%s takes only the known message for a no', async ([question, program, status, no]) => {
+  const { call } = await startHost();
+  const ask = (words: string) =>
+    call('prepare', `${fail(program, status, words)}; ${question} || echo 'the answer is no'`);
+  expectExit(await ask(no), 0, 'the answer is no');
+  expectExit(await ask('surprise'), 1, 'failed: surprise');
+});
+
+test('a server whose etcd cannot be read is not taken for one of another cluster', async () => {
+  const { call } = await startHost();
+  const find = (words: string) =>
+    call(
+      'prepare',
+      `survey_servers() { :; }; get_other_servers_in() { echo "\${OTHER_SERVERS[0]}"; }
+      ${fail('get_published_recovery_id', 1, words)}; find_server_of_recovery plan-1; echo none`,
+    );
+  expectExit(await find('context deadline exceeded'), 75, 'context deadline exceeded');
+  expectExit(await find('etcdserver: authentication failed'), 0, 'none');
+});
+
+test('a promotion waits for etcd to say where a local instance has its data, but not for a record', async () => {
+  const { call } = await startHost();
+  const observe = (read: string) =>
+    call(
+      'promote',
+      `mkdir -p "$SCRATCH/data/pgdata"; get_stored_value() { ${read}; }
+      ask_instances() { echo '{}'; }; get_database() { return 1; }
+      observe_held_node db1 '{"instances": [{"id": "a", "host": "'$HOST'", "is_registered": false}]}'; echo observed`,
+    );
+  const record = `jq -n --arg path "$SCRATCH/data" '.state.resources["filesystem.dir"]["a-data"].attributes.full_path = $path'`;
+  expectExit(await observe(record), 0, '"has_data": true');
+  expectExit(await observe('return 1'), 75, 'so nothing is promoted');
+  for (const answer of [':', `echo '{"state": {"resources": {}}}'`]) {
+    const result = await observe(answer);
+    expectExit(result, 0, 'observed');
+    expect(result.output).not.toContain('has_data');
+  }
+});

@@ -94,6 +94,18 @@ setup() {
   refused 69 "cannot execute ${TOOLS}" "${prepare}"
 }
 
+@test "tools that the host's policy forbids are refused, with a fix that is about them" {
+  local tools="${BATS_TEST_TMPDIR}/tools"
+  cp -a -- "${BATS_FILE_TMPDIR}/tools" "${tools}"
+  printf '#!/bin/sh\necho "Operation not permitted" >&2\nexit 126\n' >"${tools}/jq"
+  rm -r -- "${GENERATED:?}/${three}"
+  "${TEST_HOME}/tools/tsx" "${TEST_HOME}/scripts/with-tools.ts" "${WORLD_SUITE}/bundles/${three}" "${tools}" "${GENERATED}/${three}"
+  recover host-1 --yes "${fenced[@]}"
+  assert_ended 69
+  assert_output --partial "cannot execute ${TOOLS}/jq: Operation not permitted"
+  assert_fix "remove the bundle's tools/"
+}
+
 @test "a machine of another architecture uses its own tools" {
   sed -i 's/uname -m/echo riscv64/' "${GENERATED}/${prepare}"
   allowed "${prepare}" "${fenced[@]}"

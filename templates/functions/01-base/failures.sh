@@ -65,25 +65,62 @@ has_status() {
   ((actual == expected)) || return "${actual}"
 }
 
-# A program that fails has answered only if it says why, and was not killed.
+# Succeeds if a program has succeeded, or has failed with its known way of saying no. That is a regular expression for
+# its exit status, a space, and its output in lower case. A program often goes on to complain about its input after the
+# operating system has refused it something, so the operating system's words take precedence.
 has_answered() {
-  local status="$1" output="$2"
-  ((status == 0)) || { ((status < 128 && status != 124)) && [[ -n "${output}" ]]; }
+  local no="$1" status="$2" output="$3"
+  if ((status == 0)); then return 0; fi
+  if ((status > 128)) || is_fault_of_machine "${output}" || is_access_failure "${output}"; then return 1; fi
+  [[ "${status} ${output,,}" =~ ${no} ]]
 }
 
-# For a program whose failure is an answer, such as that a certificate is invalid.
+is_fault_of_machine() {
+  local output="$1"
+  local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
+  local others='no space left|disk quota exceeded|read-only file system|too many open files'
+  [[ "${output,,}" =~ ${memory}|${others} ]]
+}
+
+is_access_failure() {
+  local output="$1"
+  local pattern='permission denied|operation not permitted|input/output error|stale file handle'
+  [[ "${output,,}" =~ ${pattern} ]]
+}
+
+# Exits with the words of a program that has failed without answering. If it was killed or said nothing, this only
+# fails with its status: what it printed is then part of an answer, and may contain secrets.
+report_program_failure() {
+  local command="$1" status="$2" output="$3"
+  if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
+  if is_fault_of_machine "${output}"; then
+    die 75 "this machine lacks memory or another resource, so ${command} failed: ${output:0:500}" \
+      'check free -m, df and ulimit -a, then run this script again'
+  fi
+  die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
+}
+
+# Succeeds if a program has answered, and otherwise reports its failure.
+check_answer() {
+  local no="$1" command="$2" status="$3" output="$4"
+  has_answered "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+}
+
+# Takes a program's way of saying no (see has_answered), and its command. Exits if the program fails in any other way.
 is_successful() {
+  local no="$1" command=("${@:2}")
   local output status=0
-  output=$("$@" 2>&1) || status=$?
-  has_answered "${status}" "${output}" || fail_with "${status}" || abort
+  output=$("${command[@]}" 2>&1) || status=$?
+  check_answer "${no}" "${command[*]}" "${status}" "${output}" || abort
   ((status == 0))
 }
 
-# Prints all that such a program says, whether it succeeds or not.
+# Like is_successful, but prints all that the program says, whether that is yes or no.
 get_response() {
+  local no="$1" command=("${@:2}")
   local output status=0
-  output=$("$@" 2>&1) || status=$?
-  has_answered "${status}" "${output}" || return "${status}"
+  output=$("${command[@]}" 2>&1) || status=$?
+  check_answer "${no}" "${command[*]}" "${status}" "${output}" || return
   printf '%s\n' "${output}"
 }
 

@@ -27,10 +27,24 @@ has_address() {
   local ip_addresses ip_address route
   ip_addresses=$(get_ip_addresses "${address}") || abort
   for ip_address in ${ip_addresses}; do
-    route=$(get_response ip -o route get "${ip_address}") || abort
+    route=$(get_route "${ip_address}") || abort
     if [[ "${route}" == 'local '* ]]; then return 0; fi
   done
   return 1
+}
+
+# Prints the route to an IP address, or nothing if there is none. The kernel says so with an error, which differs for a
+# missing route, for the route types unreachable, blackhole and prohibit, and for a machine without IPv6.
+get_route() {
+  local ip_address="$1"
+  local route status=0
+  local none='Network is unreachable|No route to host|Invalid argument|Permission denied|not supported|prefix is expected'
+  route=$(ip -o route get "${ip_address}" 2>&1) || status=$?
+  if ((status == 0)); then
+    printf '%s\n' "${route}"
+  elif ((status > 2)) || [[ ! "${route}" =~ ${none} ]]; then
+    report_program_failure "ip route get ${ip_address}" "${status}" "${route}"
+  fi
 }
 
 # Prints a URL with another address in it.
@@ -50,8 +64,8 @@ probe_port() {
   case "${status} ${error}" in
     '0 '*) echo open ;;
     '1 '*'Connection refused'*) echo refused ;;
-    '1 '?* | '124 '*) echo silent ;;
-    *) return "${status}" ;;
+    '1 '*': connect: '* | '1 '*'Invalid argument' | '1 '*'not supported'* | '124 '*) echo silent ;; # a bad name is invalid
+    *) printf '%s\n' "${error}" >&2 && return "${status}" ;;
   esac
 }
 

@@ -13,7 +13,6 @@ use_bundled_tools() {
     fi
     BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
     require_reviewed_tools "${folder}/tools" "${architecture}" "${expected}"
-    require_executable_tools "${BUNDLED_TOOLS_DIR}"
     PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
     debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
     return
@@ -31,22 +30,38 @@ require_reviewed_tools() {
     return
   fi
   debug 'Verifying the bundled tools'
-  found=$(cd -- "${folder}" && get_response sha256sum -- "${architecture}"/*)
+  found=$(cd -- "${folder}" && get_response '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
   if [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
       "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
   fi
+  require_executable_tools "${BUNDLED_TOOLS_DIR}"
   export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
 
 require_executable_tools() {
   local directory="$1"
-  local unusable
+  local unusable name error status
   unusable=$(find "${directory}" ! -executable)
   if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
     die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
       'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
   fi
+  # A policy such as fapolicyd's can forbid what the modes and the mount allow, and only an attempt shows that.
+  for name in 'age' 'etcd' 'etcdctl' 'etcdutl' 'jq'; do
+    if [[ ! -e "${directory}/${name}" ]]; then continue; fi
+    status=0
+    error=$(print_version "${directory}/${name}" 2>&1) || status=$?
+    if ((status == 126)); then
+      die 69 "cannot execute ${directory}/${name}: ${error}" \
+        "allow the bundled tools in this host's execution policy (fapolicyd, SELinux), or remove the bundle's tools/ to use this host's tools"
+    fi
+  done
+}
+
+print_version() {
+  local program="$1"
+  if [[ "${program}" == *etcd[cu]tl ]]; then command "${program}" version; else command "${program}" --version; fi
 }
 
 # Requires that the programs that the script calls are installed.
@@ -59,13 +74,13 @@ require_commands() {
 
 # Requires that etcd's tools are installed in version 3.6. The Control Plane cannot read data that etcd 3.7 has opened.
 require_etcd_tools() {
-  local name argument version
+  local name version
   local fix='install etcd 3.6 from https://github.com/etcd-io/etcd/releases in /usr/local/bin'
   for name in "$@"; do
     if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "${fix}"; fi
-    if [[ "${name}" == 'etcd' ]]; then argument='--version'; else argument='version'; fi
-    version=$(get_response command "${name}" "${argument}") \
-      || die 69 "${name} 3.6 is required, and its version could not be read" "run this script again, or else ${fix}"
+    version=$(print_version "${name}" 2>&1) \
+      || die 69 "could not read the version of ${name} (status $?): ${version}" \
+        "correct the cause and run this script again, or else ${fix}"
     if [[ "${version,,}" != "${name} version: 3.6."* ]]; then
       die 69 "${name} 3.6 is required, found: ${version%%$'\n'*}" "${fix}"
     fi
@@ -77,7 +92,7 @@ require_version() {
   local minimum="$1" name="$2"
   local version
   version=$(get_tool_version "${@:2}")
-  if [[ -n "${version}" ]] && ! is_successful sort -V -c <<<"${minimum}"$'\n'"${version}"; then
+  if [[ -n "${version}" ]] && ! is_successful '^1 .*disorder' sort -V -c <<<"${minimum}"$'\n'"${version}"; then
     die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
   fi
 }
@@ -92,16 +107,18 @@ get_tool_version() {
 require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
-  if ! is_successful df --output=avail / || ! is_successful find / -maxdepth 0 -printf ''; then
+  if ! has_options df --output=avail / || ! has_options find / -maxdepth 0 -printf ''; then
     die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
+
+has_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
 # Requires that GNU tar 1.29 or later is installed.
 require_gnu_tar() {
   local version
   require_commands tar
-  version=$(get_response tar --version)
+  version=$(get_response '^[12] .*(unrecognized|unknown|usage)' tar --version)
   if [[ "${version}" != *'GNU tar'* ]]; then
     die 69 "GNU tar is required, found: ${version%%$'\n'*}" "install it in one of ${PATH}"
   fi

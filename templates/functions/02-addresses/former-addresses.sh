@@ -31,7 +31,7 @@ covers_address() {
   local verdict check='-checkhost'
   if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
   # Before OpenSSL 3.2, the exit status does not show a mismatch.
-  verdict=$(get_response openssl x509 -noout "${check}" "${address}" -in "${certificate}") || abort
+  verdict=$(ask_openssl x509 -noout "${check}" "${address}" -in "${certificate}") || abort
   [[ "${verdict}" == *'does match'* ]]
 }
 

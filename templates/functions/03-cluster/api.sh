@@ -17,7 +17,11 @@ api_query() {
   local body result status=0
   body=$(api_get "${path}") || return
   result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
-  has_answered "${status}" "${result}" || return "${status}"
+  if ! has_answered '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
+    if ((status > 128)); then return "${status}"; fi
+    printf '%s\n' "${result}" >&2
+    return 1
+  fi
   if ((status != 0)) || [[ -z "${result}" ]]; then
     debug "Unexpected response to GET ${path}${result:+: ${result}}"
     return 22

@@ -6,7 +6,7 @@ start_in_bundle() {
   if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash${command_line}"; fi
   require_no_busybox
   cd -- "${SELF%/*}/"
-  if [[ -f SHA256SUMS ]] && ! is_successful sha256sum --check --quiet --strict --ignore-missing SHA256SUMS; then
+  if [[ -f SHA256SUMS ]] && ! has_listed_checksums . --ignore-missing SHA256SUMS; then
     changed=$(list_changed_files) || true
     die 78 "files in this bundle have been changed or are incomplete: ${changed}" 'copy the reviewed bundle again'
   fi

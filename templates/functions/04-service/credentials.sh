@@ -64,14 +64,14 @@ require_valid_certificates() {
   local name verdict certified_key public_key set_clock='set the clock (timedatectl), then run this script again'
   local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   for name in etcd-user etcd-server; do
-    verdict=$(get_response openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt")
+    verdict=$(ask_openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt")
     if [[ "${verdict}" != *': OK' ]]; then
       require_clock_within "${directory}/ca.crt" "${set_clock}"
       require_clock_within "${directory}/${name}.crt" "${set_clock}"
       die 78 "${name}.crt is not valid: ${verdict}" "${restore}"
     fi
     certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
-    public_key=$(get_response openssl pkey -pubout -in "${directory}/${name}.key")
+    public_key=$(ask_openssl pkey -pubout -in "${directory}/${name}.key")
     if [[ "${public_key}" != "${certified_key}" ]]; then
       die 78 "${name}.key does not match ${name}.crt" "${restore}"
     fi

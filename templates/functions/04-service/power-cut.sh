@@ -4,7 +4,7 @@
 require_clock_within() {
   local certificate="$1" fix="$2"
   local dates first last now
-  if [[ ! -f "${certificate}" ]] || ! is_successful openssl x509 -noout -in "${certificate}"; then return 0; fi
+  if ! is_certificate "${certificate}"; then return 0; fi
   dates=$(openssl x509 -noout -dates -in "${certificate}" | cut -d = -f 2)
   first=$(date -d "${dates%$'\n'*}" +%s)
   last=$(date -d "${dates#*$'\n'}" +%s)

@@ -103,11 +103,18 @@ require_restored_cluster_down() {
 find_server_of_recovery() {
   local name="$1"
   local serving host published
+  local other_cluster='authentication failed|user name is empty|certificate|no such file'
   survey_servers "${OTHER_SERVERS[*]}"
   serving=$(get_other_servers_in serving)
   for host in ${serving}; do
-    if published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_published_recovery_id 2>/dev/null) \
-      && [[ "${published%.*}" == "${name}" ]]; then
+    if ! published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" \
+      retry_once get_published_recovery_id 2>"${SCRATCH}/error"); then
+      # The restored cluster accepts this host's credentials, so a server that rejects them belongs to another one.
+      # A host that has no credentials cannot ask at all.
+      if has_match -iE "${other_cluster}" "${SCRATCH}/error"; then continue; fi
+      die 75 "could not read from etcd on ${host} whether it serves the restored cluster: $(<"${SCRATCH}/error")" \
+        'run this script again in a minute'
+    elif [[ "${published%.*}" == "${name}" ]]; then
       echo "${host}"
       return
     fi

@@ -79,13 +79,23 @@ has_passed_trailer_check() {
   return 1
 }
 
+# Prints etcdutl's report on a snapshot, or its complaint about the snapshot's content. The database library panics, or
+# reads beyond the end of the file, if it meets a damaged page.
+get_snapshot_status() {
+  local file="$1" limit="$2"
+  local header='invalid database|file size too small|checksum error|version mismatch'
+  local content='integrity check failed|nil bucket|bucket key iteration|panic: |unexpected fault address'
+  get_response "^[12] .*(${header}|${content})" timeout --foreground "${limit}" \
+    etcdutl snapshot status -w json -- "${file}"
+}
+
 # Prints the manifest fields that describe a snapshot, or nothing if etcdutl finds its pages inconsistent.
 get_snapshot_facts() {
   local file="$1" size token report
   size=$(stat -L -c %s -- "${file}") || return
   # The cluster's join token starts with the fingerprint of its CA.
   token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || has_status 1 || return
-  report=$(get_response timeout --foreground 1h etcdutl snapshot status -w json -- "${file}") || return
+  report=$(get_snapshot_status "${file}" 1h) || return
   # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
   jq -R --argjson size "${size}" --arg ca "${token:7:64}" 'fromjson? | objects | select(has("totalKey"))
     | {revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}' <<<"${report}"
@@ -122,17 +132,17 @@ open_snapshot() {
     <<<"${facts}" >"${directory}/manifest.json"
 }
 
-# Reads the output of sha256sum, and checks the files of a directory against it.
-check_files() (
-  local directory="$1"
-  cd -- "${directory}" && sha256sum --check --strict --quiet
-)
+# Runs a command that ends in tar, and fails if tar finds the archive malformed, cut off, or without a wanted member.
+is_read_by_tar() {
+  local malformed='not look like a tar archive|skipping to next header|malformed|archive (contains|value|octal|base-256)'
+  is_successful "^2 .*(${malformed}|unexpected eof in archive|not found in archive)" "$@"
+}
 
 # Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
 unpack_manifest() {
   local file="$1" archive_head="$2" directory="$3" format cluster
-  if ! is_successful tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" \
-    || ! is_successful check_files "${directory}" <"${directory}/manifest.sha256"; then
+  if ! is_read_by_tar tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" \
+    || ! has_listed_checksums "${directory}" <"${directory}/manifest.sha256"; then
     reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
   fi
   format=$(jq -r .format "${directory}/manifest.json")
@@ -160,8 +170,8 @@ open_archive() {
 
   checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
   names=$(cut -c 67- <<<"${checksums}")
-  if ! is_successful tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion \
-    --verbatim-files-from -T - <<<"${names}" || ! is_successful check_files "${directory}" <<<"${checksums}"; then
+  if ! is_read_by_tar tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion \
+    --verbatim-files-from -T - <<<"${names}" || ! has_listed_checksums "${directory}" <<<"${checksums}"; then
     reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
   fi
   rm -- "${archive_head}"
@@ -190,7 +200,7 @@ verify_archived_snapshot() {
 # such as a full disk, so the archive is blamed only if it cannot be read by itself either.
 reject_if_truncated() {
   local status="$?" file="$1" directory="$2"
-  if ! is_successful discard_snapshot "${file}" "${directory}"; then
+  if ! is_decodable "${file}" "${directory}" || ! is_read_by_tar discard_snapshot "${file}" "${directory}"; then
     reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
   fi
   return "${status}"

@@ -64,11 +64,36 @@ decode_backup() {
   fi
 }
 
+# Succeeds if a decoder has succeeded, or has a complaint about its input or about the key.
+has_decoder_answered() {
+  local status="$1" error="$2"
+  local cut_off='unexpected (end of|eof)|premature end|ends unexpectedly'
+  local damaged='invalid compressed data|corrupt|data integrity error|decoding error|trailing garbage|unknown method'
+  local foreign='not in gzip format|not a bzip2 file|unsupported (format|options)|format not recognized|not supported'
+  local encrypted='age: error: .*(identit|header|nonce|armor|payload|chunk|trailing data|secret key|passphrase)'
+  has_answered "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
+}
+
+# Succeeds if an opened archive can be decoded to its end. The decoders are added one at a time, because the failure of
+# one looks like a truncated file to the next.
+is_decodable() {
+  local file="$1" directory="$2"
+  local count error status=0
+  local -a decoders
+  read -ra decoders <"${directory}/decoders"
+  for ((count = 1; count <= ${#decoders[@]}; count++)); do
+    error=$(decode_backup "${decoders[@]:0:count}" <"${file}" 2>&1 >/dev/null) || status=$?
+    has_decoder_answered "${status}" "${error}" \
+      || report_program_failure "${decoders[count - 1]}" "${status}" "${error}" || abort
+    if ((status != 0)); then return 1; fi
+  done
+}
+
 # Writes the first 16 MiB of the decoded archive, which hold everything except the snapshot, to head.tar in a
 # directory, and the decoders that it took to "decoders".
 read_archive_head() {
   local file="$1" directory="$2"
-  local format error status
+  local format error status size
   local -a decoders=()
   head -c 16M -- "${file}" >"${directory}/head.tar"
   while true; do
@@ -82,8 +107,11 @@ read_archive_head() {
     decoders+=("${format}")
     status=0
     error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || status=$?
-    # A decoder also fails when head stops reading: with a complaint, or of SIGPIPE.
-    ((status == 141)) || has_answered "${status}" "${error}" || fail_with "${status}" || abort
+    size=$(stat -c %s -- "${directory}/head.tar")
+    # A decoder also fails when head has read enough.
+    if ((size < 16 * 1024 * 1024)) && ! has_decoder_answered "${status}" "${error}"; then
+      report_program_failure "${format}" "${status}" "${error}" || abort
+    fi
     if [[ -s "${directory}/head.tar" ]]; then continue; fi
     if [[ "${format}" != 'age' ]]; then reject_backup "${file}" "is truncated or damaged: ${error//$'\n'/ }"; fi
     die 78 "cannot decrypt ${file} with ${OPTIONS[--identity]} (${error%%$'\n'*})" \

@@ -66,11 +66,11 @@ require_valid_api_certificates() {
 has_expired_certificate() {
   local file="$1"
   local count text
-  [[ -f "${file}" ]] && is_successful openssl x509 -noout -in "${file}" || return
+  is_certificate "${file}" || return
   count=$(awk '/BEGIN CERTIFICATE/ { count++ } END { print count + 0 }' "${file}") || abort
   text=$(openssl x509 -noout -text -in "${file}") || abort
   if ((count > 1)) && [[ "${text}" == *CA:TRUE* ]]; then return 1; fi
-  ! is_successful openssl x509 -noout -checkend 0 -in "${file}"
+  ! is_successful '^1 .*certificate will expire' openssl x509 -noout -checkend 0 -in "${file}"
 }
 
 # Installs the opened archive's files and mounted directories, except for those that this machine has.

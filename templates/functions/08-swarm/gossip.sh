@@ -31,6 +31,6 @@ unmute_gossip() {
 is_gossip_muted() {
   local rules
   if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
-  rules=$(get_response ip rule list pref 1) || abort
+  rules=$(get_response 'dump terminated|not supported|does not take any arguments' ip rule list pref 1) || abort
   [[ "${rules}" == *7946*blackhole* ]]
 }

@@ -2,7 +2,7 @@
 
 has_image() {
   local image="$1"
-  is_successful docker_once image inspect "${image}"
+  is_successful '^1 .*(no such (image|object)|invalid reference)' retry_once docker_once image inspect "${image}"
 }
 
 # Prints the image of this host's latest Control Plane container, or nothing if there is none. A worker can ask this too.

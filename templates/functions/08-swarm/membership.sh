@@ -180,7 +180,7 @@ wait_to_become_manager() {
 # Fails on a node that is not a manager yet, because only a manager can tell.
 is_pinned_here() {
   local node
-  is_successful docker_once service inspect "${SERVICE}" || return
+  has_swarm_object service "${SERVICE}" || return
   node=$(get_pinned_node "${SERVICE}") || abort
   [[ "${node}" == "${SWARM_NODE}" ]]
 }

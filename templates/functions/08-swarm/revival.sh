@@ -275,8 +275,8 @@ require_overlay_networking() {
 
 probe_overlay_networking() {
   local sockets status=0
-  sockets=$(ss --no-header --listening --tcp --numeric 'sport = :7946' 2>&1) || status=$?
-  has_answered "${status}" "${sockets}" || return
+  sockets=$(ss --no-header --listening --tcp --numeric 'sport = :7946') || status=$?
+  if ((status > 128)); then return "${status}"; fi
   if ((status != 0)); then
     echo unsupported
   elif [[ -n "${sockets}" ]]; then

@@ -39,6 +39,8 @@ require_valid_stack_syntax() {
   deployed=$(get_existing_parent "${deployed%/*}")
   text=$(add_stack_version "${file}")
   error=$(cd -- "${deployed}" && docker_once stack config --compose-file - <<<"${text}" 2>&1 >/dev/null) || status="$?"
+  # Docker has no fixed words for a fault in a stack file.
+  check_answer "^1 .|^${unknown_flag} " 'docker stack config' "${status}" "${error}" || abort
   if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
 }
 
@@ -49,7 +51,7 @@ require_external_objects() {
   objects=$(list_external_objects "${stack}")
   while read -r kind name; do
     if [[ -z "${kind}" ]]; then continue; fi
-    if is_new_machine_view || ! docker_once "${kind}" inspect "${name}" >/dev/null 2>&1; then
+    if is_new_machine_view || ! has_swarm_object "${kind}" "${name}"; then
       die 78 "the stack file uses the external ${kind} ${name}, which a new Swarm does not have" \
         "define it in the stack file (a secret or config with \"file:\"). During a recovery you can instead run docker swarm init and docker ${kind} create, then this script again"
     fi
@@ -87,7 +89,9 @@ require_planned_environment() {
   # Gating a service sets the etcd mode. Values are not shown, because they may be passwords.
   running=$(get_recorded '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
   if ! has_archive_files || [[ -z "${running}" ]]; then return; fi
-  if changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}" | cut -d = -f 1 | paste -sd ' '); then
+  changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}") || has_status 1 || abort
+  if [[ -n "${changed}" ]]; then
+    changed=$(cut -d = -f 1 <<<"${changed}" | paste -sd ' ')
     warn "the stack file does not set ${changed} as in the Control Plane that was running"
   fi
 }

@@ -19,7 +19,7 @@ find_stack_source() {
   done
   backups=$(list_backup_files)
   while IFS= read -r backup; do
-    if [[ "${backup}" == *.tar ]] && tar -xOf "${backup}" --occurrence stack.yaml >/dev/null 2>&1; then
+    if [[ "${backup}" == *.tar ]] && is_read_by_tar tar --list -f "${backup}" --occurrence stack.yaml; then
       open_backup "${backup}" "${SCRATCH}/latest"
       STACK_SOURCE="${SCRATCH}/latest/stack.yaml"
       if ! has_archive_files; then use_archive_files "${SCRATCH}/latest"; fi

@@ -69,6 +69,8 @@ skip_newest_raft_snapshot() {
   elif is_fault_of_machine "${failure}"; then
     die 75 "the temporary etcd lacks memory or another resource: ${failure}" \
       'check free -m, df and ulimit -a, then run this script again. This says nothing about the data'
+  elif is_access_failure "${failure}" || [[ "${failure}" == *'address already in use'* ]]; then
+    die 75 "the temporary etcd failed: ${failure}" 'correct the cause, then run this script again'
   fi
   newest=$(find "${copy}/member/snap" -name '*.snap' | sort | tail -n 1)
   if [[ -z "${newest}" || "${failure}" != *snapshot* ]]; then
@@ -76,13 +78,6 @@ skip_newest_raft_snapshot() {
   fi
   info "etcd reports: ${failure}. Retrying on the copy without ${newest##*/}"
   run mv -- "${newest}" "${newest}.aside"
-}
-
-# etcd has one exit status for all failures, so only the operating system's words tell these from damaged data.
-is_fault_of_machine() {
-  local failure="$1"
-  local pattern='cannot allocate memory|out of memory|failed to reserve|no space left|read-only file system|too many open files'
-  [[ "${failure}" =~ ${pattern} ]]
 }
 
 # If this host's etcd was not running, it could not name the voters. Its stored host entries can.

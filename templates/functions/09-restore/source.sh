@@ -119,7 +119,7 @@ load_backup() {
   read -r BACKUP_REVISION backup_ca backup_host <<<"${summary}"
   BACKUP_VOTERS=$(jq -r '.voters[]?' "${directory}/manifest.json")
 
-  if is_successful openssl x509 -noout -in certificates/ca.crt; then
+  if is_certificate certificates/ca.crt; then
     own_ca=$(get_ca_fingerprint certificates/ca.crt)
     if [[ "${own_ca}" != "${backup_ca}" ]]; then die_of_other_cluster; fi
   fi
@@ -270,8 +270,8 @@ die_with_backups() {
 # Prints the revision of this host's database file, or nothing unless it is idle, consistent and of this cluster.
 get_intact_database_revision() {
   local database='etcd/member/snap/db' fingerprint facts
-  if [[ ! -f "${database}" ]] || is_in_use "${database}"; then return 0; fi
-  if ! is_successful openssl x509 -noout -in certificates/ca.crt; then return 0; fi
+  if [[ ! -f "${database}" || ! -s "${database}" ]] || is_in_use "${database}"; then return 0; fi
+  if ! is_certificate certificates/ca.crt; then return 0; fi
   fingerprint=$(get_ca_fingerprint certificates/ca.crt) || return
   facts=$(get_snapshot_facts "${database}") || return
   jq --arg ca "${fingerprint}" 'select(.ca == $ca).revision' <<<"${facts}"
@@ -285,7 +285,7 @@ is_in_use() {
 
 # Writes RUN_DIR/snapshot.db, with its revision and its source next to it.
 prepare_snapshot() {
-  local candidate="${RUN_DIR}/saving.db" origin="${DATA_DIR}/etcd" revision=''
+  local candidate="${RUN_DIR}/saving.db" origin="${DATA_DIR}/etcd" revision='' report
   unset IS_SNAPSHOT_VERIFIED
   EXIT_HOOKS+=(remove_working_copies)
   remove_working_copies
@@ -293,12 +293,9 @@ prepare_snapshot() {
   if [[ "${SOURCE}" == 'local' ]]; then
     # When: no backup is restored
     salvage_snapshot "${candidate}"
-    revision=$(get_response get_snapshot_revision "${candidate}")
-    if is_fault_of_machine "${revision}"; then
-      die 75 "etcdutl lacks memory or another resource: ${revision%%$'\n'*}" 'check free -m and df, then run this script again'
-    fi
-    revision="${revision##*$'\n'}" # etcdutl may log before it
-    if [[ ! "${revision}" =~ ^[0-9]+$ ]]; then die_with_backups 'the snapshot of etcd/ is damaged'; fi
+    report=$(get_snapshot_status "${candidate}" "$((DEADLINE_TRANSFER * WAIT_FACTOR))")
+    revision=$(jq -R 'fromjson? | objects | select(has("totalKey")).revision' <<<"${report}")
+    if [[ ! "${revision}" =~ ^[0-9]+$ ]]; then die_with_backups "the snapshot of etcd/ is damaged: ${report%%$'\n'*}"; fi
   fi
   if [[ "${SOURCE}" == 'backup' ]] || [[ -n "${BACKUP_FILE}" && "${BACKUP_REVISION}" -gt "${revision}" ]]; then
     run rm -f -- "${candidate}"

@@ -64,7 +64,9 @@ report_database_drift() {
     warn "database ${database} was ${advice}"
   done
   for database in ${known}; do
-    if lost=$(list_lost_instances "${database}") && [[ -n "${lost}" ]]; then
+    if ! lost=$(list_lost_instances "${database}"); then
+      warn "could not check that database ${database} has its data on ${HOST}. Verification will try again"
+    elif [[ -n "${lost}" ]]; then
       warn "database ${database} has no data on ${HOST}: it was deleted after the backup, or this disk is new. \
 Verification will show the remedy"
     fi

@@ -47,9 +47,11 @@ get_record() {
 
 get_replicated_nodes() { read_records | jq_list_replicated_nodes -c; }
 
-# Prints the directory that holds an instance's pgdata/ on its host.
+# Prints the directory that holds an instance's pgdata/ on its host. Fails if etcd does not answer. If etcd has none on
+# record, as for an instance whose creation was interrupted, this prints the usual place in the data directory.
 get_instance_directory() {
   local database="$1" instance="$2"
   get_stored_value "/resource_state/${database}" \
-    | jq -ner --arg id "${instance}-data" 'input.state.resources["filesystem.dir"][$id].attributes.full_path'
+    | jq -sr --arg id "${instance}-data" --arg usual "${DATA_DIR}/instances/${instance}" \
+      '.[0].state.resources["filesystem.dir"][$id].attributes.full_path // $usual'
 }

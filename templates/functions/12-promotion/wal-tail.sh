@@ -36,6 +36,8 @@ probe_wal_tail() {
   local instance="$1" directory="$2"
   local wal="${directory}/pgdata/pg_wal" timeline position start earlier before first last records stop='' status=0
   local -a segments
+  # Either pg_waldump has a complaint about the WAL, or this host has no pg_waldump for the instance.
+  local unreadable='^1 .*pg_waldump: (error|fatal)|no such (file|image)|unable to find image|executable file not found'
   timeline=$(jq -r .timeline <<<"${instance}")
   position=$(jq -r .position <<<"${instance}")
   start=$(format_lsn "${position}")
@@ -46,7 +48,7 @@ probe_wal_tail() {
   last="${segments[-1]##*/}"
   records=$(read_wal "${instance}" "${directory}" --limit 1 --start "${earlier}" "${before}" "${last}" 2>&1) \
     || status=$?
-  has_answered "${status}" "${records}" || return "${status}"
+  check_answer "${unreadable}" 'pg_waldump' "${status}" "${records}" || return
   if ((status != 0)); then
     debug "could not read the WAL in ${directory}: ${records}"
     echo possible
@@ -54,7 +56,7 @@ probe_wal_tail() {
   fi
   { records=$(read_wal "${instance}" "${directory}" --rmgr Transaction --start "${start}" "${first}" "${last}"); } \
     2>"${SCRATCH}/wal-error" || status=$?
-  has_answered "${status}" "$(<"${SCRATCH}/wal-error")" || return "${status}"
+  check_answer "${unreadable}" 'pg_waldump' "${status}" "$(<"${SCRATCH}/wal-error")" || return
   if [[ "${first}" != "${before}" ]] && { [[ "${last}" == "${before}" ]] || is_preallocated "${wal}/${first}"; }; then
     stop="${position}" # the next segment was never begun
   elif ((status == 0)); then
@@ -72,7 +74,7 @@ probe_wal_tail() {
 
 is_preallocated() {
   local segment="$1"
-  is_successful cmp -n 8192 -- "${segment}" /dev/zero
+  is_successful '^1 .*(differ|eof on)|^2 .*no such file' cmp -n 8192 -- "${segment}" /dev/zero
 }
 
 # Prints the LSN at which pg_waldump stopped, as a number, taken from its last error message. Prints nothing if the
@@ -91,8 +93,8 @@ get_stop_position() {
 is_end_of_wal() {
   local directory="$1" stop="$2"
   local checkpoint checkpoint_offset=32
-  checkpoint=$(get_response od -An -td8 -N8 -j "${checkpoint_offset}" -- "${directory}/pgdata/global/pg_control") \
-    || abort
+  checkpoint=$(get_response '^1 .*(skip past end|no such file)' \
+    od -An -td8 -N8 -j "${checkpoint_offset}" -- "${directory}/pgdata/global/pg_control") || abort
   [[ -n "${stop}" && "${checkpoint}" =~ ^\ *[0-9]+$ ]] && ((stop >= checkpoint))
 }
 

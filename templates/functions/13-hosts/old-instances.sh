@@ -13,7 +13,7 @@ exit_at_mount_point() {
   local status="$1" directories="$2"
   local directory
   while IFS= read -r directory; do
-    if [[ -n "${directory}" ]] && is_successful mountpoint -- "${directory}"; then
+    if [[ -n "${directory}" ]] && is_mount_point "${directory}"; then
       die "${status}" "${directory} holds a dropped database instance, and is a mount point" \
         'unmount it and remove the empty directory, then run this script again'
     fi

@@ -21,9 +21,11 @@ encrypt_backup() {
 
 # Requires that age can encrypt to the inventory's recipients.
 require_valid_recipients() {
-  local error
+  local error status=0
   require_commands age
-  if ! error=$(age --encrypt "${@/#/--recipient=}" </dev/null 2>&1 >/dev/null); then
+  error=$(age --encrypt "${@/#/--recipient=}" </dev/null 2>&1 >/dev/null) || status=$?
+  check_answer '^1 .*(recipient|plugin)' 'age' "${status}" "${error}" || abort
+  if ((status != 0)); then
     die 78 "cannot encrypt to before.recipients: ${error%%$'\n'*}" 'correct the inventory, and compile again'
   fi
 }

@@ -14,7 +14,7 @@ require_backup_space() {
   local directory="${DATA_DIR}/plan-recovery/snapshots"
   local devices size available
   if [[ -L "${directory}" && ! -d "${directory}" ]] \
-    || { findmnt --fstab --mountpoint "${directory}" && ! mountpoint "${directory}"; } >/dev/null 2>&1; then
+    || { findmnt --fstab --mountpoint "${directory}" >/dev/null 2>&1 && ! is_mount_point "${directory}"; }; then
     die 78 "the backup disk at ${directory} is not mounted" 'mount it, then run this script again'
   fi
   directory=$(get_existing_parent "${directory}")

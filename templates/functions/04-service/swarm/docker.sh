@@ -56,6 +56,13 @@ get_latest_container() {
   die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
 }
 
+# Succeeds if this node can show a service, network, secret or config. Only a manager with a leader can.
+has_swarm_object() {
+  local kind="$1" name="$2"
+  is_successful "^1 .*(no such (${kind}|object)| not found|not a swarm manager|does not have a leader)" \
+    retry_once docker_once "${kind}" inspect "${name}"
+}
+
 get_service_names() { docker_retry service ls --format '{{.Name}}'; }
 
 # Prints a value of a service's spec, given as a jq filter, or nothing.
@@ -90,9 +97,14 @@ probe_nodes() {
 
 # Prints elected or none. Without a leader, Docker says so or hangs.
 probe_swarm_leader() {
-  local error status=0 timed_out=124
+  local error status=0
+  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
+  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
   error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  ((status == timed_out)) || has_answered "${status}" "${error}" || return "${status}"
+  if ! has_answered "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
   if ((status == 0)); then echo elected; else echo none; fi
 }
 

@@ -37,13 +37,21 @@ pin_service() {
   done <<<"${constraints}"
   # Change: docker service update ... --constraint-add node.id==<node> ${service}
   run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
-  if [[ -n "${old_node}" ]] && is_successful docker_once node inspect "${old_node}"; then # a new Swarm does not know it
+  if [[ -n "${old_node}" ]] && ! is_unknown_node "${old_node}"; then
     # Irreversible: docker node demote <old node>
     run docker_once node demote "${old_node}" || true
     # Irreversible: docker node rm --force <old node>
     run docker_once node rm --force "${old_node}" \
       || warn "could not remove the former Swarm node. Run: docker node demote ${old_node}; docker node rm --force ${old_node}"
   fi
+}
+
+# A new Swarm does not know the nodes of the old one. If Docker cannot tell, the node may still exist.
+is_unknown_node() {
+  local node="$1"
+  local error
+  if error=$(docker_once node inspect "${node}" 2>&1 >/dev/null); then return 1; fi
+  [[ "${error,,}" == *'no such node'* || "${error}" == *"node ${node} not found"* ]]
 }
 
 # Starts a client host's Control Plane, which a Swarm worker cannot do for itself.

@@ -22,7 +22,7 @@ require_sound_machine() {
 can_renew_by_revival() {
   local certificate="$1"
   local end now DOCKER_INFO
-  if [[ ! -f "${certificate}" ]] || ! is_successful openssl x509 -noout -in "${certificate}"; then return 1; fi
+  if ! is_certificate "${certificate}"; then return 1; fi
   end=$(openssl x509 -noout -enddate -in "${certificate}") || abort
   end=$(date -d "${end#*=}" +%s) || abort
   now=$(date +%s) || abort

@@ -3,7 +3,7 @@ require_config_as_planned() {
   local credentials_dir="$1"
   local file="${CONFIG_FILE}" mode='client'
   if is_config_from_backup "${credentials_dir}"; then file="${credentials_dir}/files${CONFIG_FILE}"; fi
-  if ! is_successful jq -n 'input | {orchestrator}' "${file}"; then
+  if ! is_successful '^[25] .*(jq: error|parse error)' jq -n 'input | {orchestrator}' "${file}"; then
     die 78 "${CONFIG_FILE} is missing or is not valid JSON" \
       "restore ${HOST}'s configuration, or correct systemd.configFile in the inventory"
   fi

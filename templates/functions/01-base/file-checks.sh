@@ -1,0 +1,29 @@
+# Questions about files that a program answers by failing. Each function knows how its program says no.
+
+is_certificate() {
+  local file="$1"
+  if [[ ! -f "${file}" ]]; then return 1; fi
+  is_successful '^1 .*(unable to load|could not (read|find)) certificate' openssl x509 -noout -in "${file}"
+}
+
+# Prints what openssl says about certificates or keys, also if that is that one of them is invalid or missing.
+ask_openssl() {
+  local unreadable='unable to load|could not (read|find|open)|error loading file'
+  get_response "^[12] .*(${unreadable}|verification failed|does not match)" openssl "$@"
+}
+
+# Reads the output of sha256sum, and checks the files of a directory against it. Further arguments go to sha256sum.
+has_listed_checksums() {
+  is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' check_files "$@"
+}
+
+check_files() (
+  local directory="$1"
+  cd -- "${directory}" && sha256sum --check --strict --quiet "${@:2}"
+)
+
+# The exit status for "no" is 32 since util-linux 2.37, and was 1 before.
+is_mount_point() {
+  local directory="$1"
+  is_successful '^(1|32) .*(is not a mountpoint|no such file or directory)' mountpoint -- "${directory}"
+}
