@@ -1,7 +1,10 @@
-# This host's data is current if no failover can be missing from it. Otherwise phase 3 holds every node with replicas.
+# This host's etcd data may have missed a Patroni failover, and restoring it could then promote a former primary and
+# discard newer commits. So the data counts as current only if no failover can be missing from it. Otherwise phase 3
+# holds (blocks promotion on) every node that has replicas.
 
-# Sets IS_DATA_CURRENT. It takes a member which has been running since it last had a leader: one that has restarted serves
-# no clients, and may have been away for any time. Phase 1 stops that member, so a second attempt relies on the first.
+# Sets IS_DATA_CURRENT to yes if the local etcd member answers that it has no leader. That answer proves that the member
+# has been running since it last had one, because a member that restarts without quorum serves no clients. A restarted
+# member may have missed failovers while it was down. Phase 1 stops etcd, so a retry uses the saved result.
 assess_data_currency() {
   local source="$1"
   local has_leader
@@ -11,7 +14,8 @@ assess_data_currency() {
   if [[ "${source}:${has_leader}" == 'local:no' ]] || was_data_current; then IS_DATA_CURRENT='yes'; fi
 }
 
-# The finding holds only for the revision about which it was made.
+# Succeeds if an earlier attempt found the data current, and the revision has not grown since. Once phase 2 has set the
+# data aside, the earlier result stands.
 was_data_current() {
   local revision
   has_marker current || return 1
@@ -24,7 +28,8 @@ record_data_currency() {
   if [[ "${IS_DATA_CURRENT}" == 'yes' ]]; then
     run write_file "${RUN_DIR}/current" <"${RUN_DIR}/revision"
   elif has_marker current; then
-    # Phase 3 may have trusted the primaries already, and has to run again to hold them.
+    # The data no longer counts as current. Phase 3 may already have trusted the recorded primaries, so it has to run
+    # again to hold their nodes.
     run rm -f -- "${RUN_DIR}"/*-rewrite-on-*.done "${RUN_DIR}/current"
   fi
 }

@@ -1,5 +1,6 @@
-# etcd cannot save a snapshot without quorum. So a temporary one-member etcd applies the write-ahead log to a copy of
-# the data. A snapshot is that database followed by its SHA-256; "etcdctl snapshot save" takes far longer to stream it.
+# Writes a snapshot of this host's etcd data to a file. etcd cannot save a snapshot without quorum, so a temporary
+# one-member etcd applies the write-ahead log to a copy of the data. A snapshot is just the resulting database file
+# followed by its SHA-256, and appending the checksum is much faster than "etcdctl snapshot save".
 salvage_snapshot() {
   local file="$1"
   local copy="${RUN_DIR}/copy"
@@ -17,7 +18,8 @@ salvage_snapshot() {
   run rm -rf -- "${copy:?}"
 }
 
-# Unlike a kill, a clean shutdown leaves everything in the database file. etcd then ends itself with the same signal.
+# Stops the temporary etcd cleanly, so that it flushes every change to the database file. After a clean shutdown, etcd
+# sends itself SIGTERM again, so status 143 also means success.
 shut_down_temporary_etcd() {
   local status=0 terminated=143
   kill -TERM "${ETCD_PID}" 2>/dev/null || true
@@ -42,7 +44,8 @@ append_checksum() {
     && sync -- "${file}"
 }
 
-# A member without a leader writes nothing unless it restarts, so it can keep running. Sets COPIED_DIGEST.
+# Copies etcd/, and retries if the data changed during the copy. The member can keep running, because without a leader
+# it writes nothing unless it restarts. Sets COPIED_DIGEST to the digest of the copied data.
 copy_idle_data() {
   local copy="$1"
   local digest stop_command
@@ -58,7 +61,9 @@ copy_idle_data() {
     "run this script again; if it happens again, stop the Control Plane first: ${stop_command}"
 }
 
-# After a power cut the database can be older than the newest raft snapshot. Without that file, etcd replays its log.
+# Handles a failed start of the temporary etcd. After a power cut, the database file can be older than the newest Raft
+# snapshot, and etcd refuses to start. Renaming that snapshot in the copy makes etcd replay its write-ahead log instead.
+# Any other failure ends the script.
 skip_newest_raft_snapshot() {
   local copy="$1"
   local failure newest
@@ -80,7 +85,8 @@ skip_newest_raft_snapshot() {
   run mv -- "${newest}" "${newest}.aside"
 }
 
-# If this host's etcd was not running, it could not name the voters. Its stored host entries can.
+# Looks for servers that the inventory lacks. If this host's etcd was not running, the preflight checks could not ask it
+# for the voting members, so this reads the Control Plane's host entries from the temporary etcd.
 require_known_stored_servers() {
   local root keys key mode
   root=$(get_key_root)
@@ -92,7 +98,8 @@ require_known_stored_servers() {
   done
 }
 
-# Phase 3 disarms every alarm. Only this copy still has the member's old ID, by which an alarm names it.
+# Refuses data for which etcd has raised a CORRUPT alarm. The check cannot wait: an alarm names a member by its ID,
+# which the restore changes, and phase 3 disarms every alarm.
 require_no_own_corruption() {
   local alarms member
   if ! alarms=$(retry_once etcdctl_timed alarm list); then

@@ -51,8 +51,8 @@ select_source() {
   if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
 }
 
-# A running server has newer data than any backup, and may already have been recovered. Without certificates, this
-# machine can only see that its peer port is open.
+# Stops the restore of a backup while another server's etcd is running: that server has newer data, and may already have
+# been recovered. This machine has no certificates, so it can only test whether the peer ports are open.
 require_no_running_server() {
   local host listening
   local -a peer_urls=()
@@ -66,7 +66,8 @@ require_no_running_server() {
   done
 }
 
-# After a second loss, the current data is newer than the snapshot that the inventory names.
+# Succeeds if an earlier recovery with this plan has started the Control Plane and was not rolled back. If quorum is
+# then lost again, this host's data is newer than the snapshot that the inventory names.
 has_been_restored() {
   local directory stage
   for directory in "plan-recovery/${PLAN}"-*; do
@@ -107,8 +108,8 @@ require_checksum() {
   fi
 }
 
-# Verifies BACKUP_FILE and sets BACKUP_REVISION and BACKUP_VOTERS. An archive of this host also supplies the
-# credentials, because those are certain to match its snapshot.
+# Verifies BACKUP_FILE and sets BACKUP_REVISION and BACKUP_VOTERS. When an archive of this host is restored, the
+# credentials also come from the archive, because those are certain to match its snapshot.
 load_backup() {
   local directory="${SCRATCH}/backup"
   local summary backup_host backup_ca own_ca
@@ -132,7 +133,8 @@ load_backup() {
   fi
 }
 
-# A new machine that was installed as usual has initialized an empty cluster, with a CA of its own.
+# Exits because the backup and this machine have different CAs. The backup may still be the right one: a normal
+# installation on a new machine initializes an empty cluster with its own CA.
 die_of_other_cluster() {
   local stop_command
   stop_command=$(get_stop_command)
@@ -150,7 +152,7 @@ require_usable_source() {
     report_backup_loss
   elif [[ "${SOURCE}" == 'local' ]]; then
     require_local_data
-    # If it is unknown here, prepare_snapshot compares the revision before anything is stopped.
+    # If this host's revision is still unknown, prepare_snapshot makes the comparison before anything is stopped.
     if [[ -z "${BACKUP_FILE}" && "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
       require_highest_revision "${REVISION_OF["${HOST}"]}"
     fi
@@ -165,7 +167,8 @@ require_room_to_restore() {
   require_free_space "${BACKUP_FILE}" "$((snapshot_size > file_size ? 2 * snapshot_size / file_size + 1 : 2))"
 }
 
-# Either the bundle or the backup is out of date, and no member is left to say which.
+# Refuses a backup that lists a voting member that is neither in the inventory nor fenced. Either the bundle or the
+# backup is out of date. If it is the bundle, that member may still be running.
 require_backup_voters_fenced() {
   local voter
   for voter in ${BACKUP_VOTERS}; do
@@ -203,7 +206,8 @@ get_age_of_source() {
   get_age "${created}"
 }
 
-# Prints the revision of this host's data, whether or not its etcd is running, or nothing if it is damaged.
+# Prints the revision of this host's data, whether or not its etcd is running. Prints nothing if the revision cannot be
+# read, for example because the data is damaged.
 get_own_revision() {
   if [[ "${REVISION_OF["${HOST}"]}" == 'unknown' ]]; then
     get_intact_database_revision
@@ -212,7 +216,8 @@ get_own_revision() {
   fi
 }
 
-# Says which data is restored, and sets RESTORED_FILE to the database file, snapshot or backup that has it.
+# Announces which data will be restored, and sets RESTORED_FILE to the database file, snapshot or backup that contains
+# that data.
 announce_source() {
   local own_revision
   if [[ "${SOURCE}" == 'restored' ]]; then
@@ -245,7 +250,8 @@ die_with_backups() {
   local problem="$1"
   local backups revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db" database_revision
   backups=$(list_backups)
-  # Without its log, the database lacks at most the last few changes, so it is usually newer than any backup.
+  # Even without the write-ahead log, the database file lacks at most the last few changes, so it is usually newer than
+  # any backup.
   database_revision=$(get_intact_database_revision)
   if [[ -n "${database_revision}" ]]; then
     info "Database file: revision ${database_revision}, intact: ${database}"
@@ -267,7 +273,8 @@ die_with_backups() {
   die 78 "${problem}" "restore a backup: bash recover.sh --from ${best}"
 }
 
-# Prints the revision of this host's database file, or nothing unless it is idle, consistent and of this cluster.
+# Prints the revision of this host's database file. Prints nothing if the file is in use or damaged, or belongs to
+# another cluster.
 get_intact_database_revision() {
   local database='etcd/member/snap/db' fingerprint facts
   if [[ ! -f "${database}" || ! -s "${database}" ]] || is_in_use "${database}"; then return 0; fi
@@ -302,7 +309,8 @@ prepare_snapshot() {
     run extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${candidate}"
     origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
   fi
-  # What was salvaged or came out of an archive has just been hashed, so a restore in this script need not do it again.
+  # A snapshot that was salvaged or extracted from an archive has just been hashed, so a restore in the same script need
+  # not verify the checksum again.
   # shellcheck disable=SC2034  # not every script restores
   if [[ "${origin}" == "${DATA_DIR}/etcd" || -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
   require_highest_revision "${revision}"
@@ -318,7 +326,7 @@ prepare_snapshot() {
 
 remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/half" "${RUN_DIR:?}"/saving.db*; }
 
-# Installs the credentials from the opened backup. Differing ones are set aside.
+# Installs the credentials from the opened backup. Installed credentials that differ are set aside first.
 install_credentials() {
   local name archived installed
   record_machine_id
