@@ -1,9 +1,10 @@
 # Keeps a revival from cutting this host's databases off from the surviving ones for up to 90 s.
 #
-# A revival restarts Docker's network agent, which tells the other nodes that it is leaving. They look for a node that
-# has left once a minute, but for one that has only gone silent every second. So that farewell is dropped.
+# A revival restarts Docker's network agent, which announces by gossip that it is leaving. The other Swarm nodes try to
+# reconnect to a node that has left only once a minute, but to a silent node every second. So a routing rule drops the
+# announcement.
 
-# This only saves time. The rule does not outlast a reboot.
+# Drops Docker's outgoing gossip. This only saves time, so a failure is ignored. A reboot removes the rule.
 mute_gossip() {
   if ! has_port_rules; then return 0; fi
   EXIT_HOOKS+=(unmute_gossip)
@@ -27,7 +28,7 @@ unmute_gossip() {
   HAS_MUTED_GOSSIP='no'
 }
 
-# The list shows a rule that a killed script has left.
+# Also asks the kernel, because a script that was killed may have left the rule behind.
 is_gossip_muted() {
   local rules
   if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi

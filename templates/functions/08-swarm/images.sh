@@ -5,15 +5,17 @@ has_image() {
   is_successful '^1 .*(no such (image|object)|invalid reference)' retry_once docker_once image inspect "${image}"
 }
 
-# Prints the image of this host's latest Control Plane container, or nothing if there is none. A worker can ask this too.
+# Prints the image of this host's latest Control Plane container, or nothing if there is no container. This also works
+# on a Swarm worker.
 probe_own_image() {
   local id
   id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
   if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
 }
 
-# Swarm pulls NAME:TAG@DIGEST, and Docker then knows that image by its digest alone. A service that is deployed without
-# a registry asks for NAME:TAG, and would not start here. A failure is only a warning, because most hosts have a registry.
+# Gives the Control Plane's image its tag. Swarm pulls NAME:TAG@DIGEST, and Docker then knows the image only by its
+# digest. A service that is deployed without a registry asks for NAME:TAG, and would not start here. A failure is only a
+# warning, because most hosts have a registry.
 tag_own_image() {
   local image
   if image=$(retry_once probe_own_image); then
@@ -45,8 +47,8 @@ tag_image() {
   fi
 }
 
-# Prints the name under which this machine has the image of a stack file, or nothing. That can be the digest with which
-# the Control Plane last ran, or which the backup has recorded.
+# Prints the name under which this machine has an image that a stack file names, or nothing. The name may include a
+# digest: that of the Control Plane's last container, or the one recorded in the backup.
 find_local_image() {
   local image="$1"
   local own recorded candidate
@@ -70,14 +72,16 @@ list_database_images() {
   docker_retry service ls --filter label=pgedge.database.id --format '{{.Image}}' | sort -u
 }
 
-# A new client host cannot read the services, so this is said on the recovery host.
+# Lists the images that a new machine needs. This runs on the recovery host, because a new client host is a Swarm worker
+# and cannot read the services.
 report_needed_images() {
   local images
   images=$({ get_service_image "${SERVICE}" && list_database_images; } | sed -E 's/(:[^:/@]*[0-9][^:/@]*)@.*/\1/' | paste -sd ' ')
   remind "first pull or load these images on a new machine: ${images}. Offline, it needs more: see no-registry.md"
 }
 
-# Only a manager can read the services, so a new machine cannot do this before it has joined the Swarm.
+# Fetches the Control Plane's image, and warns about unavailable database images. Only a manager can read the image
+# names from the services, so a new machine has to join the Swarm first.
 fetch_images() {
   local image images
   wait_to_become_manager

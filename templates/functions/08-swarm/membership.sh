@@ -1,5 +1,6 @@
 # Requires that this machine is in the recovery host's Swarm, or has a token to join it.
-# Sets SWARM_MEMBERSHIP to member, foreign or none. If it has to join, this reads the token for the given role.
+# Sets SWARM_MEMBERSHIP to member, foreign (in another Swarm, or at an outdated address) or none. If the machine has to
+# join, this also reads the join token for the given role.
 assess_swarm_membership() {
   local role="$1"
   poll_until "${DEADLINE_SWARM}" "Docker to reconnect to ${RECOVERY_HOST}" 'member .*|foreign|none|locked|error' \
@@ -17,8 +18,9 @@ assess_swarm_membership() {
   esac
 }
 
-# Compares node IDs rather than addresses, because the Swarm may use another network than etcd. While Docker
-# reconnects, its list of managers is incomplete, so a missing recovery host does not prove that it is another Swarm.
+# Prints this machine's relation to the recovery host's Swarm. It compares node IDs rather than addresses, because the
+# Swarm may use another network than etcd. While Docker reconnects, its list of managers is incomplete, so a list
+# without the recovery host does not prove that this machine is in another Swarm.
 probe_swarm_membership() {
   local fields node_state node manager known_managers
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return
@@ -39,7 +41,8 @@ probe_swarm_membership() {
   fi
 }
 
-# A second revival, made here, forks the Swarm and keeps its certificates. Docker counts managers only under a leader.
+# Succeeds if this machine is the only manager of its Swarm. That detects a second revival on this machine, which splits
+# off a separate Swarm with the same certificates. Docker reports the number of managers only if it has a leader.
 is_only_manager() {
   is_true '.Swarm | .ControlAvailable and .Managers == 1 and [.RemoteManagers[]?.NodeID] == [.NodeID]' \
     <<<"${DOCKER_INFO}"
@@ -58,7 +61,8 @@ has_foreign_swarm_certificate() {
 get_swarm_id() { openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
 
 # Sets SWARM_TOKEN from --swarm-token-file, or asks for it. A dry run does not read a pipe or a terminal.
-# Given Docker's whole join command, it also takes SWARM_MANAGER from it: the Swarm may use another network or port.
+# If the input is Docker's whole join command, this also sets SWARM_MANAGER to the address in that command, because the
+# Swarm may use another network or port than the script assumes.
 require_swarm_token() {
   local role="$1"
   local file="${OPTIONS['--swarm-token-file']:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token ${role}"
@@ -94,7 +98,7 @@ announce_node_replacement() {
   add_irreversible "removing the former node of ${host} from the Swarm"
 }
 
-# See start_client_service.
+# Announces whether start_client_service will move a client host's service to a new Swarm node.
 announce_client_node() {
   local host="$1"
   local state
@@ -104,7 +108,7 @@ announce_client_node() {
   if [[ "${state}" == 'ready as '* ]]; then announce_node_replacement "${host}"; fi
 }
 
-# This calls Docker's socket, because its CLI takes the token only as an argument, which any user can read.
+# Joins through Docker's socket, because the CLI takes the token only as an argument, which any user can read.
 join_swarm() {
   local error
   DOCKER_INFO=$(<"${SCRATCH}/docker-info")
@@ -124,7 +128,8 @@ join_swarm() {
     --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
   error=$(<"${SCRATCH}/output")
   if [[ -z "${error}" ]]; then return; fi
-  # Docker reports an error after 20 s, but keeps trying. After a refusal, it is in no Swarm.
+  # Docker reports a timeout after 20 s, but keeps trying, so the join may still succeed. If the manager has refused the
+  # join, the state is "none" and the wait ends at once.
   poll_until "${DEADLINE_SWARM}" 'Docker to join the Swarm' 'member .*|none|error' probe_swarm_membership || true
   if [[ "${LAST_STATE}" != member* ]]; then
     die_timed_out "could not join the Swarm at ${SWARM_MANAGER}: ${error}" \
@@ -132,7 +137,7 @@ join_swarm() {
   fi
 }
 
-# A new machine listens on the same port as the manager.
+# Prints the body of the join request. Unless a listen port is recorded, this machine uses the manager's port.
 build_join_request() {
   local address='' listen_address port data_path_address
   # Without an address, Docker advertises the one from which it reaches the manager.
@@ -146,7 +151,8 @@ build_join_request() {
       RemoteAddrs: [$remote], JoinToken: .}' <<<"${SWARM_TOKEN}"
 }
 
-# A machine that has moved may have become a manager next to the recovery host again, and its quorum would miss it.
+# Demotes this machine before it leaves the Swarm because of a new address. It may have become a manager of the recovery
+# host's Swarm again, and a manager that leaves without being demoted still counts towards the quorum.
 resign_as_manager() {
   local node state
   is_relocating || return 0
@@ -165,7 +171,7 @@ probe_manager_role() {
   docker_once info --format '{{json .}}' | jq -ner 'if input.Swarm.ControlAvailable then "manager" else "other" end'
 } 2>/dev/null
 
-# Succeeds if this machine is, or is about to become, another Swarm node than the cluster has on record.
+# Succeeds if this machine's Swarm node ID differs from the one that the cluster has recorded, or will after the join.
 is_new_node() {
   local recorded
   recorded=$(get_recorded_node "${HOST}") || abort
@@ -177,7 +183,8 @@ wait_to_become_manager() {
     "restart Docker here, and check that ${RECOVERY_HOST} can reach its port 2377" ready probe_recovery_node
 }
 
-# Fails on a node that is not a manager yet, because only a manager can tell.
+# Succeeds if this host's service is pinned to this Swarm node. Fails until the node is a manager, because only a
+# manager can read the service.
 is_pinned_here() {
   local node
   has_swarm_object service "${SERVICE}" || return
@@ -193,7 +200,8 @@ pin_service_here() {
   pin_service "${SERVICE}" "${node}"
 }
 
-# Old managers may have elected a leader of their own. In their Swarm, the recovery host is down.
+# Prints the state of the recovery host's Swarm node. Having a leader is not enough: the old managers may have elected
+# their own, and their Swarm shows the recovery host as down.
 probe_recovery_node() {
   local node
   node=$(get_recorded_node "${RECOVERY_HOST}") || return

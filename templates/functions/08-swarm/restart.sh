@@ -3,7 +3,8 @@ get_running_task() {
   docker_retry service ps --filter desired-state=running --quiet --no-trunc "${service}" | sed -n 1p
 }
 
-# Since Control Plane 0.8, a client host that kept running gets no more work after a restore.
+# Restarts the client hosts whose task predates the restore. Since Control Plane 0.8, a client host that kept running
+# through a restore receives no more work.
 restart_stale_clients() {
   local restored deployed host task created_at created
   if ! has_marker started; then return; fi
@@ -19,9 +20,10 @@ restart_stale_clients() {
   done
 }
 
-# Sets RESTARTS to the hosts that the verify script still has to restart under a policy, this host last. A gated server is
-# restarted under every policy, because Swarm cannot remove a gate in any other way. A server that has joined as a new
-# one has never seen the old cluster, so a rolling restart leaves it out, and also this host if all others are new.
+# Sets RESTARTS to the hosts that the verify script still has to restart under the given policy, with this host last. A
+# gated server is restarted under any policy, because Swarm cannot remove the gate's mount without a restart. A server
+# that joined as a new host has never seen the old cluster, so a rolling restart skips it. If all other servers are new,
+# a rolling restart skips this host too.
 select_restarts() {
   local policy="$1"
   local host saved_delay
@@ -72,7 +74,8 @@ restart_hosts() {
   done
 }
 
-# If Docker has given up on the Swarm, the container keeps running, but nothing would start it again.
+# Refuses to restart a host whose Swarm node is not ready. If Docker there has stopped trying to reconnect, the
+# container keeps running, but Swarm could not start a replacement.
 require_ready_node() {
   local host="$1"
   if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" \

@@ -1,6 +1,7 @@
 # Requires that this machine manages a Swarm that has a leader or can be revived, and that no other recovery has marked,
 # or else has a stack file to create one.
-# Decides how this machine gets a Swarm with a leader, and sets SWARM_ACTION to keep, revive, create or replace.
+# Sets SWARM_ACTION to the way in which this machine gets a Swarm with a leader: keep, revive, create, or replace (leave
+# the Swarm and create a new one, because this machine's address has changed).
 assess_swarm() {
   local node_state
   load_docker_info
@@ -33,7 +34,8 @@ assess_swarm() {
   fi
 }
 
-# After a failed revival, Docker can report no Swarm although its files are intact. Leaving a Swarm deletes them.
+# Refuses to create a Swarm while the files of the old one exist. After a failed revival, Docker can report no Swarm
+# although those files are intact. A deliberate "docker swarm leave" would have deleted them.
 require_no_dormant_swarm() {
   local docker_root
   docker_root=$(get_docker_info .DockerRootDir)
@@ -106,7 +108,7 @@ require_swarm_quorum() {
   fi
 }
 
-# Succeeds if this machine is a manager, and most of the others do not answer.
+# Succeeds if this machine is a Swarm manager, and the reachable managers, including this one, are not a majority.
 has_too_few_managers() {
   local DOCKER_INFO counts
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
@@ -115,7 +117,8 @@ has_too_few_managers() {
   ! is_manager_majority "${counts% *}" "${counts#* }"
 }
 
-# A revival restarts containers, so it takes both signs: a manager that is just returning has no open port yet.
+# Succeeds if too few managers are reachable and the Swarm also has no leader. A revival restarts containers, so the
+# port check alone is not enough: a manager that is just returning has not opened its port yet.
 needs_revival() {
   local leader
   has_too_few_managers || return 1
@@ -132,8 +135,8 @@ require_working_swarm() {
   require_swarm_leader
 }
 
-# Prints how many of the other managers are reachable, and how many there are. Docker cannot be asked instead: for
-# half a minute after losing quorum, it answers as if it had a leader.
+# Prints how many of the other managers are reachable, and how many there are. This tests their ports, because for half
+# a minute after losing quorum, Docker still answers as if it had a leader.
 count_other_managers() {
   local listing reachable
   local -a other_managers
@@ -180,8 +183,9 @@ require_no_foreign_mark() {
   fi
 }
 
-# Prints the one of these servers that a recovery has marked, or nothing. For a minute after a revival, the other managers
-# cannot read the mark: they are demoted, and only the host that has revived the Swarm listens as a manager.
+# Prints which of the given servers has become the recovery host, or nothing. A recovery marks its host with a node
+# label. For a minute after a revival, however, the other managers are demoted and cannot read labels. During that
+# minute, the recovery host is the only one that listens on the manager port.
 find_reviving_host() {
   local stopped="$1"
   local state host address
@@ -233,7 +237,8 @@ revive_swarm() {
   # When: the Swarm has other nodes that may have survived
   if ((${#CLIENTS[@]} > 0 || ${#SERVERS[@]} > 3)); then mute_gossip; fi
   close_manager_connections "${docker_root}"
-  # A revival that timed out may still take effect, and a second one would restart the containers again.
+  # The command is not retried: a revival that timed out may still take effect, and a second one would restart the
+  # containers again.
   # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
   if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
     warn "the revival did not succeed: $(<"${SCRATCH}/output")"
@@ -246,12 +251,13 @@ systemctl restart docker, then run this script again. The last resort is a new S
   load_docker_info
   # When: the Swarm has other nodes that may have survived
   unmute_gossip
-  # The leader may be another operator's recovery host, whose Control Plane this script would stop next.
+  # If this revival failed, the leader may be a host on which another operator is recovering. This script would go on to
+  # stop that host's Control Plane, so check for the other recovery's mark.
   if [[ "${is_revived}" == 'no' ]]; then require_no_foreign_mark; fi
 }
 
-# Docker waits 8 s for the lost nodes to close their connections to its manager port. This only saves that time, and
-# not every kernel supports it. Nodes that are up reconnect.
+# Closes the connections to the manager port, because Docker would otherwise wait 8 s for the lost nodes to close
+# theirs. Nodes that are up reconnect. This only saves time, and not every kernel supports it, so a failure is ignored.
 close_manager_connections() {
   local docker_root="$1"
   local port
@@ -286,18 +292,20 @@ probe_overlay_networking() {
   fi
 }
 
-# After a revival, Docker gives each container 10 s to stop. Without etcd, Patroni uses them all, and Postgres is
-# usually killed. A clean shutdown spares it crash recovery, and lets Swarm's restart delay pass during phases 2 to 4.
+# Shuts down each Postgres on this host. After a revival, Docker gives each container 10 s to stop. Without etcd,
+# Patroni hangs for all of that time, and Postgres is usually killed. A clean shutdown avoids crash recovery, and lets
+# Swarm's restart delay elapse during phases 2 to 4.
 stop_database_containers() {
   local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres)
   ask_each "${containers}" stop_database_container
 }
 
-# Leaves the container to Docker unless its Postgres is known to have stopped. The wait is short, because the other
-# databases are down meanwhile. A replica can hang while it looks up its lost primary, and a primary while it archives
-# its WAL. After an immediate stop, a replica replays WAL from its last restartpoint. A primary that has written its
-# shutdown checkpoint has none to replay.
+# Stops Postgres, and kills its container only if Postgres is known to have stopped. Otherwise Docker stops the
+# container. The wait is short, because the other databases are down meanwhile.
+# A fast shutdown can hang: on a replica while it looks up its lost primary, and on a primary while it archives WAL.
+# After 1 s, this uses immediate mode where that costs little: a replica only replays WAL from its last restartpoint,
+# and a primary that has written its shutdown checkpoint has no WAL to replay.
 stop_database_container() {
   local id="$1"
   local status=0 not_running=3
@@ -312,8 +320,8 @@ stop_database_container() {
   if ((status == not_running)); then run docker_once kill "${id}" || true; fi # it may have just exited
 }
 
-# Docker advertises only IP addresses. Debian resolves a machine's own name to loopback, so fall back to the
-# address from which it reaches a server.
+# Prints the IP address for Docker to advertise, because Docker accepts no host name. Debian resolves a machine's own
+# name to loopback, so the fallback is the source address of this machine's route to a server.
 get_advertise_address() {
   local address ip_addresses ip_address
   for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do

@@ -10,8 +10,8 @@ get_swarm_settings() {
   jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
 }
 
-# Sets SWARM_SETTINGS. From the least to the most trusted, they come from this host's newest archive, the backup that is
-# being restored, the Swarm that this recovery has left, and Docker.
+# Sets SWARM_SETTINGS by merging four sources, of which a later one overrides an earlier one: this host's newest
+# archive, the backup that is being restored, the Swarm that this recovery has left, and Docker.
 load_swarm_settings() {
   SWARM_SETTINGS=$(
     {
@@ -36,13 +36,15 @@ get_swarm_setting() {
   jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
 }
 
-# Docker forgets the settings when it leaves, and this script may be interrupted before it has created the new Swarm.
+# Saves the Swarm's settings, then leaves the Swarm. Docker forgets the settings when it leaves, and this script may be
+# interrupted before it has created the new Swarm.
 abandon_swarm() {
   run write_file "${RUN_DIR}/swarm-settings" <<<"${SWARM_SETTINGS}"
   leave_swarm
 }
 
-# Prints one of the addresses in the settings, unless it belongs to a lost machine or a former network.
+# Prints the named address from the settings, but only if this machine still has that address. The settings may come
+# from a lost machine or a former network.
 get_kept_address() {
   local name="$1"
   local address
@@ -73,7 +75,8 @@ list_new_swarm_options() {
   jq_swarm_init_options -r <<<"${SWARM_SETTINGS}"
 }
 
-# Prints the address of the interface if an address is translated to it. Docker refuses to choose among several.
+# If the given address reaches this machine through NAT, prints the local address to listen on. Docker refuses to choose
+# among several interfaces by itself.
 get_address_behind_nat() {
   local address="$1"
   if is_own_address "${address}" && ! has_address "${address}"; then get_source_address "${address}"; fi

@@ -1,4 +1,5 @@
-# Whether a new Swarm could run this host's Control Plane from a stack file. Phase 1 and the rehearsal both ask this.
+# Checks that a new Swarm could run this host's Control Plane from a stack file. Phase 1 and the rehearsal both use
+# these checks.
 
 require_deployable_stack() {
   local file="$1"
@@ -39,12 +40,13 @@ require_valid_stack_syntax() {
   deployed=$(get_existing_parent "${deployed%/*}")
   text=$(add_stack_version "${file}")
   error=$(cd -- "${deployed}" && docker_once stack config --compose-file - <<<"${text}" 2>&1 >/dev/null) || status="$?"
-  # Docker has no fixed words for a fault in a stack file.
+  # Docker's messages about an invalid stack file vary, so status 1 with any message counts as a rejection.
   check_answer "^1 .|^${unknown_flag} " 'docker stack config' "${status}" "${error}" || abort
   if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
 }
 
-# They are stored in the Swarm, and are lost with it.
+# Checks the external secrets, configs and networks that the stack file uses. They are stored in the Swarm, so a new
+# Swarm lacks them.
 require_external_objects() {
   local stack="$1"
   local objects kind name
@@ -86,7 +88,8 @@ require_planned_environment() {
   fi
   require_planned_ports 'the stack file' "${environment}" ''
 
-  # Gating a service sets the etcd mode. Values are not shown, because they may be passwords.
+  # Compares the stack file with the environment that the backup recorded. The etcd mode is ignored, because gating a
+  # service sets it. The warning omits the values, which may be passwords.
   running=$(get_recorded '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
   if ! has_archive_files || [[ -z "${running}" ]]; then return; fi
   changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}") || has_status 1 || abort
@@ -125,8 +128,9 @@ require_stack_image() {
 }
 
 # Requires that the Control Plane's service is not placed by a host name that this machine no longer has.
-# Without a leader the service cannot be read, and a refusal after the revival would find the databases down. The stack
-# file may be outdated, and a container's host name may come from its "hostname:", so only both together are proof.
+# Without a leader the service cannot be read, but the check cannot wait for the revival, which takes the databases
+# down. So this refuses if the last container had another host name and the stack file also requires that name. Neither
+# is proof alone: the stack file may be outdated, and a container's host name may come from "hostname:".
 require_unchanged_host_name() {
   local service former current file stack constraints
   if ! is_one_of "${SWARM_ACTION}" keep revive; then return 0; fi # a new Swarm pins the service to this node

@@ -1,5 +1,5 @@
-# Reading stack files. Hosts have no YAML tool, and Docker 20.10 has no "stack config". The checks use what is found
-# here only as evidence against a file, so YAML that this does not understand never blocks a recovery.
+# Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". The checks refuse
+# a file only for what this parser finds in it, so YAML that the parser does not understand never blocks a recovery.
 
 # Prints PATH, a tab and VALUE for each scalar of a stack file, such as /services/host-1/image. The items of a list
 # share its path. Aliases are resolved, and variables have their defaults, as in an empty environment.

@@ -30,8 +30,8 @@ find_stack_source() {
 
 get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
 
-# Creates a Swarm with every Control Plane scaled to 0. The node stays drained until set_recovery_mark, so that none
-# starts before its data is in place.
+# Creates a Swarm with every Control Plane scaled to 0. The node stays drained until set_recovery_mark, so that no
+# Control Plane starts before its data is in place.
 create_swarm() {
   local node_state listing node stack_file
   local -a options
@@ -63,7 +63,7 @@ create_swarm() {
   run rm -- "${RUN_DIR}/deploying"
 }
 
-# Swarm would pull it only in phase 4, while the databases are down.
+# Pulls the Control Plane's image now. Swarm would pull it only in phase 4, while the databases are down.
 pull_missing_image() {
   local stack image local_image
   stack=$(read_stack_file "${STACK_SOURCE}")
@@ -79,7 +79,8 @@ pull_missing_image() {
   fi
 }
 
-# There may be no registry. Relative paths start at the file's directory.
+# Deploys without resolving images, because there may be no registry. The command runs in the stack file's directory, so
+# that relative paths in the file work.
 deploy_stack() (
   local file="$1"
   local text
@@ -135,8 +136,8 @@ get_corrected_stack() {
     { print }' "${file}" | replace_former_addresses 'PGEDGE_.*ADDRESS'
 }
 
-# Deploying a stack file that pins replaced nodes would stop those servers, and can lose quorum again. Sets PINS, and
-# CORRECTED_STACK to the text of a corrected copy if one is needed.
+# Sets PINS to each service's current node, and CORRECTED_STACK to a corrected text of the stack file if one is needed.
+# Deploying a file that pins services to replaced nodes would stop those servers, and can lose quorum again.
 assess_stack_file() {
   local file
   file=$(get_stack_file)
@@ -184,9 +185,10 @@ report_stack_file() {
   fi
 }
 
-# By default, a deploy asks the registry for each image again. If no registry answers, the services lose their digests,
-# and if a stand-in answers, they get other digests. Either way, the old hosts have no image of that name, and their
-# Control Planes stop. With "--resolve-image never", each service keeps the image that it is running.
+# Prints a deploy command with "--resolve-image never", with which each service keeps the image that it is running. By
+# default, a deploy asks the registry for each image again. If no registry answers, the services lose their digests, and
+# a substitute registry gives them other digests. Either way, the old hosts have no image of that name, and their
+# Control Planes stop.
 report_deploy_command() {
   local file="$1"
   local command place="on ${HOST}"

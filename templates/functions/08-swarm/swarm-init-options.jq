@@ -1,5 +1,5 @@
-# Reads a Swarm's settings, and prints the options of "docker swarm init" for those that hold on every node and differ
-# from Docker's defaults, one word per line.
+# Reads a Swarm's settings, and prints the options of "docker swarm init" for the cluster-wide settings that differ from
+# Docker's defaults, one word per line.
 def option($name; $default): values | select(. != $default) | $name, .;
 def duration: values | "\(. / 1e6 | floor)ms";
 
