@@ -19,7 +19,7 @@ start_in_bundle() {
   if [[ -f SHA256SUMS ]]; then report_missing_scripts; fi
 }
 
-# This is no reason to refuse during an incident: the scripts that are needed now may all be here.
+# Warns about missing scripts of this host, but does not refuse: the scripts that this incident needs may all be here.
 report_missing_scripts() {
   local missing
   load_bundle_contents
@@ -30,7 +30,8 @@ report_missing_scripts() {
 # Prints the files that do not match SHA256SUMS, and fails if there are any.
 list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA256SUMS 2>/dev/null; }
 
-# Sets LISTED_FILES, HOST_OF_SCRIPT and INCLUDED_HOSTS. A file name does not tell its host, whose ID may contain -on-.
+# Sets LISTED_FILES, HOST_OF_SCRIPT and INCLUDED_HOSTS. Each script's host comes from the plan, because a file name is
+# ambiguous if a host ID contains "-on-".
 load_bundle_contents() {
   local plan scripts host path
   declare -gA HOST_OF_SCRIPT=() INCLUDED_HOSTS=()
@@ -47,13 +48,15 @@ load_bundle_contents() {
   done
 }
 
-# Prints HOST PATH for each script of a plan. It reads the compiler's own layout, because a reviewer may not have jq.
+# Prints HOST PATH for each script of a plan. A reviewer may not have jq, so awk relies on how the compiler indents the
+# JSON.
 list_planned_scripts() {
   local plan="$1"
   awk -F '"' '/^      "path": / { path = $4 } /^      "host": / && path != "" { print $4, path; path = "" }' "${plan}"
 }
 
-# A per-host archive leaves out all scripts of the other hosts, but never only some, and never those of every host.
+# Succeeds if this copy has no script of the given host, but has scripts of another. That is normal for a per-host
+# archive. If only some of a host's scripts are missing, or those of every host, the copy is incomplete.
 is_host_left_out() {
   local host="$1"
   ((${#INCLUDED_HOSTS[@]} > 0)) && [[ -z "${INCLUDED_HOSTS["${host}"]:-}" ]]

@@ -22,8 +22,8 @@ require_credentials() {
   fi
 }
 
-# Says which credential files in a data directory are empty or cut off, or prints nothing. The Control Plane does not sync
-# these files, so that is what a power cut leaves if it comes soon after a join.
+# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
+# fsync these files, so a power cut soon after a join can damage them.
 describe_damaged_credentials() {
   local directory="$1"
   local file damaged=''

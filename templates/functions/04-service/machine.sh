@@ -18,7 +18,8 @@ require_host_address() {
   require_hairpin
 }
 
-# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
+# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
 require_machine_id() {
   local actual='missing' recorded='none'
   if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
@@ -95,7 +96,8 @@ offer_removal() {
   if ! is_old_machine_up "${host}"; then printf '%s\n' "${advice}"; fi
 }
 
-# A new machine may answer at the same address, but it has no etcd or credentials yet, and is another node to the orchestrator.
+# Succeeds if a host's original machine is known to be up. An answer at its address is not enough, because a replacement
+# may have that address. But a replacement has no etcd or credentials yet, and the orchestrator sees it as another node.
 is_old_machine_up() {
   local host="$1"
   local api_url="${API_URL_OF["${host}"]:-}" state

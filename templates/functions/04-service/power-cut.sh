@@ -1,6 +1,7 @@
-# After a power cut, a fault of the machine can look like damaged data or a broken cluster. These checks name it first.
+# After a power cut, a wrong clock or a read-only disk can look like damaged data or a broken cluster. These checks
+# report the real cause first.
 
-# Requires that the clock is within the validity of a certificate. One that cannot be read is left to other checks.
+# Requires that the clock is within the validity of a certificate. Other checks report an unreadable certificate.
 require_clock_within() {
   local certificate="$1" fix="$2"
   local dates first last now

@@ -4,7 +4,8 @@
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
-  # A service is pinned to a manager that has just joined. From another region, that can block changes for minutes.
+  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
+  # can block changes to the Swarm for minutes, so allow more time.
   if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
   spec_before=$(get_spec_before_update "$@") || return
   deadline=$(get_deadline "${limit}") || return
@@ -29,7 +30,7 @@ docker_retry() {
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
 
-# For probes. Docker itself takes 20 s to give up on finding a leader.
+# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
 # Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.

@@ -1,5 +1,6 @@
-# Lets Swarm start a returning server as soon as its own script has opened the gate, and never with its old data:
-# the container needs the gate as a bind mount. Labels keep the settings that ungate_service restores.
+# Gates the service of a lost server, so that it cannot start with its old data. The gate is a bind mount whose source
+# exists only once the recovery script on that server has created it. Swarm retries the task until then, and so starts
+# the server as soon as the gate is open. Labels save the original settings for ungate_service.
 gate_service() {
   local service="$1" data_dir="$2" recovery_id="$3"
   local gate="${data_dir}/plan-recovery/joined/${recovery_id}"
@@ -19,7 +20,7 @@ gate_service() {
     "${changes[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
 }
 
-# Prints nothing unless the service is gated.
+# Prints the restart delay that a service had before it was gated, or nothing if the service is not gated.
 get_saved_restart_delay() {
   local service="$1"
   get_service_spec "${service}" '.Labels["plan.recovery.env"]'
@@ -47,7 +48,7 @@ ungate_service() {
   run docker_retry service update "${changes[@]}" --detach "${service}"
 }
 
-# Prints those of the hosts that have a service. That of a removed host may have been deleted.
+# Prints those of the given hosts that have a Swarm service. The service of a removed host may have been deleted.
 get_deployed_hosts() {
   local existing host
   existing=$(get_service_names)

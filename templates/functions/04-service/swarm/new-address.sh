@@ -13,7 +13,9 @@ set_service_address() {
   run docker_retry service update --detach "${changes[@]}" "${service}"
 }
 
-# A Swarm node keeps the address with which it joined, even through a revival. It may be on a network that has not changed.
+# Succeeds if this host is moving, and its Swarm node has an address that the machine no longer has. A node keeps the
+# address with which it joined, even through a revival. That address stays valid if the Swarm uses a network that has
+# not changed.
 has_stale_swarm_address() {
   local address docker_root
   is_relocating || return 1
@@ -33,7 +35,7 @@ leave_swarm() {
   run docker_retry swarm leave --force
 }
 
-# Swarm starts another container in its place.
+# Restarts an instance by stopping its container, which Swarm then replaces.
 restart_running_instance() {
   local instance="$1"
   local containers id
@@ -42,8 +44,9 @@ restart_running_instance() {
   for id in ${containers}; do run docker_once stop "${id}" || true; done # it may have just exited
 }
 
-# Instances talk to each other on their database's own network, whose addresses do not change.
+# Copies the configuration unchanged: on Swarm, instances connect over their database's own network, whose addresses do
+# not change when a host moves.
 admit_moved_hosts() { cat; }
 
-# Its certificate has only its name on that network.
+# On Swarm there is nothing to renew, because an instance's certificate has only its name on the database's network.
 renew_instance_certificate() { :; }

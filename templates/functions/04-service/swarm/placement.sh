@@ -46,7 +46,8 @@ pin_service() {
   fi
 }
 
-# A new Swarm does not know the nodes of the old one. If Docker cannot tell, the node may still exist.
+# Succeeds only if Docker says that the node does not exist, as a new Swarm does for the nodes of the old one. After any
+# other error, the node may still exist.
 is_unknown_node() {
   local node="$1"
   local error
@@ -76,9 +77,10 @@ start_client_service() {
   run docker_retry service scale --detach "${service}=1"
 }
 
-# A manager cannot see which images the new node has. A host that is still registered has its old disk, and so the image
-# under the service's name for it. A new machine can have the digest only from a registry.
-# The pin comes last, because a rerun takes it for the end.
+# Moves a client host's service to a new Swarm node. A manager cannot see which images that node has, so without a
+# registry this has to infer it. A host that is still registered has its old disk, and so has the image with its digest.
+# A new machine can get the digest only from a registry, so its service uses the version tag alone.
+# The service is pinned last, because a rerun treats a pinned service as completely moved.
 move_client_service() {
   local service="$1" node="$2" host="${3:-}"
   local image advice
@@ -116,7 +118,7 @@ has_new_node() {
   [[ -n "${pinned}" && "${state}" == 'ready as '* && "${state##* }" != "${pinned}" ]]
 }
 
-# Fails unless the Swarm hears from the old machine of a host.
+# Prints evidence that a host's old machine is up, or fails unless the Swarm node of its service is ready.
 describe_ready_node() {
   local host="$1"
   local state

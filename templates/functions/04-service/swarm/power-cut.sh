@@ -17,8 +17,9 @@ require_sound_machine() {
     'if it is wrong, set the clock (timedatectl), systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
 }
 
-# A Swarm without a leader renews no certificates. "docker swarm init --force-new-cluster" accepts an expired one, but
-# needs a running manager, and Docker cannot start its manager again with that certificate.
+# Succeeds if the Swarm certificate has expired, but this manager is still running. A Swarm without a leader renews no
+# certificates. "docker swarm init --force-new-cluster" accepts an expired certificate, but needs a running manager, and
+# Docker cannot restart its manager with that certificate.
 can_renew_by_revival() {
   local certificate="$1"
   local end now DOCKER_INFO

@@ -1,4 +1,5 @@
-# The daemon asks, because it has the proxy and the registry settings that a pull would use.
+# Succeeds if a registry serves an image. The request goes through the Docker daemon, which has the proxy and registry
+# settings that a pull would use.
 is_in_registry() {
   local image="$1" seconds="${2:-30}"
   http_request "${seconds}" -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" \
@@ -7,7 +8,8 @@ is_in_registry() {
   return 1
 }
 
-# Unlike is_in_registry, this accepts a demand for a login: the Control Plane may have one.
+# Unlike is_in_registry, this also succeeds if the registry requires a login, because the Control Plane may have
+# credentials for it.
 is_registry_answering() {
   local image="$1"
   local http_status
@@ -27,8 +29,8 @@ has_tag() {
   [[ "${name##*/}" == *:* ]]
 }
 
-# Succeeds if an image's tag names a version. Without a tag Docker means "latest", and a tag like that moves to each
-# new release, which would upgrade the data for good. Only the digest says which version such an image is.
+# Succeeds if an image's tag names a version. Other tags, such as the default "latest", move to each new release, and a
+# newer release would migrate the data irreversibly. Only the digest identifies the version of such an image.
 has_version_tag() {
   local name="${1%@*}"
   [[ "${name##*/}" == *:*[0-9]* ]]

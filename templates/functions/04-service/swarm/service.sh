@@ -7,7 +7,8 @@ get_service_state() {
   if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
 }
 
-# Without a leader a service cannot be scaled, but nothing restarts its container either.
+# Prints the command that stops this host's Control Plane. Without a Swarm leader the service cannot be scaled, but
+# killing the container is then enough, because nothing restarts it.
 get_stop_command() {
   local leader containers
   leader=$(probe_swarm_leader)
@@ -38,8 +39,8 @@ require_service_as_planned() {
 # Prints this host's service as "docker service inspect" does. It does not wait for the Swarm to find a leader.
 probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
 
-# Swarm would start the service on this machine, and on the data that is about to be restored. Until the Swarm has a
-# leader, the preflight checks may have had nothing to go by.
+# Checks that Swarm would start the service on this machine, and with the data directory that is about to be restored.
+# The preflight checks may have been unable to read the service, because the Swarm had no leader yet.
 require_startable_service() {
   local service container
   service=$(docker_retry service inspect "${SERVICE}")
@@ -61,7 +62,8 @@ require_container_as_planned() {
   require_planned_ports "${SERVICE}" "${environment}" "${config}"
 }
 
-# A service that mounts a parent directory still mounts the old copy after its data has been moved within that parent.
+# Checks PGEDGE_DATA_DIR as well as the mounts. If the service mounts a parent directory and the data has moved within
+# that parent, the inventory's path is still mounted, but may contain an old copy.
 require_planned_data_dir() {
   local container="$1" environment="$2"
   local path mounts actual planned
@@ -77,7 +79,7 @@ require_planned_data_dir() {
   fi
 }
 
-# Compares the ports that NAME=VALUE lines or else a configuration file set with those in the inventory.
+# Compares the Control Plane's ports with the inventory. The NAME=VALUE lines override the configuration file.
 require_planned_ports() {
   local subject="$1" environment="$2" config="$3"
   local key variable port
@@ -141,7 +143,8 @@ stop_service() {
   kill_containers
 }
 
-# While Swarm replaces a task, it can miss that the service was scaled down, and would start the task 5 s later.
+# Prints stopped if the service has no scheduled task, and otherwise scales it down again. While Swarm replaces a task,
+# it can miss that the service was scaled down, and would start the task 5 s later.
 cancel_tasks() {
   local tasks
   tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
@@ -153,7 +156,7 @@ cancel_tasks() {
   fi
 }
 
-# Without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
+# Kills the containers, because without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
 kill_containers() {
   local containers id
   containers=$(get_containers)
@@ -163,7 +166,7 @@ kill_containers() {
     stopped get_service_state
 }
 
-# An earlier recovery may have left a gate on it.
+# Starts this host's Control Plane, and removes any gate that an earlier recovery has left on its service.
 # Change: docker service update --replicas 1 ... ${SERVICE}
 start_service() { ungate_service "${SERVICE}" --replicas 1; }
 
@@ -201,7 +204,8 @@ require_no_service_error() {
   fi
 }
 
-# Docker gives up for good if it once fails to rejoin a Swarm that was revived without it.
+# Prints the state of a returning host's API, or why no container is running. "swarm error" is permanent: Docker stops
+# trying after one failure to rejoin a Swarm that was revived without it.
 probe_returning_service() {
   local service_state node_state
   service_state=$(get_service_state) || return
@@ -241,7 +245,8 @@ retire_service() {
   if is_listed "${service}" "${existing}"; then ungate_service "${service}" --replicas 0; fi
 }
 
-# Prints `stopped` if this Swarm controls another host and keeps its Control Plane stopped. Without a leader it is silent.
+# Prints `stopped` if another host's Swarm node is ready and its service is scaled to 0, and otherwise what was found
+# instead. Prints `silent` if the service cannot be read, as without a leader.
 probe_remote_service() {
   local host="$1"
   local replicas node_state
@@ -265,7 +270,7 @@ set_recovery_mark() {
   run docker_retry node update --availability active --label-add "plan.recovery=${recovery}" "${node}"
 }
 
-# This includes the mark of a recovery host that was itself lost.
+# Removes the recovery label from every node, including an earlier recovery host that was itself lost.
 clear_recovery_mark() {
   local nodes node
   nodes=$(docker_retry node ls --quiet --filter node.label=plan.recovery)

@@ -1,6 +1,6 @@
 # Reads a service, and prints the settings that gating changes, separated by semicolons: the restart delay that an
-# earlier gate has saved, the current one, the etcd mode, and OPTION=VALUE for each limit. A gated task fails until the
-# gate opens, and under those limits Swarm would give up on it.
+# earlier gate has saved, the current delay, the etcd mode, and OPTION=VALUE for each setting that limits retries. A
+# gated task fails until the gate opens, so with those settings Swarm would stop retrying it.
 .[0].Spec | [
   .Labels["plan.recovery.env"] // "",
   ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),

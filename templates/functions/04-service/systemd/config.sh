@@ -1,4 +1,5 @@
-# On another port a healthy cluster looks like a lost one, and with another ID or mode a host joins as someone else.
+# Compares the configuration file with the inventory. With another port, a healthy cluster would look lost. With another
+# host ID or etcd mode, this host would join under the wrong identity or role.
 require_config_as_planned() {
   local credentials_dir="$1"
   local file="${CONFIG_FILE}" mode='client'

@@ -10,7 +10,8 @@ require_configurable_address() {
   fi
 }
 
-# Without peer_addresses the Control Plane would take the address of the first interface.
+# Writes the new address into the configuration file. This adds peer_addresses if it is missing, because the Control
+# Plane would otherwise use the address of the first interface.
 apply_new_address() {
   local corrected
   corrected=$(jq --arg former "${FORMER_ADDRESS_OF["${HOST}"]:-}" --arg address "${ADDRESS}" '. as $old
@@ -26,11 +27,12 @@ restart_running_instance() {
   run systemctl try-restart "patroni-${instance}"
 }
 
-# Copies a patroni.yaml, and lets the system users log in from any address, still only with their certificates. Hosts
-# that return later have addresses that this one cannot know, and the update that names them waits for their replicas.
+# Filters a patroni.yaml so that the system users can log in from any address, still only with their certificates. This
+# host cannot know the new addresses of hosts that return later. The database update that would add those addresses
+# first waits for the replicas on those hosts, which have to be able to connect by then.
 admit_moved_hosts() { sed -E 's/(hostssl +[a-z]+ +pgedge,patroni_replicator +)[^ ]+( +cert)/\1all\2/'; }
 
-# A replica verifies the address of its primary.
+# Reissues an instance's certificate for a new address, because a replica verifies the address of its primary.
 renew_instance_certificate() {
   local directory="$1"
   local path="${directory}/certificates/postgres/server"

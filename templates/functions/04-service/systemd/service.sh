@@ -109,7 +109,8 @@ require_no_service_error() {
 
 stop_service_for_rollback() { stop_service; }
 
-# systemd cannot stop a service on another host, so a silent survivor is never this recovery's doing.
+# Always prints silent: systemd cannot stop a service on another host, so this recovery cannot be the reason why a
+# surviving host does not answer.
 probe_remote_service() { echo silent; }
 
 # The mark shows an operator who logs in here that a recovery is in progress.
@@ -120,5 +121,5 @@ set_recovery_mark() {
 
 clear_recovery_mark() { run rm -f -- plan-recovery/in-progress; }
 
-# systemd knows nothing about other machines.
+# Always fails, because systemd cannot tell whether another machine is up.
 describe_ready_node() { false; }

@@ -17,7 +17,7 @@ remove_start_guard() {
   remove_drop_in plan-start-guard.sh
 }
 
-# systemd retries a failed ExecStartPre, but not a failed ExecCondition.
+# The drop-in uses ExecStartPre, because systemd retries a unit after that fails, but not after ExecCondition fails.
 get_start_guard_drop_in() {
   local script
   script=$(get_drop_in_path plan-start-guard.sh)
@@ -35,7 +35,8 @@ get_start_guard_script() {
   echo "check_start ${arguments[*]@Q}"
 }
 
-# Fails only on evidence of a recovery. Unlike elsewhere, silence passes: in a cold start, no peer is up yet.
+# Fails only if a peer shows that the cluster was recovered without this host. Unlike other checks, this one passes if
+# no peer answers, because no peer is up yet when the whole cluster boots.
 check_start() {
   local host="$1" data_dir="$2"
   local cluster_id peer_url recovered
@@ -67,8 +68,10 @@ get_local_cluster_id() {
   printf '%x\n' "${id}"
 }
 
-# Only a restore gives a peer with our CA another cluster ID. The member list tells which side is out of date: the old
-# cluster still lists the recovery host. Asking needs neither quorum nor a password, so it works on a removed host too.
+# Succeeds if a peer's cluster was recovered without this host. A peer with the same CA but another cluster ID means
+# that one side was restored. The member list shows which: the old cluster still lists the recovery host, whereas the
+# restored cluster does not list a lost host. The request needs neither quorum nor a password, so it also works from a
+# removed host.
 has_recovered_without() {
   local peer_url="$1" host="$2" cluster_id="$3"
   local response
