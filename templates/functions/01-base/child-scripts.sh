@@ -1,7 +1,7 @@
 # Promotion and row repair are scripts of their own, which other scripts start as one of their steps.
 
-# Runs a script with this one's lock, and returns its exit status. It runs in the background because bash handles a
-# signal at once only during `wait`. The name tells apart the children of parallel jobs.
+# Runs a script that shares this script's lock, and returns its exit status. The child runs in the background, because
+# bash handles a signal immediately only during `wait`. The name distinguishes the children of parallel jobs.
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SCRATCH%%/databases/*}/child-script.${name}" status=0
@@ -13,7 +13,7 @@ run_child_script() {
   return "${status}"
 }
 
-# An exit hook. Nothing may be written after this script has exited, so it waits for them to stop their work.
+# An exit hook that stops the child scripts and waits for them, so that none makes a change after this script exits.
 stop_child_scripts() {
   local pid_file pid
   for pid_file in "${SCRATCH}"/child-script.*; do
@@ -22,7 +22,7 @@ stop_child_scripts() {
   done
 }
 
-# Like EXIT_HOOKS, for a subshell, whose variables the script never sees.
+# Registers an exit hook from a subshell. A subshell cannot change the script's EXIT_HOOKS, so this creates a file.
 add_exit_hook() {
   local hook="$1"
   : >"${SCRATCH%%/databases/*}/exit-hook.${hook}"

@@ -1,7 +1,8 @@
 # On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
 # script observes and announces them again, and stops at the first one that the operator has not confirmed.
 
-# The subject is a host, a database or DATABASE:NODE. Subjects with the same outcome share a line on the screen.
+# Announces a consequence in a dry run, or checks that the operator has confirmed it. The subject is a host, a database
+# or DATABASE:NODE. Subjects with the same outcome share a line in the confirmation prompt.
 announce_consequence() {
   local subject="$1" outcome="$2"
   if is_dry_run; then
@@ -17,7 +18,7 @@ announce_consequence() {
   fi
 }
 
-# Takes a line of SUBJECT OUTCOME for each.
+# Announces several consequences, given as one line of SUBJECT OUTCOME each.
 announce_consequences() {
   local consequences="$1"
   local subject outcome
@@ -26,19 +27,20 @@ announce_consequences() {
   done <<<"${consequences}"
 }
 
-# Succeeds if the operator has confirmed this script's own screen. That of phase 1 also covers phases 2 to 4, and every
-# screen covers the scripts that its script starts.
+# Succeeds if the operator has confirmed the consequences of this very script. Phases 2 to 4 are covered by the
+# confirmation of phase 1 instead, and a child script by that of the script that starts it.
 is_held_to_confirmation() {
   is_interviewing && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
 
-# Adds to what this run cannot undo.
+# Adds an effect to IRREVERSIBLE, the description of what this run cannot undo.
 add_irreversible() {
   local effect="$1"
   IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
 }
 
-# Prints a step or a command of a dry run. recover.sh keeps it until the operator types `show`, or out of --status.
+# Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
+# `show`, and --status omits them.
 print_detail() {
   local text="$1"
   if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi

@@ -36,7 +36,8 @@ require_renamable_data() {
   done
 }
 
-# Databases and backups may have disks of their own.
+# Prints the mount points that would prevent renaming the data. Other mount points in the data directory are allowed,
+# because databases and backups may have their own disks.
 get_obstructing_mounts() {
   local escaped mount_point
   while read -r _ _ _ _ escaped _; do

@@ -1,7 +1,8 @@
-# "Could not tell" has one spelling: a failed status. A function that reads prints its answer or fails, and a predicate
-# that cannot answer aborts. Bash turns `set -e` off for all that a condition calls, so each read there has its own guard.
+# A read that failed must never be mistaken for the answer "no". So a function that reads either prints its answer or
+# returns a failed status, and a predicate that cannot answer aborts the script. Bash disables `set -e` in every
+# function that a condition calls, so each read in such a function has to check its own status.
 
-# Does what `set -e` would have done. A subshell leaves the report to the shell that waits for its answer.
+# Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
 abort() {
   local status="$?"
   if ((status == 0)); then status=1; fi
@@ -37,7 +38,7 @@ report_failed_read() {
     "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
 }
 
-# For a script without the runtime. See `die` for status 70.
+# Reports failed commands in a script that lacks the shared runtime. See `die` for status 70.
 trap_failed_reads() {
   set -E
   shopt -s inherit_errexit
@@ -45,29 +46,30 @@ trap_failed_reads() {
   trap 'if (($? == 70)); then exit 1; fi' EXIT
 }
 
-# Takes the arguments of jq, and succeeds unless its result is false or null.
+# Runs jq with these arguments, and succeeds unless the result is false or null. Aborts if jq fails or prints nothing.
 is_true() {
   local answer
   answer=$(jq -c "$@") && [[ -n "${answer}" ]] || abort
   [[ "${answer}" != 'false' && "${answer}" != 'null' ]]
 }
 
-# Takes the arguments of grep.
+# Runs grep with these arguments, and succeeds if a line matches. Aborts if grep itself fails.
 has_match() {
   grep -q "$@" && return 0
   has_status 1 || abort
   return 1
 }
 
-# Succeeds if the last command had this status, and otherwise fails with the one that it had.
+# Succeeds if the last command exited with the given status. Otherwise returns that command's status.
 has_status() {
   local actual="$?" expected="$1"
   ((actual == expected)) || return "${actual}"
 }
 
-# Succeeds if a program has succeeded, or has failed with its known way of saying no. That is a regular expression for
-# its exit status, a space, and its output in lower case. A program often goes on to complain about its input after the
-# operating system has refused it something, so the operating system's words take precedence.
+# Succeeds if a program has given an answer: either it succeeded, or it failed in the way that means "no". The first
+# argument describes that failure, as a regular expression for the exit status, a space, and the output in lower case.
+# An operating system error, such as a full disk, is never an answer, even if the output also matches: after such an
+# error, programs often go on to blame their input.
 has_answered() {
   local no="$1" status="$2" output="$3"
   if ((status == 0)); then return 0; fi
@@ -88,8 +90,8 @@ is_access_failure() {
   [[ "${output,,}" =~ ${pattern} ]]
 }
 
-# Exits with the words of a program that has failed without answering. If it was killed or said nothing, this only
-# fails with its status: what it printed is then part of an answer, and may contain secrets.
+# Exits with the error message of a program that failed without answering. If the program was killed, timed out or
+# printed nothing, this only returns its status: any output is then a partial answer, and may contain secrets.
 report_program_failure() {
   local command="$1" status="$2" output="$3"
   if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
@@ -106,7 +108,8 @@ check_answer() {
   has_answered "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
 }
 
-# Takes a program's way of saying no (see has_answered), and its command. Exits if the program fails in any other way.
+# Runs a command, and returns whether it succeeded. The first argument is the pattern of the failure that means "no"
+# (see has_answered). Any other failure ends the script.
 is_successful() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -115,7 +118,7 @@ is_successful() {
   ((status == 0))
 }
 
-# Like is_successful, but prints all that the program says, whether that is yes or no.
+# Like is_successful, but prints the program's output, and succeeds whether the answer is yes or no.
 get_response() {
   local no="$1" command=("${@:2}")
   local output status=0
@@ -129,7 +132,7 @@ fail_with() {
   return "${status}"
 }
 
-# Fails if another process has held the lock of a descriptor for that many seconds.
+# Locks a file descriptor, or fails if another process still has the lock after that many seconds.
 take_lock() {
   local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
   flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0

@@ -1,4 +1,4 @@
-# Questions about files that a program answers by failing. Each function knows how its program says no.
+# File checks that rely on a program's exit status. Each function tells the program's "no" from its other failures.
 
 is_certificate() {
   local file="$1"
@@ -6,7 +6,7 @@ is_certificate() {
   is_successful '^1 .*(unable to load|could not (read|find)) certificate' openssl x509 -noout -in "${file}"
 }
 
-# Prints what openssl says about certificates or keys, also if that is that one of them is invalid or missing.
+# Runs openssl and prints its output, including a report that a certificate or key is invalid or missing.
 ask_openssl() {
   local unreadable='unable to load|could not (read|find|open)|error loading file'
   get_response "^[12] .*(${unreadable}|verification failed|does not match)" openssl "$@"

@@ -1,7 +1,7 @@
 # Says that a script is still working when it has been silent for a while, whatever it is waiting for.
 
-# The listener also serves the scripts that this one starts. It must not be a child, even a disowned one:
-# bash can miss the end of a job, and then waits for as long as it has any child.
+# Starts the process that reports silence, which child scripts share. A subshell starts it, so that it is not a child of
+# this shell, even a disowned one: bash can miss the end of a job, and then waits for as long as it has any child.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -14,7 +14,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# init may take seconds to reap it, but a process that has exited has no working directory.
+# Kills the heartbeat process and waits for it to exit. init may take seconds to reap the process, so this watches its
+# working directory in /proc, which disappears as soon as it exits.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -22,7 +23,8 @@ stop_heartbeat() {
   while [[ -e "/proc/${HEARTBEAT_PID}/cwd" ]] && ((SECONDS < deadline)); do :; done
 }
 
-# Reads `output` for each line that is printed, and `question` while it is the operator's turn.
+# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
+# `question` suspends the reports during a prompt.
 report_silence() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do

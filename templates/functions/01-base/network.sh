@@ -1,4 +1,5 @@
-# Prints the IP addresses of a host name or address. A name has none while the name server is down, as it may be.
+# Prints the IP addresses of a host name or address. If the name is unknown or the lookup times out, this prints nothing
+# and succeeds, because the outage may include the name server.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -33,8 +34,8 @@ has_address() {
   return 1
 }
 
-# Prints the route to an IP address, or nothing if there is none. The kernel says so with an error, which differs for a
-# missing route, for the route types unreachable, blackhole and prohibit, and for a machine without IPv6.
+# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" as an error, whose text
+# differs for a missing route, for the route types unreachable, blackhole and prohibit, and without IPv6.
 get_route() {
   local ip_address="$1"
   local route status=0
@@ -54,7 +55,8 @@ get_url_at() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. bash has no exit status for a refusal.
+# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. This reads the error message,
+# because bash has no distinct exit status for a refused connection.
 probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   local error status=0
@@ -76,7 +78,7 @@ is_listening() {
   [[ "${port}" == 'open' ]]
 }
 
-# A machine that is off neither accepts a connection nor refuses it.
+# Succeeds if a machine accepts or refuses a connection. Even a refusal shows that the machine is up.
 is_machine_answering() {
   local endpoint="$1"
   local port

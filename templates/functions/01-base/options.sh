@@ -55,5 +55,5 @@ list_given_options() {
   done
 }
 
-# Succeeds if another script has started this one as one of its steps, and has lent it its lock.
+# Succeeds if another script has started this one as one of its steps, and shares its lock with it.
 is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }

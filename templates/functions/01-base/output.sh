@@ -24,7 +24,7 @@ debug() {
   log "${text}"
 }
 
-# Under recover.sh, this is shown once, however many dry runs and scripts come across it.
+# Prints a message. Under recover.sh, the message appears only once, even if several dry runs and scripts report it.
 inform_once() {
   local text="$1"
   if is_guided && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
@@ -40,13 +40,13 @@ warn() {
   inform_once "WARNING: ${text}"
 }
 
-# A warning about work for later, which recover.sh keeps for the end.
+# Warns about something that the operator has to do later. Under recover.sh, it is deferred to the final summary.
 remind() {
   local text="$1"
   if is_guided; then add_to_summary "Reminder: ${text}"; else warn "${text}"; fi
 }
 
-# Succeeds under recover.sh, which ends the whole run with one summary. It collects that on descriptor 8.
+# Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
 is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
@@ -54,10 +54,10 @@ add_to_summary() {
   if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
 
-# Succeeds if recover.sh has an operator whom it can ask.
+# Succeeds if recover.sh is running interactively, and so can prompt the operator.
 is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 
-# Has recover.sh ask for an option once this script has exited.
+# Tells recover.sh to prompt the operator for an option after this script has exited.
 request_option() {
   local flag="$1" suggestion="$2"
   add_to_summary "Request: ${flag} ${suggestion}"
@@ -72,14 +72,14 @@ exit_to_ask() {
   exit 78
 }
 
-# Shows what recover.sh would say in its summary, unless it is there to say it.
+# Prints advice, except under recover.sh, whose final summary gives the advice instead.
 advise() {
   local text="$1"
   if is_guided; then debug "${text}"; else info "${text}"; fi
 }
 
-# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
-# tell a reported error from a command that failed silently.
+# Reports an error with its fix, and exits. Status 1 is replaced by 70 until the script itself exits, so that a parent
+# shell can tell an error that has been reported from a command that failed silently.
 die() {
   local status="$1" problem="$2" fix="$3"
   report_error "${problem}" "${fix}"

@@ -1,6 +1,7 @@
 # Ends the background jobs when a script exits. A job does not pass a signal on, so its subshells would keep working.
 
-# All are frozen first, so that none starts another, or reports the end of another as a failure.
+# Suspends every process of every job before terminating them, so that no process can start a new one, or report the
+# termination of another as a failure.
 stop_jobs() {
   local running pid frozen
   local -a pids
@@ -12,7 +13,8 @@ stop_jobs() {
   kill -CONT "${pids[@]}"
 }
 
-# Prints the ID of each process. A script that this one has started cleans up after itself.
+# Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
+# that script stops them itself.
 freeze_process_tree() {
   local pid="$1"
   local child children=''

@@ -7,7 +7,7 @@ read_typed_line() {
   return "${status}"
 }
 
-# Succeeds once the operator has typed this word, and fails if they refuse. On a terminal, a slip is neither.
+# Succeeds if the operator types the given word. On a terminal, any other answer except no repeats the prompt.
 ask_to_confirm() {
   local word="$1" prompt="$2"
   local typed

@@ -1,5 +1,5 @@
-# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
-# that advice can be pasted. Errors and progress reports only name commands.
+# Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
+# can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_commands)" || return

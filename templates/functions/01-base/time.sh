@@ -20,7 +20,7 @@ with_timeout() {
   return "${status}"
 }
 
-# Prints the output of a query. One timeout on a busy host is no reason to stop.
+# Runs a query, retries it once if it fails, and prints its output. A single timeout on a busy host is not fatal.
 retry_once() {
   local output
   output=$("$@" 2>/dev/null) || output=$("$@") || return
@@ -28,7 +28,7 @@ retry_once() {
 }
 
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE. A probe that fails has none.
+# Leaves the last state in LAST_STATE, which is "no answer" if the probe failed or printed nothing.
 poll_until() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" expected="$3"
   local started elapsed next_report=5
@@ -47,13 +47,14 @@ poll_until() {
   done
 }
 
-# Like poll_until, but exits when the time is up. The way out is for a wait that would never end.
+# Like poll_until, but exits when the time is up. The third argument tells the operator what to do if a longer wait does
+# not help.
 wait_for() {
   local limit="$1" subject="$2" way_out="$3"
   poll_until "${limit}" "${subject}" "${@:4}" || die_waiting "${limit}" "${subject}" "${way_out}"
 }
 
-# Reports a wait that may only have needed more time.
+# Exits after a timeout, and first suggests waiting longer.
 die_waiting() {
   local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
   die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \

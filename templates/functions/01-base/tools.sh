@@ -20,8 +20,8 @@ use_bundled_tools() {
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Hashing takes about a second, and databases are down during phases 2 to 4. So the scripts that recover.sh runs inherit
-# its result, which holds for as long as every file keeps its inode and change time.
+# Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
+# 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
 require_reviewed_tools() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
@@ -47,7 +47,7 @@ require_executable_tools() {
     die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
       'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
   fi
-  # A policy such as fapolicyd's can forbid what the modes and the mount allow, and only an attempt shows that.
+  # A policy such as fapolicyd's can forbid execution although the file modes and the mount allow it, so try each tool.
   for name in 'age' 'etcd' 'etcdctl' 'etcdutl' 'jq'; do
     if [[ ! -e "${directory}/${name}" ]]; then continue; fi
     status=0
@@ -87,7 +87,7 @@ require_etcd_tools() {
   done
 }
 
-# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. An unknown version passes.
 require_version() {
   local minimum="$1" name="$2"
   local version
@@ -125,8 +125,8 @@ require_gnu_tar() {
   require_version 1.29 tar --version
 }
 
-# BusyBox's versions of these lack options that the scripts use. They would fail in ways that look like a held lock or
-# a damaged file, so this comes before any other check.
+# Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
+# like a lock conflict or a damaged file, so this check comes first.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
