@@ -12,7 +12,8 @@ list_archives() {
   done | sort -rn | cut -f 2-
 }
 
-# Prints the paths of the local backups, newest first. Bare snapshots can only be placed by modification time.
+# Prints the paths of the local backups, newest first. A bare snapshot has no sequence number, so its modification time
+# decides whether it comes before or after the archives.
 list_backup_files() {
   local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
   local -a newer=() older=()
@@ -71,7 +72,7 @@ has_valid_trailer() {
   [[ "${actual}" == "${expected}" ]]
 }
 
-# Waits for a job that runs `has_valid_trailer FILE || exit 3`, and succeeds if it has.
+# Waits for a job that runs `has_valid_trailer FILE || exit 3`, and succeeds if the checksum was valid.
 has_passed_trailer_check() {
   local job="$1"
   wait "${job}" && return 0
@@ -79,8 +80,8 @@ has_passed_trailer_check() {
   return 1
 }
 
-# Prints etcdutl's report on a snapshot, or its complaint about the snapshot's content. The database library panics, or
-# reads beyond the end of the file, if it meets a damaged page.
+# Prints etcdutl's report on a snapshot, or its error about the snapshot's content. A crash counts as such an error,
+# because the database library panics, or reads beyond the end of the file, when it meets a damaged page.
 get_snapshot_status() {
   local file="$1" limit="$2"
   local header='invalid database|file size too small|checksum error|version mismatch'
@@ -101,8 +102,9 @@ get_snapshot_facts() {
     | {revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}' <<<"${report}"
 }
 
-# Prints the voting members in a snapshot. etcd stores each as JSON, and a learner has a further field before its name.
-# A member that was removed shortly before may still be in a free page, which errs on the safe side.
+# Prints the voting members in a snapshot, by searching the file for their JSON records. A learner does not match,
+# because it has another field before its name. A recently removed member may still appear in a free page. That is safe:
+# at worst, the operator has to fence one more host.
 get_snapshot_voters() {
   local file="$1"
   local entries
@@ -176,7 +178,8 @@ open_archive() {
   fi
   rm -- "${archive_head}"
 
-  # With --apply, extract_snapshot verifies the snapshot before anything is stopped. A large one is not read twice.
+  # With --apply, a large snapshot is skipped here so that it is not read twice: extract_snapshot verifies it before
+  # anything is stopped.
   size=$(jq '.size // 0' "${manifest}")
   if [[ -z "${OPTIONS[--apply]:-}" ]] || ((size < 16 * 1024 * 1024)); then
     verify_archived_snapshot "${file}" "${directory}"
@@ -196,8 +199,9 @@ verify_archived_snapshot() {
   require_snapshot_checksum "${file}" "${directory}" "${checksum}"
 }
 
-# Follows a read that has failed, and keeps its status. The fault may have been that of whatever took the snapshot,
-# such as a full disk, so the archive is blamed only if it cannot be read by itself either.
+# Call this after reading an archive has failed. The fault may lie with the destination, such as a full disk, so this
+# reads the archive again without writing anything, and rejects it only if that fails too. Otherwise it returns the
+# status of the original failure.
 reject_if_truncated() {
   local status="$?" file="$1" directory="$2"
   if ! is_decodable "${file}" "${directory}" || ! is_read_by_tar discard_snapshot "${file}" "${directory}"; then

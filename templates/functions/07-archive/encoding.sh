@@ -1,5 +1,5 @@
-# An archive may be encrypted, compressed, or both in either order. The content decides, because files get renamed in
-# transit.
+# An archive may be encrypted, compressed, or both in either order. The format is detected from the content rather than
+# the file name, because files get renamed in transit.
 
 # Prints archive, snapshot, or the program that decodes the file.
 get_backup_format() {
@@ -64,7 +64,7 @@ decode_backup() {
   fi
 }
 
-# Succeeds if a decoder has succeeded, or has a complaint about its input or about the key.
+# Succeeds if a decoder has succeeded, or has rejected its input or the key. Fails for any other error.
 has_decoder_answered() {
   local status="$1" error="$2"
   local cut_off='unexpected (end of|eof)|premature end|ends unexpectedly'
@@ -89,8 +89,8 @@ is_decodable() {
   done
 }
 
-# Writes the first 16 MiB of the decoded archive, which hold everything except the snapshot, to head.tar in a
-# directory, and the decoders that it took to "decoders".
+# Decodes the first 16 MiB of an archive, which contain everything except the snapshot, to head.tar in a directory.
+# Writes the names of the decoders that were needed to the file "decoders" there.
 read_archive_head() {
   local file="$1" directory="$2"
   local format error status size

@@ -1,12 +1,12 @@
 # The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
 # host's archive.
 
-# Takes the files that this machine lacks from the archive that is open in a directory.
+# Selects the opened archive in a directory as the source of the files that this machine lacks.
 use_archive_files() { ARCHIVE_DIR="$1"; }
 
 has_archive_files() { [[ -n "${ARCHIVE_DIR:-}" ]]; }
 
-# From here on, only the archive's files count.
+# Makes the later checks ignore this machine's files and use only the archive's, as a new machine would have to.
 assume_new_machine() { NEW_MACHINE='yes'; }
 
 is_new_machine_view() { [[ -n "${NEW_MACHINE:-}" ]]; }
@@ -42,7 +42,8 @@ get_recorded() {
   if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
 }
 
-# Without them the API would not start, or would refuse the scripts in phase 4, when the databases are already down.
+# Checks that the API's TLS files exist and have not expired. Otherwise the API would fail to start, or would reject the
+# scripts, and that would show only in phase 4, when the databases are already down.
 require_valid_api_certificates() {
   local paths path file
   paths=$(
@@ -62,7 +63,8 @@ require_valid_api_certificates() {
   if has_moved "${HOST}"; then require_relocated_api_certificate "${paths}"; fi
 }
 
-# A bundle of several CAs stays usable when some of them have expired.
+# Succeeds if a certificate has expired. A file with several CAs never counts as expired, because it stays usable when
+# only some of them have.
 has_expired_certificate() {
   local file="$1"
   local count text
@@ -92,7 +94,9 @@ install_archived_files() {
   done <<<"${paths}"
 }
 
-# Only the operator's own PKI can sign the API's certificate. Which of the files that is does not matter.
+# Checks that the API's certificate covers this host's new address. The scripts cannot reissue it, because only the
+# operator's PKI can sign it. The paths do not say which file is the server certificate, so this refuses if one file
+# covers the former address and none covers the new one.
 require_relocated_api_certificate() {
   local paths="$1"
   local path file outdated=''

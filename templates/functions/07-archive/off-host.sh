@@ -1,4 +1,5 @@
-# Whether a place is off this host. A mistyped target, or a share that is not mounted, is a directory on its own disk.
+# Checks that a backup destination is on another machine. With a mistyped target, or a share that is not mounted, the
+# copies would silently go to a directory on this host's own disk.
 
 # Prints the server of the network file system that holds a path, or fails if the path is on a local disk.
 get_file_server() {
@@ -60,7 +61,7 @@ require_off_host_target() {
   if [[ -n "${login}" ]]; then info "${login}"; fi
 }
 
-# Says whose credentials reach a target, because someone who uses sudo would expect their own.
+# Says that root's credentials are used for a remote target. An operator who uses sudo might expect their own.
 describe_login() {
   local program="$1" target="$2"
   local login="${target%%:*}"

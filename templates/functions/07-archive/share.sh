@@ -1,7 +1,7 @@
-# Backups may be on a network share, which the outage that took the servers can take too.
+# Backups may be on a network share, which the same outage may have made unreachable.
 
-# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
-# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
+# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
+# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
 is_responding() {
   local path="$1"
   local status=0 killed=137

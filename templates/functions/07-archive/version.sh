@@ -1,4 +1,5 @@
-# The Control Plane's version. A newer release migrates the data in etcd for good, and an older one cannot read it.
+# Compares Control Plane versions. A newer release migrates the data in etcd irreversibly, and an older release cannot
+# read the migrated data.
 
 # Prints the version of the Control Plane at an API URL.
 get_api_version() {
