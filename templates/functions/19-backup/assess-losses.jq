@@ -1,6 +1,8 @@
-# Adds readOnly and lastCopy to a row, given the hosts that are $down and the $voters.
-# A database is read-only once none of its nodes has a primary. A node of one instance keeps writing without etcd, and
-# one with replicas does not. So it takes either every instance, or the single instances and etcd's quorum.
+# Adds readOnly and lastCopy to a row, given the hosts that are $down and the $voters. Each is the smallest set of
+# further host failures that stops all writes, or destroys the last copy of the data.
+# A database is read-only once none of its nodes has a primary. Without etcd, a node with a single instance keeps
+# accepting writes, but a node with replicas does not. So writes stop after the loss of either every instance, or etcd's
+# quorum together with the instances of all single-instance nodes.
 def loss($hosts; $more; $among): ([$more, 0] | max) as $more | {
   count: (($hosts | length) + $more),
   words: ([($hosts | select(length > 0) | join(", ")),

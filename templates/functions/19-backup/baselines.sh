@@ -1,6 +1,8 @@
-# Records what each database node is like, so that one that is rebuilt after a loss can be made the same again.
+# Records each database node's baseline, such as its replication sets and sequences, so that a node that is rebuilt
+# after a loss gets the same configuration.
 
-# etcd has been saved by now, and its off-host copy goes ahead after 15 s. What is recorded later is in the next backup.
+# Records the baselines in the background, and waits at most 15 s, so that a slow database does not delay the off-host
+# copy of the archive that has just been saved. Baselines that are recorded later go into the next backup.
 start_recording_baselines() {
   mkdir -p -- "${SCRATCH}/databases/all"
   SCRATCH="${SCRATCH}/databases/all" record_baselines &
@@ -12,7 +14,8 @@ start_recording_baselines() {
 
 has_changed_baselines() { [[ -e "${SCRATCH}/databases/all/changed-baseline" ]]; }
 
-# The first archive is good, so it is kept and copied if this fails. A job, unlike a condition, stops at its first error.
+# Saves the archive again, to include changed baselines. If that fails, the first archive is still valid, and is kept.
+# The backup runs as a background job, because within a condition bash would not stop at its first error.
 repeat_backup() {
   {
     create_backup "$@"
@@ -28,7 +31,7 @@ repeat_backup() {
 
 wait_for_baselines() { wait "${BASELINE_JOB}" || warn 'could not record every database, for the reason above'; }
 
-# With too many databases for its time limit, each backup takes others.
+# Records the databases in random order, so that each gets its turn if one backup does not have time for all.
 record_baselines() {
   local databases database deadline
   deadline=$(get_deadline "${DEADLINE_FRESH}")
@@ -44,7 +47,8 @@ record_baselines() {
   done
 }
 
-# Each server takes the replicated databases that it has an instance of. The first also takes those on client hosts.
+# Prints the replicated databases that have an instance on this server. The first server also records the databases that
+# run only on client hosts.
 list_databases_to_record() {
   local databases restoring
   databases=$(get_databases) || return

@@ -7,7 +7,7 @@ encrypt_backup() {
   ENCRYPTED_FILE="${directory}/${BACKUP_FILE##*/}.age"
   run mkdir -p -- "${STAGING_DIR}" "${directory}"
   run touch -- "${draft}"
-  # The disk writes while age computes. This ends when the draft is renamed.
+  # Flush the file while age is still encrypting, to shorten the final sync. The loop ends when the file is renamed.
   while sync -- "${draft}" 2>/dev/null; do :; done &
   flusher="$!"
   run age --encrypt "${@/#/--recipient=}" --output "${draft}" "${BACKUP_FILE}"
@@ -30,7 +30,7 @@ require_valid_recipients() {
   fi
 }
 
-# Copies the new backup to each target that is not empty. One target's failure does not keep it from the other.
+# Copies the new backup to each configured target. If one copy fails, the other is still attempted.
 copy_off_host() {
   local rsync_target="$1" rclone_target="$2" proxy="$3"
   local file="${ENCRYPTED_FILE:-${BACKUP_FILE}}" encrypted="${ENCRYPTED_FILE:+yes}" now
@@ -96,8 +96,9 @@ try_transfer() {
   fi
 }
 
-# A bucket's key may be allowed only to write objects, so rclone is kept from listing, reading and creating anything
-# unless the upload fails. The server still verifies its checksum. Old releases ignore variables, but reject flags.
+# A bucket's key may only be allowed to write objects, so the first attempt to upload does not list, read or create
+# anything else. The server still verifies the checksum. The settings are environment variables, because old releases of
+# rclone ignore unknown variables but reject unknown flags.
 copy_with_rclone() {
   local proxy="$1" file="$2" directory="$3"
   local status=0 timed_out=124
@@ -127,15 +128,15 @@ verify_off_host_copy() {
   fi
 }
 
-# Succeeds if this very file was copied, and the transfer that has just failed was denied. Neither rclone nor rrsync
-# has an exit status for that.
+# Succeeds if this file was uploaded, and reading it back has just failed for lack of permission. This checks the
+# output, because neither rclone nor rrsync has a distinct exit status for a denial.
 is_write_only_target() {
   local name="$1"
   grep -qsxF -- "file ${name}" plan-recovery/off-host-copy \
     && grep -qE 'AccessDenied|Forbidden|Error 403|AuthorizationPermissionMismatch|write.only' -- "${SCRATCH}/output"
 }
 
-# Hosts hold no private key, so only an operator can show that it still exists.
+# Checks that the operator's key decrypts the backup. Hosts store no private key, so a scheduled rehearsal cannot.
 verify_identity() {
   local encrypted="${BACKUP_FILE%/*}/encrypted/${BACKUP_FILE##*/}.age"
   if ! decode_backup 'age' <"${encrypted}" 2>/dev/null | cmp -s -- - "${BACKUP_FILE}"; then

@@ -9,7 +9,8 @@ require_live_etcd() {
   fi
 }
 
-# A backup briefly needs room for two copies of the database. It never takes the room that a recovery would need.
+# A backup briefly needs room for two copies of the database. If backups share a disk with the data, this also reserves
+# room for the three copies that a recovery needs.
 require_backup_space() {
   local directory="${DATA_DIR}/plan-recovery/snapshots"
   local devices size available
@@ -32,7 +33,8 @@ require_backup_space() {
 }
 
 # Requires that the disk has room for another backup.
-# What an interrupted backup has left may be all that fills the disk, so create_backup checks after removing it.
+# The leftovers of an interrupted backup may be what fills the disk. If there are any, create_backup removes them first,
+# and checks the space then.
 require_room_for_backup() {
   require_backup_disk
   if [[ ! -d plan-recovery/snapshots/.partial ]]; then require_backup_space; fi
@@ -52,7 +54,8 @@ lock_backups() {
   fi
 }
 
-# A share or a transfer can hang at any moment, and must not keep a recovery waiting.
+# Releases the main lock and keeps only the backup lock, so that a recovery can start while a backup is running. A share
+# or a transfer can hang at any moment, and must not block a recovery.
 admit_recovery() {
   lock_backups
   flock --unlock "${LOCK_FD}"
@@ -62,8 +65,9 @@ remove_partial_backup() {
   if [[ -n "${STAGING_DIR}" ]]; then run rm -rf -- "${STAGING_DIR:?}"; fi
 }
 
-# Saves a verified archive that includes the given files. Sets BACKUP_FILE, and MISSING to what it should hold but
-# does not: an incomplete backup is better than none. A second call replaces the archive of the first.
+# Saves a verified archive that includes the given files, and sets BACKUP_FILE. Files that cannot be found are listed in
+# MISSING instead of stopping the backup, because an incomplete backup is better than none. A second call replaces the
+# archive of the first.
 create_backup() {
   local trailer_check
   admit_recovery
@@ -121,7 +125,7 @@ collect_configuration() {
   fi
 }
 
-# Prints what is really running, which the inventory only claims to describe.
+# Prints the version and settings of the running Control Plane as JSON. They may differ from the inventory.
 describe_control_plane() {
   local version tls_files service etcd_version
   version=$(get_api_version "${API_URL}" 2>/dev/null) || version='unknown'

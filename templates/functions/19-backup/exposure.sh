@@ -1,4 +1,5 @@
-# What the loss of which hosts would cost. Hosts that are down already count as lost.
+# Reports the fewest host failures that would stop writes or destroy the last copy of the data. Hosts that are already
+# down count as failed.
 
 # Prints the table, and records its figures for watch.sh.
 report_exposure() {
@@ -30,7 +31,7 @@ assess_losses() {
   jq_assess_losses -c --argjson down "${down}" --argjson voters "${voters}"
 }
 
-# Prints the row of a quorum. Its backup is the off-host copy of the archive.
+# Prints the table row for a quorum. The row's backup is this host's last off-host copy of an archive.
 describe_quorum() {
   local name="$1"
   local copied now off_host='no' age='"none"'
@@ -56,8 +57,8 @@ describe_database() {
     age: ($age | tonumber? // $age), nodes: [.instances // [] | group_by(.node_name)[] | map(.host_id)]}' <<<"${entry}"
 }
 
-# Prints "yes NODE NUMBER" for a repository that outlives the database's hosts, preferably of a node that runs here;
-# otherwise "no", or "unknown" if only other hosts can see what kind of file system holds it.
+# Prints "yes NODE NUMBER" for a pgBackRest repository that would survive the loss of the database's hosts, preferably
+# that of a node on this host. Otherwise prints "no", or "unknown" if this host cannot see which file system has it.
 find_off_host_repository() {
   local entry="$1"
   local repositories hosts node number is_local place server result='no' has_seen_path=''
@@ -92,8 +93,8 @@ is_address_of_hosts() {
   return 1
 }
 
-# Prints the age in seconds of a database's newest backup, or none, or unknown. pgBackRest itself is asked about a
-# node that runs here. For the other nodes, only the Control Plane's record of its backup tasks can be reached.
+# Prints the age in seconds of a database's newest backup, or none, or unknown. For a node on this host, this asks
+# pgBackRest. For the other nodes, it can only use the Control Plane's record of completed backup tasks.
 get_backup_age() {
   local entry="$1" repository="$2"
   local database node number instance finished='' asked='' tasks now

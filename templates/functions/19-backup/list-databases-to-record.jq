@@ -1,4 +1,5 @@
-# Reads the databases, and prints those of several nodes whose baseline $host records. One that is being changed is left out.
+# Reads the databases, and prints the multi-node databases whose baseline $host records. A database that is being
+# changed or restored is skipped.
 ($servers / " ") as $servers
 | .[] | select(.state | IN("available", "degraded")) | select(IN(.id; $restoring / "," | .[]) | not)
 | .id as $id | [.instances[]?] | select(map(.node_name) | unique | length > 1)

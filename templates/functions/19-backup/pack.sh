@@ -26,7 +26,7 @@ call_tar() {
     -C "${directory}" manifest.json manifest.sha256 "${names[@]}"
 }
 
-# Writes all of the archive that precedes the snapshot's data to a file.
+# Writes the start of the archive to a file: everything up to the snapshot's data, including its tar header.
 write_archive_head() {
   local directory="$1" target="$2"
   local block

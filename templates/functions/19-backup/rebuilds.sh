@@ -1,6 +1,8 @@
-# The rehearsal's check of the databases. It only warns, because the Control Plane can be recovered regardless.
+# The rehearsal's check that lost database nodes could be rebuilt. It only warns, because the Control Plane can be
+# recovered regardless.
 
-# Sets UNREBUILDABLE to the databases that could not get a lost node back, and DOUBTFUL to those that might not.
+# Sets UNREBUILDABLE to the databases in which a lost node could not be rebuilt, and DOUBTFUL to those in which that is
+# uncertain.
 # Records the figures for watch.sh.
 check_rebuilds() {
   local key database result figures=''
@@ -44,8 +46,9 @@ get_obstacles_of_any_loss() {
   get_obstacles "${database_file}" "${database_file}" "${survivors}"
 }
 
-# The Control Plane does not set spock.failover_slots_database, and setting it takes a restart, so it is best done before
-# an incident. It matters only for a node that has both replicas and subscribers.
+# Warns if spock.failover_slots_database is not set, because a failover may then skip a primary's last commits. The
+# Control Plane does not set it, and setting it needs a restart, so that is best done before an incident. It matters
+# only for a node that has both replicas and subscribers.
 warn_of_unsafe_failover() {
   local database="$1" database_file="$2"
   local name instances sql answers lacking

@@ -1,7 +1,7 @@
 # The rehearsal: restore the newest archive in a directory of its own, and compare it with the running cluster.
 
 # Requires that no other backup or rehearsal is running here, and that the disk for backups responds.
-# From here on, any failure is recorded. Otherwise watch.sh would keep reporting the last success.
+# From here on, any failure is recorded, because watch.sh would otherwise keep reporting the last success.
 begin_rehearsal() {
   lock_backups
   RUN_DIR='plan-recovery/rehearsing' REHEARSAL_RESULT='failed' BACKUP_FILE='' BACKUP_REVISION=0 RESTORE_SECONDS=0
@@ -10,7 +10,7 @@ begin_rehearsal() {
   BACKUP_FILE=$(list_archives | sed -n 1p)
 }
 
-# After a failure, the log of the temporary etcd stays.
+# An exit hook that records the result and removes the restored data. After a failure, the temporary etcd's log stays.
 end_rehearsal() {
   local now
   if [[ ! -d plan-recovery ]]; then return; fi
@@ -114,7 +114,8 @@ compare_with_cluster() {
   done
 }
 
-# A backup that is a whole revision bump behind was taken before the last recovery.
+# Checks that the backup is recent, and reports the result. A recovery raises etcd's revision by the revision bump, so a
+# backup that is at least that far behind the cluster is treated as older than the last recovery.
 finish_rehearsal() {
   local token_window="$1" revision_bump="$2"
   local created now elapsed loss needs subject='This cluster' writes=$((LIVE_REVISION - BACKUP_REVISION))

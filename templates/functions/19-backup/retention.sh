@@ -25,7 +25,8 @@ is_log_large() {
   size=$(stat -c %s -- plan-recovery/log 2>/dev/null) && ((size > 4 * 1024 * 1024))
 }
 
-# Hourly backups add 30 MB a year. The lines of recoveries all stay in the log, and log.1 keeps what it held before.
+# Removes old backup and rehearsal lines from the log, to which hourly backups add 30 MB a year. The last 1000 lines and
+# all lines of recoveries stay. The untrimmed log is kept as log.1.
 trim_log() {
   local lines
   lines=$(wc -l <"${LOG_FILE}")

@@ -50,7 +50,8 @@ install_timer_scripts() {
   write_job_runner "${directory}/run-job.sh"
 }
 
-# Older releases of systemd cannot restart a oneshot service, so the service retries by itself.
+# Writes the script that the timers run. It does its own retries, because older releases of systemd cannot restart a
+# oneshot service.
 write_job_runner() {
   local path="$1"
   run write_file "${path}" <<'END'
@@ -100,7 +101,7 @@ END
   run systemctl enable --now "${name}-snapshot.timer" "${name}-rehearse.timer"
 }
 
-# The random delay keeps the servers from all doing this at once.
+# The random delay keeps the servers from all running the job at the same time.
 write_timer() {
   local name="$1" job="$2" calendar="$3"
   write_unit "${name}-${job}.timer" <<END

@@ -31,7 +31,8 @@ END
   run systemctl enable --now "${name}-watch.timer"
 }
 
-# It looks for node_exporter on every run, so that the two can be installed in either order.
+# Writes the script that the timer runs. The script looks for node_exporter on every run, so node_exporter may also be
+# installed later.
 write_watch_runner() {
   local path="$1"
   run write_file "${path}" <<'END'

@@ -108,7 +108,8 @@ collect_stack_dependencies() {
   fi
 }
 
-# Takes the inventory's stack file, or else exports the running services. A worker can only use a file.
+# Copies the inventory's stack file, or else exports the running services. A Swarm worker cannot export them, so it
+# needs a file.
 collect_stack_file() {
   local target="$1"
   local exported expected
@@ -117,7 +118,8 @@ collect_stack_file() {
     run cp -L -- "${STACK_FILE}" "${target}"
   elif exported=$(export_stack_file 2>/dev/null); then
     printf '%s\n' "${exported}" >"${target}"
-    # An earlier recovery may have left a copy in plan-recovery/, which the next one would prefer to the backup.
+    # Update any copy that an earlier recovery has left in plan-recovery/, because the next recovery would use that copy
+    # instead of the one in the backup.
     if [[ -s "${expected}" && "$(<"${expected}")" != "${exported}" ]]; then rewrite_file "${expected}" <"${target}"; fi
   elif [[ -s "${expected}" ]]; then
     run cp -L -- "${expected}" "${target}"
@@ -144,7 +146,7 @@ require_service_in_backup() {
 }
 
 # Requires that a Swarm manager could revive its Swarm, which autolock prevents.
-# A worker revives nothing: it would create a new Swarm from the stack file.
+# A worker is not checked, because a recovery there would create a new Swarm from the stack file.
 require_revivable_swarm() {
   local role
   load_docker_info
@@ -154,7 +156,8 @@ require_revivable_swarm() {
   require_safe_revival
 }
 
-# Prints the Swarm's row of list_exposure, given the API's host entries. A manager that is no host keeps its address.
+# Prints the Swarm's row of list_exposure, given the API's host entries. A manager that is not a Control Plane host is
+# shown by its address.
 assess_orchestrator_losses() {
   local down="$1" hosts="$2"
   local managers

@@ -1,6 +1,6 @@
-# What a Swarm needs for a quick recovery without a registry, and what no backup can hold.
+# Prepares a Swarm for a quick recovery without a registry. Backups contain no images, so the operator has to keep them.
 
-# Records and names the images that a new machine needs. Only a manager knows those of the databases.
+# Records and prints the images that a new machine needs. Only a manager can list the images of the databases.
 report_images_to_keep() {
   local container own images manifests
   if ! is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"; then return 0; fi
@@ -21,7 +21,8 @@ report_images_to_keep() {
   fi
 }
 
-# To check a port or a volume, the Control Plane runs the manifest's image, which need not be that of the database.
+# Prints the images that the Control Plane runs to validate a port or a volume. They come from its version manifest, and
+# may differ from the images that the databases run.
 list_validation_images() {
   local container="$1" manifests="$2"
   local versions repository images
@@ -40,8 +41,9 @@ list_validation_images() {
     'select(. != "") | if test("^([^/]*[.:][^/]*|localhost)/") then . else "\($repository)/\(.)" end' <<<"${images}"
 }
 
-# A Control Plane that has never downloaded a manifest uses the list that is built into its program. The API names the
-# default version, but not its image, so this searches the program for the tags. Fails unless it finds the default's.
+# Prints the Postgres images from the list that is compiled into the Control Plane, which it uses if it has never
+# downloaded a manifest. The API names the default version but not its image, so this searches the binary for image
+# tags. Fails unless it finds the tag of the default version.
 list_built_in_images() {
   local container="$1" versions="$2"
   local default pattern program tags

@@ -5,12 +5,13 @@ def field($indent; $name): values | select(. != [] and . != {}) | "\($indent)\($
 def list($indent; $name): select(length > 0) | "\($indent)\($name):", (.[] | "\($indent)  - \(quote)");
 def own_labels: (. // {}) | with_entries(select(.key | startswith("com.docker.stack.") | not));
 
-# The label has the image of the last deploy, and "docker service update" leaves it as it is. Docker appends a digest
-# to a tag, which an image from "docker load" would not match. A tag without a version, such as latest, keeps its digest.
+# Uses the running image, because the label only records the last deploy and "docker service update" does not
+# change it. A digest that Docker has appended is removed, because an image from "docker load" would not match
+# it. A tag without a version, such as latest, keeps its digest.
 def image: .Labels."com.docker.stack.image" as $deployed | .TaskTemplate.ContainerSpec.Image
   | if . == $deployed then . else sub("(?<tag>:[^:/@]*[0-9][^:/@]*)@.*"; .tag) end;
 
-# The gate of a service belongs to one recovery.
+# The mount of a gate is omitted, because it applies to only one recovery.
 def volume: select(.Target != "/plan-recovery")
   | {type: .Type, source: .Source, target: .Target, read_only: .ReadOnly}
     + if .BindOptions.Propagation then {bind: {propagation: .BindOptions.Propagation}} else {} end
