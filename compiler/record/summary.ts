@@ -5,7 +5,7 @@ import { pluralize } from '../text/pluralize.ts';
 import type { Fact } from './entry.ts';
 import { getAction, type Run } from './run.ts';
 
-export interface Milestone {
+interface Milestone {
   readonly time: string;
   readonly host: string;
   readonly kind: 'quorum' | 'decision' | 'promotion' | 'drop' | 'repair' | 'rollback';
