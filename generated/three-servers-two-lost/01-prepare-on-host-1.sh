@@ -16,9 +16,11 @@
 #   --identity FILE   the age private key for an encrypted backup
 #   --hold-promotions   compare the instances of every node before any is promoted; use it if the others ran on without this host
 #   --also HOST,HOST   other hosts that are permanently lost
+#   --retire HOST,HOST   no machine will replace these hosts
 #   --address ADDRESS   this machine's IP address, if the inventory has another
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #   --incident N   act only on recovery number N; the backup scripts ignore it
+#   --wait-factor FACTOR   multiply every time limit, for a slow disk or network
 #   --verbose   also print every command; plan-recovery/log always has them
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
@@ -28,32 +30,36 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   prepare_snapshot:
-#       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]  @salvage_snapshot:7
+#       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]  @salvage_snapshot:8
+#   tag_own_image:
+#       docker tag <image> <its tag>  [if the image here has a digest, but no tag]  @tag_image:8
 #   stage_restored_data:
 #       etcdutl snapshot restore $RUN_DIR/snapshot.db ... --initial-cluster host-1=https://192.168.104.1:2380 ... --bump-revision 1000000000 --mark-compacted  @stage_restored_data:6
 #       {chown,chmod,chcon} ... $RUN_DIR/half  (gives the restored data its owner and permissions)  @set_owner:6
 #   revive_swarm:  [if the Swarm has no leader]
 #       ip rule add pref 1 ipproto udp sport 7946 blackhole  (drops Docker's outgoing gossip during the revival)  [if the Swarm has other nodes that may have survived]  @mute_gossip:6
 #       ss --kill --tcp state established ...  (connections to the Swarm's manager port)  @close_manager_connections:8
-#     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @revive_swarm:19
+#     ! docker swarm init --force-new-cluster ...  (keeps its addresses, and restarts every container on host-1)  @revive_swarm:20
 #       ip rule del pref 1 ipproto udp sport 7946 blackhole  [if the Swarm has other nodes that may have survived]  @unmute_gossip:3
 #   stop_old_member:
+#       etcdctl put plan-recovery/incident ...  @record_incident:3
 #       docker service scale control-plane_host-1=0  @stop_service:3
 #       docker kill <container>  (of control-plane_host-1)  @kill_containers:5
 #   scale_down_hosts:
 #       docker service scale {control-plane_host-2,control-plane_host-3}=0  @scale_down_hosts:6
 #   stop_database_containers:  [if the Swarm has no leader]
-#       docker exec ... <container> sh -c ... pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate if a replica hangs, or a primary after its checkpoint)  @stop_database_container:12
-#       docker kill <container>  (once its Postgres has stopped)  @stop_database_container:15
+#       docker exec ... <container> sh -c ... pg_ctl stop --mode fast ...  (each Postgres on host-1; immediate if a replica hangs, or a primary after its checkpoint)  @stop_database_container:13
+#       docker kill <container>  (once its Postgres has stopped)  @stop_database_container:16
 #   finish_preparation:
 #       docker node update --availability active --label-add plan.recovery=<recovery> <node>  @set_recovery_mark:6
 #   ONLY ON RARER PATHS
 #   prepare_snapshot:  [rarely, if a backup is restored]
-#       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]  @salvage_snapshot:7
+#       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [if no backup is restored]  @salvage_snapshot:8
 #   abandon_swarm:  [rarely, if this host has moved]
 #     ! docker swarm leave --force  (stops all of that Swarm's containers here)  @leave_swarm:2
 #   create_swarm:  [rarely, if this machine has no Swarm or no stack]
-#       docker pull <image>  [if the image is not on this machine]  @pull_missing_image:8
+#       docker tag <image> <its tag>  [if the image here has a digest, but no tag]  @tag_image:8
+#       docker pull <image>  [if the image is not on this machine]  @pull_missing_image:12
 #       write <path>  (each other file of the backup that is missing here)  @install_archived_files:8
 #     ! docker swarm init --advertise-addr <address> ...  (with the ports and settings of the old Swarm)  @create_swarm:18
 #       docker node update --availability drain <node>  @create_swarm:24
@@ -63,11 +69,11 @@
 #     ! docker node demote <old node>  @pin_service:17
 #     ! docker node rm --force <old node>  @pin_service:19
 #   stop_old_member:
-#       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]  @salvage_snapshot:7
+#       etcd --data-dir $RUN_DIR/copy ... --force-new-cluster ...  (on a copy of etcd/, on loopback only)  [rarely, if etcd/ has changed since it was copied]  [if no backup is restored]  @salvage_snapshot:8
 #   apply_new_address:  [rarely, if this host has moved]
 #       docker service update --env-add PGEDGE_<addresses>=<new address> ... control-plane_host-1  @set_service_address:10
 #   install_credentials:  [rarely, if this host has lost its credentials]
-#       mv {certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:12
+#       mv {certificates,generated.config.json} $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:13
 #       write {certificates,generated.config.json}  (from the backup)  @install_credentials:12
 #       write <path>  (each other file of the backup that is missing here)  @install_archived_files:8
 
@@ -96,7 +102,8 @@ readonly -a OTHER_SERVERS=('host-2' 'host-3')
 readonly UNDO_SCRIPT='undo/undo-on-host-1.sh'
 declare NEXT='02-restore-on-host-1.sh, here on host-1'
 readonly CLUSTER='acme'
-readonly PLAN='acme-host-1-06c4b23ddce6'
+declare PLAN='acme-host-1-06c4b23ddce6'
+readonly PLAN_FAMILY='4e87e8d7'
 readonly RECOVERY_HOST='host-1'
 declare RECOVERY_ETCD='https://192.168.104.1:2379'
 readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
@@ -143,12 +150,14 @@ readonly -A OPTION_SYNTAX=(
   ['--address']='ADDRESS'
   ['--moved']='HOST=ADDRESS,...'
   ['--incident']='N'
+  ['--wait-factor']='FACTOR'
   ['--verbose']=''
   ['--fenced']='HOST,HOST'
   ['--from']='FILE'
   ['--identity']='FILE'
   ['--hold-promotions']=''
   ['--also']='HOST,HOST'
+  ['--retire']='HOST,HOST'
 )
 declare IRREVERSIBLE='reviving a Swarm that has lost quorum, which restarts every container on this host.'
 
@@ -156,7 +165,7 @@ declare IRREVERSIBLE='reviving a Swarm that has lost quorum, which restarts ever
 
 preflight() {
   require_this_machine
-  require_sound_machine
+  require_sound_machine revival
   select_run_to_prepare
   require_no_unfinished_recovery
   select_source 'local' '' ''
@@ -167,7 +176,7 @@ preflight() {
   require_fencing "${SOURCE}"
   assess_data_currency "${SOURCE}"
   assess_swarm
-  warn_of_new_host_name
+  require_unchanged_host_name
 }
 
 apply() {
@@ -177,14 +186,15 @@ apply() {
     # Rarely: a backup is restored
     step "1.1, 1.2 Take the verified snapshot from ${BACKUP_FILE}" prepare_snapshot
   fi
-  # Databases are down from a revival until phase 4, so what is slow or can fail comes first.
+  # Reviving the Swarm takes this host's databases down until phase 4, so slow or fallible steps come before it.
+  step '1.3 If the image of the Control Plane has only a digest here, give it its tag' tag_own_image
   if [[ "${SOURCE}" != 'restored' ]]; then
     step '2.3, 2.4 Restore the snapshot next to the current data' \
       stage_restored_data --bump-revision 1000000000 --mark-compacted
   fi
   require_no_new_leader
   step '1.2 Record whether the data can have missed a failover' record_data_currency
-  # Another operator may have begun while the snapshot was saved.
+  # Check again, because another operator may have begun a recovery while the snapshot was being saved.
   if [[ "${SWARM_ACTION}" == 'keep' ]]; then require_no_foreign_mark; fi
   if [[ "${SWARM_ACTION}" == 'revive' ]]; then
     # When: the Swarm has no leader
@@ -210,7 +220,7 @@ apply() {
   step '1.3 Mark the recovery as in progress, and write the preflight record' finish_preparation
 }
 
-# recover.sh asks once for phases 1 to 4, so its screen covers all of them.
+# Describes the consequences of phases 1 to 4, because recover.sh asks for only one confirmation for all four.
 describe_consequences() {
   local host restarted=''
   if is_one_of "${SWARM_ACTION}" revive replace; then
@@ -221,7 +231,7 @@ describe_consequences() {
   add_irreversible 'the restored cluster accepts writes, which a rollback would lose'
   announce_source
   announce_other_servers
-  # The forecast follows from the data and the servers, so --apply need not prolong the outage to repeat it.
+  # Only the dry run forecasts what happens to each database node. Repeating that with --apply would prolong the outage.
   if is_dry_run; then forecast_nodes "${restarted}"; fi
   announce_swarm_action
   for host in "${CLIENTS[@]}"; do
@@ -244,22 +254,24 @@ announce_other_servers() {
 }
 
 stop_old_member() {
+  require_startable_service
   begin_own_run
   record_decisions
   stop_service
   if [[ "${SOURCE}" == 'local' ]]; then refresh_stale_snapshot; fi
 }
 
-# They end with this recovery's directory. Fencing is not among them, because a fenced host may have come back.
+# Saves the operator's decisions about lost hosts and promotions in this recovery's directory, so they apply only to
+# this recovery. Fencing is not saved: it must be confirmed on each run, because a fenced host may have come back.
 record_decisions() {
-  local fates
-  fates=$(get_fates)
-  if is_guided; then run write_file "${RUN_DIR}/fates" <<<"${fates}"; fi
+  load_decisions ''
+  add_decisions_from_options
+  save_decisions
   if [[ -n "${OPTIONS['--hold-promotions']:-}" ]]; then set_marker hold-promotions; fi
 }
 
 finish_preparation() {
-  # Only a container that outlives this phase can hold an old etcd auth token.
+  # Tell phase 3 to invalidate old etcd auth tokens only if a container that could have one is still running.
   local survivors
   survivors=$(get_surviving_servers)
   if [[ "${SWARM_ACTION}" == 'keep' || -n "${survivors}" ]]; then set_marker old-logins; fi
@@ -274,13 +286,14 @@ finish_preparation() {
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
 # Sets: BUNDLED_TOOLS_DIR, HEARTBEAT_PID, IRREVERSIBLE, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD,
-#   PLAN_VERIFIED_TOOLS
+#   PLAN_VERIFIED_TOOLS, WAIT_FACTOR
 
 # == consequences.sh
 # On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
 # script observes and announces them again, and stops at the first one that the operator has not confirmed.
 
-# The subject is a host, a database or DATABASE:NODE. Subjects with the same outcome share a line on the screen.
+# Announces a consequence in a dry run, or checks that the operator has confirmed it. The subject is a host, a database
+# or DATABASE:NODE. Subjects with the same outcome share a line in the confirmation prompt.
 announce_consequence() {
   local subject="$1" outcome="$2"
   if is_dry_run; then
@@ -296,7 +309,7 @@ announce_consequence() {
   fi
 }
 
-# Takes a line of SUBJECT OUTCOME for each.
+# Announces several consequences, given as one line of SUBJECT OUTCOME each.
 announce_consequences() {
   local consequences="$1"
   local subject outcome
@@ -305,19 +318,20 @@ announce_consequences() {
   done <<<"${consequences}"
 }
 
-# Succeeds if the operator has confirmed this script's own screen. That of phase 1 also covers phases 2 to 4, and every
-# screen covers the scripts that its script starts.
+# Succeeds if the operator has confirmed the consequences of this very script. Phases 2 to 4 are covered by the
+# confirmation of phase 1 instead, and a child script by that of the script that starts it.
 is_held_to_confirmation() {
   is_interviewing && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
 
-# Adds to what this run cannot undo.
+# Adds an effect to IRREVERSIBLE, the description of what this run cannot undo.
 add_irreversible() {
   local effect="$1"
   IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
 }
 
-# Prints a step or a command of a dry run. recover.sh keeps it until the operator types `show`, or out of --status.
+# Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
+# `show`, and --status omits them.
 print_detail() {
   local text="$1"
   if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
@@ -363,7 +377,8 @@ require_renamable_data() {
   done
 }
 
-# Databases and backups may have disks of their own.
+# Prints the mount points that would prevent renaming the data. Other mount points in the data directory are allowed,
+# because databases and backups may have their own disks.
 get_obstructing_mounts() {
   local escaped mount_point
   while read -r _ _ _ _ escaped _; do
@@ -400,11 +415,20 @@ write_file() {
   sync -- "${path%/*}"
 }
 
-# == failures.sh
-# "Could not tell" has one spelling: a failed status. A function that reads prints its answer or fails, and a predicate
-# that cannot answer aborts. Bash turns `set -e` off for all that a condition calls, so each read there has its own guard.
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. A host that has been cleared for
+# a join has only the placeholder {}.
+has_generated_config() {
+  local directory="$1"
+  local file="${directory}/generated.config.json"
+  [[ -e "${file}" ]] && ! has_match -axF '{}' -- "${file}"
+}
 
-# Does what `set -e` would have done. A subshell leaves the report to the shell that waits for its answer.
+# == failures.sh
+# A read that failed must never be mistaken for the answer "no". So a function that reads either prints its answer or
+# returns a failed status, and a predicate that cannot answer aborts the script. Bash disables `set -e` in every
+# function that a condition calls, so each read in such a function has to check its own status.
+
+# Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
 abort() {
   local status="$?"
   if ((status == 0)); then status=1; fi
@@ -421,7 +445,7 @@ is_reported() {
 # Exits, and says what could not be read and what is left undone.
 report_failed_read() {
   local status="$1" line="$2"
-  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}"
+  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
   local -a code etcd_failure=()
   if is_reported "${status}"; then exit "${status}"; fi
   if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
@@ -429,76 +453,136 @@ report_failed_read() {
     mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"
   fi
   if is_listed "${line}" "${etcd_failure[0]:-}"; then
-    die 75 "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
+    die_timed_out "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
   fi
   mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
   if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
   if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
+  if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
   add_to_summary "Unread: ${subject}"
   die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
-    "run this script again, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
 }
 
-# Takes the arguments of jq, and succeeds unless its result is false or null.
+# Runs jq with these arguments, and succeeds unless the result is false or null. Aborts if jq fails or prints nothing.
 is_true() {
   local answer
   answer=$(jq -c "$@") && [[ -n "${answer}" ]] || abort
   [[ "${answer}" != 'false' && "${answer}" != 'null' ]]
 }
 
-# Takes the arguments of grep.
+# Runs grep with these arguments, and succeeds if a line matches. Aborts if grep itself fails.
 has_match() {
   grep -q "$@" && return 0
   has_status 1 || abort
   return 1
 }
 
-# Succeeds if the last command had this status, and otherwise fails with the one that it had.
+# Succeeds if the last command exited with the given status. Otherwise returns that command's status.
 has_status() {
   local actual="$?" expected="$1"
   ((actual == expected)) || return "${actual}"
 }
 
-# A program that fails has answered only if it says why, and was not killed.
+# Succeeds if a program has given an answer: either it succeeded, or it failed in the way that means "no". The first
+# argument describes that failure, as a regular expression for the exit status, a space, and the output in lower case.
+# An operating system error, such as a full disk, is never an answer, even if the output also matches: after such an
+# error, programs often go on to blame their input.
 has_answered() {
-  local status="$1" output="$2"
-  ((status == 0)) || { ((status < 128 && status != 124)) && [[ -n "${output}" ]]; }
+  local no="$1" status="$2" output="$3"
+  if ((status == 0)); then return 0; fi
+  if ((status > 128)) || is_fault_of_machine "${output}" || is_access_failure "${output}"; then return 1; fi
+  [[ "${status} ${output,,}" =~ ${no} ]]
 }
 
-# For a program whose failure is an answer, such as that a certificate is invalid.
+is_fault_of_machine() {
+  local output="$1"
+  local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
+  local others='no space left|disk quota exceeded|read-only file system|too many open files'
+  [[ "${output,,}" =~ ${memory}|${others} ]]
+}
+
+is_access_failure() {
+  local output="$1"
+  local pattern='permission denied|operation not permitted|input/output error|stale file handle'
+  [[ "${output,,}" =~ ${pattern} ]]
+}
+
+# Exits with the error message of a program that failed without answering. If the program was killed, timed out or
+# printed nothing, this only returns its status: any output is then a partial answer, and may contain secrets.
+report_program_failure() {
+  local command="$1" status="$2" output="$3"
+  if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
+  if is_fault_of_machine "${output}"; then
+    die 75 "this machine lacks memory or another resource, so ${command} failed: ${output:0:500}" \
+      'check free -m, df and ulimit -a, then run this script again'
+  fi
+  die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
+}
+
+# Succeeds if a program has answered, and otherwise reports its failure.
+check_answer() {
+  local no="$1" command="$2" status="$3" output="$4"
+  has_answered "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+}
+
+# Runs a command, and returns whether it succeeded. The first argument is the pattern of the failure that means "no"
+# (see has_answered). Any other failure ends the script.
 is_successful() {
+  local no="$1" command=("${@:2}")
   local output status=0
-  output=$("$@" 2>&1) || status=$?
-  has_answered "${status}" "${output}" || fail_with "${status}" || abort
+  output=$("${command[@]}" 2>&1) || status=$?
+  check_answer "${no}" "${command[*]}" "${status}" "${output}" || abort
   ((status == 0))
 }
 
-# Prints all that such a program says, whether it succeeds or not.
+# Like is_successful, but prints the program's output, and succeeds whether the answer is yes or no.
 get_response() {
+  local no="$1" command=("${@:2}")
   local output status=0
-  output=$("$@" 2>&1) || status=$?
-  has_answered "${status}" "${output}" || return "${status}"
+  output=$("${command[@]}" 2>&1) || status=$?
+  check_answer "${no}" "${command[*]}" "${status}" "${output}" || return
   printf '%s\n' "${output}"
 }
 
-fail_with() {
-  local status="$1"
-  return "${status}"
-}
-
-# Fails if another process has held the lock of a descriptor for that many seconds.
+# Locks a file descriptor, or fails if another process still has the lock after that many seconds.
 take_lock() {
-  local seconds="$1" descriptor="$2"
+  local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
   flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
   has_status 3 || abort
   return 1
 }
 
+# == file-checks.sh
+# File checks that rely on a program's exit status. Each function tells the program's "no" from its other failures.
+
+is_certificate() {
+  local file="$1"
+  if [[ ! -f "${file}" ]]; then return 1; fi
+  is_successful '^1 .*(unable to load|could not (read|find)) certificate' openssl x509 -noout -in "${file}"
+}
+
+# Runs openssl and prints its output, including a report that a certificate or key is invalid or missing.
+ask_openssl() {
+  local unreadable='unable to load|could not (read|find|open)|error loading file'
+  get_response "^[12] .*(${unreadable}|verification failed|does not match)" openssl "$@"
+}
+
+# Reads the output of sha256sum, and checks the files of a directory against it. Further arguments go to sha256sum.
+has_listed_checksums() {
+  is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' check_files "$@"
+}
+
+check_files() (
+  local directory="$1"
+  cd -- "${directory}" && sha256sum --check --strict --quiet "${@:2}"
+)
+
 # == heartbeat.sh
 # Says that a script is still working when it has been silent for a while, whatever it is waiting for.
 
-# The listener also serves the scripts that this one starts. It must not be a child, even a disowned one:
-# bash can miss the end of a job, and then waits for as long as it has any child.
+# Starts the process that reports silence, which child scripts share. A subshell starts it, so that it is not a child of
+# this shell, even a disowned one: bash can miss the end of a job, and then waits for as long as it has any child.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -511,7 +595,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# init may take seconds to reap it, but a process that has exited has no working directory.
+# Kills the heartbeat process and waits for it to exit. init may take seconds to reap the process, so this watches its
+# working directory in /proc, which disappears as soon as it exits.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -519,7 +604,8 @@ stop_heartbeat() {
   while [[ -e "/proc/${HEARTBEAT_PID}/cwd" ]] && ((SECONDS < deadline)); do :; done
 }
 
-# Reads `output` for each line that is printed, and `question` while it is the operator's turn.
+# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
+# `question` suspends the reports during a prompt.
 report_silence() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
@@ -577,7 +663,8 @@ ask_each() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address. A name has none while the name server is down, as it may be.
+# Prints the IP addresses of a host name or address. If the name is unknown or the lookup times out, this prints nothing
+# and succeeds, because the outage may include the name server.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -606,10 +693,24 @@ has_address() {
   local ip_addresses ip_address route
   ip_addresses=$(get_ip_addresses "${address}") || abort
   for ip_address in ${ip_addresses}; do
-    route=$(get_response ip -o route get "${ip_address}") || abort
+    route=$(get_route "${ip_address}") || abort
     if [[ "${route}" == 'local '* ]]; then return 0; fi
   done
   return 1
+}
+
+# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" as an error, whose text
+# differs for a missing route, for the route types unreachable, blackhole and prohibit, and without IPv6.
+get_route() {
+  local ip_address="$1"
+  local route status=0
+  local none='Network is unreachable|No route to host|Invalid argument|Permission denied|not supported|prefix is expected'
+  route=$(ip -o route get "${ip_address}" 2>&1) || status=$?
+  if ((status == 0)); then
+    printf '%s\n' "${route}"
+  elif ((status > 2)) || [[ ! "${route}" =~ ${none} ]]; then
+    report_program_failure "ip route get ${ip_address}" "${status}" "${route}"
+  fi
 }
 
 # Prints a URL with another address in it.
@@ -619,7 +720,8 @@ get_url_at() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. bash has no exit status for a refusal.
+# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. This reads the error message,
+# because bash has no distinct exit status for a refused connection.
 probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   local error status=0
@@ -629,8 +731,8 @@ probe_port() {
   case "${status} ${error}" in
     '0 '*) echo open ;;
     '1 '*'Connection refused'*) echo refused ;;
-    '1 '?* | '124 '*) echo silent ;;
-    *) return "${status}" ;;
+    '1 '*': connect: '* | '1 '*'Invalid argument' | '1 '*'not supported'* | '124 '*) echo silent ;; # a bad name is invalid
+    *) printf '%s\n' "${error}" >&2 && return "${status}" ;;
   esac
 }
 
@@ -641,7 +743,7 @@ is_listening() {
   [[ "${port}" == 'open' ]]
 }
 
-# A machine that is off neither accepts a connection nor refuses it.
+# Succeeds if a machine accepts or refuses a connection. Even a refusal shows that the machine is up.
 is_machine_answering() {
   local endpoint="$1"
   local port
@@ -661,7 +763,7 @@ name_if_listening() {
 http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
-    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "$((seconds * ${WAIT_FACTOR:-1}))" "${@:2}"
 }
 
 # Succeeds if the last request has failed because of the other side, and not because curl could not run or was killed.
@@ -691,6 +793,7 @@ parse_options() {
       shift 2
     fi
   done
+  WAIT_FACTOR="${OPTIONS['--wait-factor']:-1}"
 }
 
 set_option() {
@@ -708,6 +811,7 @@ set_option() {
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -717,7 +821,7 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
-# Succeeds if another script has started this one as one of its steps, and has lent it its lock.
+# Succeeds if another script has started this one as one of its steps, and shares its lock with it.
 is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
 
 # == output.sh
@@ -748,7 +852,7 @@ debug() {
   log "${text}"
 }
 
-# Under recover.sh, this is shown once, however many dry runs and scripts come across it.
+# Prints a message. Under recover.sh, the message appears only once, even if several dry runs and scripts report it.
 inform_once() {
   local text="$1"
   if is_guided && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
@@ -764,7 +868,7 @@ warn() {
   inform_once "WARNING: ${text}"
 }
 
-# Succeeds under recover.sh, which ends the whole run with one summary. It collects that on descriptor 8.
+# Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
 is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
@@ -772,10 +876,10 @@ add_to_summary() {
   if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
 
-# Succeeds if recover.sh has an operator whom it can ask.
+# Succeeds if recover.sh is running interactively, and so can prompt the operator.
 is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 
-# Has recover.sh ask for an option once this script has exited.
+# Tells recover.sh to prompt the operator for an option after this script has exited.
 request_option() {
   local flag="$1" suggestion="$2"
   add_to_summary "Request: ${flag} ${suggestion}"
@@ -790,14 +894,14 @@ exit_to_ask() {
   exit 78
 }
 
-# Shows what recover.sh would say in its summary, unless it is there to say it.
+# Prints advice, except under recover.sh, whose final summary gives the advice instead.
 advise() {
   local text="$1"
   if is_guided; then debug "${text}"; else info "${text}"; fi
 }
 
-# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
-# tell a reported error from a command that failed silently.
+# Reports an error with its fix, and exits. Status 1 is replaced by 70 until the script itself exits, so that a parent
+# shell can tell an error that has been reported from a command that failed silently.
 die() {
   local status="$1" problem="$2" fix="$3"
   report_error "${problem}" "${fix}"
@@ -813,7 +917,8 @@ report_error() {
 # == processes.sh
 # Ends the background jobs when a script exits. A job does not pass a signal on, so its subshells would keep working.
 
-# All are frozen first, so that none starts another, or reports the end of another as a failure.
+# Suspends every process of every job before terminating them, so that no process can start a new one, or report the
+# termination of another as a failure.
 stop_jobs() {
   local running pid frozen
   local -a pids
@@ -825,7 +930,8 @@ stop_jobs() {
   kill -CONT "${pids[@]}"
 }
 
-# Prints the ID of each process. A script that this one has started cleans up after itself.
+# Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
+# that script stops them itself.
 freeze_process_tree() {
   local pid="$1"
   local child children=''
@@ -847,7 +953,7 @@ read_typed_line() {
   return "${status}"
 }
 
-# Succeeds once the operator has typed this word, and fails if they refuse. On a terminal, a slip is neither.
+# Succeeds if the operator types the given word. On a terminal, any other answer except no repeats the prompt.
 ask_to_confirm() {
   local word="$1" prompt="$2"
   local typed
@@ -878,8 +984,8 @@ ask_for_secret() {
 
 # == sudo.sh
 
-# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
-# that advice can be pasted. Errors and progress reports only name commands.
+# Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
+# can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_commands)" || return
@@ -899,6 +1005,8 @@ get_service_commands() {
 }
 
 # == time.sh
+# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce a
+# limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -909,7 +1017,7 @@ get_uptime() {
 
 # Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
 with_timeout() {
-  local seconds="$1"
+  local seconds=$(($1 * ${WAIT_FACTOR:-1}))
   local status=0
   timeout -k 3 "${seconds}" "${@:2}" <&0 &
   # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
@@ -919,7 +1027,7 @@ with_timeout() {
   return "${status}"
 }
 
-# Prints the output of a query. One timeout on a busy host is no reason to stop.
+# Runs a query, retries it once if it fails, and prints its output. A single timeout on a busy host is not fatal.
 retry_once() {
   local output
   output=$("$@" 2>/dev/null) || output=$("$@") || return
@@ -927,9 +1035,9 @@ retry_once() {
 }
 
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE. A probe that fails has none.
+# Leaves the last state in LAST_STATE, which is "no answer" if the probe failed or printed nothing.
 poll_until() {
-  local limit="$1" subject="$2" expected="$3"
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" expected="$3"
   local started elapsed next_report=5
   local -A in_words=([false]='not yet' [no]='not yet' [silent]='no answer')
   started=$(get_uptime) || abort
@@ -946,11 +1054,32 @@ poll_until() {
   done
 }
 
-# Like poll_until, but exits when the time is up. The way out is for a wait that would never end.
+# Like poll_until, but exits when the time is up. The third argument tells the operator what to do if a longer wait does
+# not help.
 wait_for() {
   local limit="$1" subject="$2" way_out="$3"
-  poll_until "${limit}" "${subject}" "${@:4}" || die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
-    "run this script again to keep waiting. If it times out again, ${way_out}"
+  poll_until "${limit}" "${subject}" "${@:4}" || die_waiting "${limit}" "${subject}" "${way_out}"
+}
+
+# Exits after a timeout, and first suggests waiting longer.
+die_waiting() {
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
+    "run this script again with --wait-factor $((4 * ${WAIT_FACTOR:-1})), to wait longer. If it times out again, ${way_out}"
+}
+
+# Reports a timeout that has a likelier cause than a slow machine, so the fix for that cause comes first.
+die_timed_out() {
+  local problem="$1" fix="$2"
+  die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
+}
+
+# Prints the uptime at which a wait of that many seconds ends.
+get_deadline() {
+  local seconds="$1"
+  local now
+  now=$(get_uptime) || return
+  echo "$((now + seconds * ${WAIT_FACTOR:-1}))"
 }
 
 # Prints how long ago a Unix time was, such as "3 h 12 min".
@@ -982,7 +1111,6 @@ use_bundled_tools() {
     fi
     BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
     require_reviewed_tools "${folder}/tools" "${architecture}" "${expected}"
-    require_executable_tools "${BUNDLED_TOOLS_DIR}"
     PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
     debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
     return
@@ -990,8 +1118,8 @@ use_bundled_tools() {
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Hashing takes about a second, and databases are down during phases 2 to 4. So the scripts that recover.sh runs inherit
-# its result, which holds for as long as every file keeps its inode and change time.
+# Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
+# 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
 require_reviewed_tools() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
@@ -1000,22 +1128,38 @@ require_reviewed_tools() {
     return
   fi
   debug 'Verifying the bundled tools'
-  found=$(cd -- "${folder}" && get_response sha256sum -- "${architecture}"/*)
+  found=$(cd -- "${folder}" && get_response '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
   if [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
       "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
   fi
+  require_executable_tools "${BUNDLED_TOOLS_DIR}"
   export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
 
 require_executable_tools() {
   local directory="$1"
-  local unusable
+  local unusable name error status
   unusable=$(find "${directory}" ! -executable)
   if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
     die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
       'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
   fi
+  # A policy such as fapolicyd's can forbid execution although the file modes and the mount allow it, so try each tool.
+  for name in 'age' 'etcd' 'etcdctl' 'etcdutl' 'jq'; do
+    if [[ ! -e "${directory}/${name}" ]]; then continue; fi
+    status=0
+    error=$(print_version "${directory}/${name}" 2>&1) || status=$?
+    if ((status == 126)); then
+      die 69 "cannot execute ${directory}/${name}: ${error}" \
+        "allow the bundled tools in this host's execution policy (fapolicyd, SELinux), or remove the bundle's tools/ to use this host's tools"
+    fi
+  done
+}
+
+print_version() {
+  local program="$1"
+  if [[ "${program}" == *etcd[cu]tl ]]; then command "${program}" version; else command "${program}" --version; fi
 }
 
 # Requires that the programs that the script calls are installed.
@@ -1028,25 +1172,25 @@ require_commands() {
 
 # Requires that etcd's tools are installed in version 3.6. The Control Plane cannot read data that etcd 3.7 has opened.
 require_etcd_tools() {
-  local name argument version
+  local name version
   local fix='install etcd 3.6 from https://github.com/etcd-io/etcd/releases in /usr/local/bin'
   for name in "$@"; do
     if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "${fix}"; fi
-    if [[ "${name}" == 'etcd' ]]; then argument='--version'; else argument='version'; fi
-    version=$(get_response command "${name}" "${argument}") \
-      || die 69 "${name} 3.6 is required, and its version could not be read" "run this script again, or else ${fix}"
+    version=$(print_version "${name}" 2>&1) \
+      || die 69 "could not read the version of ${name} (status $?): ${version}" \
+        "correct the cause and run this script again, or else ${fix}"
     if [[ "${version,,}" != "${name} version: 3.6."* ]]; then
       die 69 "${name} 3.6 is required, found: ${version%%$'\n'*}" "${fix}"
     fi
   done
 }
 
-# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. An unknown version passes.
 require_version() {
   local minimum="$1" name="$2"
   local version
   version=$(get_tool_version "${@:2}")
-  if [[ -n "${version}" ]] && ! is_successful sort -V -c <<<"${minimum}"$'\n'"${version}"; then
+  if [[ -n "${version}" ]] && ! is_successful '^1 .*disorder' sort -V -c <<<"${minimum}"$'\n'"${version}"; then
     die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
   fi
 }
@@ -1061,24 +1205,26 @@ get_tool_version() {
 require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
-  if ! is_successful df --output=avail / || ! is_successful find / -maxdepth 0 -printf ''; then
+  if ! has_options df --output=avail / || ! has_options find / -maxdepth 0 -printf ''; then
     die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
+
+has_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
 
 # Requires that GNU tar 1.29 or later is installed.
 require_gnu_tar() {
   local version
   require_commands tar
-  version=$(get_response tar --version)
+  version=$(get_response '^[12] .*(unrecognized|unknown|usage)' tar --version)
   if [[ "${version}" != *'GNU tar'* ]]; then
     die 69 "GNU tar is required, found: ${version%%$'\n'*}" "install it in one of ${PATH}"
   fi
   require_version 1.29 tar --version
 }
 
-# BusyBox's versions of these lack options that the scripts use. They would fail in ways that look like a held lock or
-# a damaged file, so this comes before any other check.
+# Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
+# like a lock conflict or a damaged file, so this check comes first.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -1093,15 +1239,16 @@ require_no_busybox() {
 }
 
 # ==== 2. Addresses ====================================================================================================
-# A host may come back at another address than the inventory gives it. The variables that hold addresses are rewritten
-# when a script starts, so every later subject sees the current one, and so does the dry run's list of changes.
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
 #
 # Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
 # State in plan-recovery/, on disk or in etcd: addresses
 
 # == changes.sh
 
-# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+# Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
+# in. If the command of a step is given, prints only the changes of that step.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
   local listing change
@@ -1115,7 +1262,9 @@ show_changes() {
   done <<<"${listing}"
 }
 
-# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
+# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
+# conditions are already met.
 get_listed_changes() {
   local script="$1" step_command="$2"
   STEP_COMMAND="${step_command}" awk '
@@ -1128,7 +1277,8 @@ get_listed_changes() {
     selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
-# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+# Replaces each $name in a text, and then each ${TABLE[key]}, with the variable's value. A variable that has no value
+# yet is left as it is. The text is never run as shell code.
 fill_in_variables() {
   local filled="$1"
   local pattern unread reference
@@ -1149,7 +1299,8 @@ fill_in_variables() {
 # Finds what still uses the address that a host had before it moved.
 
 # Requires that no etcd listens at the former address of a server that has moved.
-# Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
+# Every other check probes a server at its new address, and so would miss the old machine if that were still running in
+# the old cluster.
 require_silent_former_addresses() {
   local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
@@ -1178,20 +1329,21 @@ covers_address() {
   local verdict check='-checkhost'
   if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
   # Before OpenSSL 3.2, the exit status does not show a mismatch.
-  verdict=$(get_response openssl x509 -noout "${check}" "${address}" -in "${certificate}") || abort
+  verdict=$(ask_openssl x509 -noout "${check}" "${address}" -in "${certificate}") || abort
   [[ "${verdict}" == *'does match'* ]]
 }
 
 is_certificate_outdated() { is_relocating && ! covers_address certificates/etcd-server.crt "${ADDRESS}"; }
 
 # == new-addresses.sh
-# A host may have another IP address than the inventory gives it. The variables that hold its address are then
-# rewritten when a script starts, so that no other function needs to know.
+# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
+# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
 #
-# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
-# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
+# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
-# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
+# options. The arguments are data directories, and the first one that has a file of saved moves is used.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -1225,7 +1377,8 @@ require_valid_move() {
   elif ! is_same_family "${address}" "${known%% *}"; then
     die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
   fi
-  # Hosts that shared an address may move together.
+  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
+  # may move to the same new address.
   machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
   for other in "${!ADDRESSES_OF[@]}"; do
     other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
@@ -1235,7 +1388,8 @@ require_valid_move() {
   done
 }
 
-# Rewrites those of the host's address variables that this script has.
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
 move_host() {
   local host="$1" address="$2"
   local current="${ADDRESSES_OF["${host}"]%% *}" name
@@ -1267,7 +1421,8 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+# Succeeds if this host's certificates and configuration may contain an outdated address. That includes the case where
+# --address gives the address that is in the inventory, which may be newer than those files.
 is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
@@ -1278,7 +1433,8 @@ list_moves() {
   done | sort
 }
 
-# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
+# host with its new one.
 replace_former_addresses() {
   local line_pattern="$1"
   local host former boundary program=''
@@ -1291,8 +1447,9 @@ replace_former_addresses() {
 }
 
 # == translation.sh
-# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
-# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
+# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
+# /etc/plan-nat-addresses.
 
 list_translated_addresses() {
   local address
@@ -1321,8 +1478,9 @@ describe_declaring_translation() {
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
 
-# The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
-# While the Control Plane is stopped, a refused connection is the sign that this one does.
+# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
+# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
+# listening on loopback either, because the Control Plane is then simply stopped.
 require_hairpin() {
   local port
   port=$(probe_port "${API_URL}")
@@ -1340,13 +1498,14 @@ require_hairpin() {
 
 # == api.sh
 
-# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
 api_request() {
   local seconds="$1"
   http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
 }
 
-# Prints serving, uninitialized or silent. /v1/version would not do: it also answers without data or quorum.
+# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
+# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
 probe_api() {
   local url="$1" seconds="${2:-5}"
   local http_status
@@ -1363,26 +1522,27 @@ probe_api() {
 
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
-# Leaves a failed request, after the lines that have led to it, for report_failed_read.
+# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
+# report_failed_read can say which request has failed.
 etcdctl_within() {
   local seconds="$1"
-  local status=0
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}" \
-    || status=$?
+  local status=0 limit="$((seconds * ${WAIT_FACTOR:-1}))s"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
   if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
     printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
   fi
   return "${status}"
 }
 
-# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs.
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
+# and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
 get_members() {
   etcdctl_timed member list \
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
 }
 
-# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
+# by looking for the key of this host's own entry.
 get_key_root() {
   local suffix="/hosts/${HOST}"
   local key
@@ -1393,9 +1553,10 @@ get_key_root() {
   printf '%s\n' "${key%"${suffix}"}"
 }
 
-# Sets KEY_ROOT, which saves a login for each later read.
+# Caches the prefix of the Control Plane's etcd keys in KEY_ROOT. Otherwise each later read would need another etcd
+# request, with its own login, to look it up.
 load_key_root() {
-  KEY_ROOT=$(retry_once get_key_root) || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
+  KEY_ROOT=$(retry_once get_key_root) || die_timed_out "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
 }
 
 # Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
@@ -1408,8 +1569,9 @@ get_stored_value() {
 
 # == etcd-server.sh
 
-# Starts stock etcd on a directory, with the Control Plane's limits, and points etcdctl at it. Its peer port is on
-# loopback, so no old member can connect. Returns 1 if etcd exits; get_etcd_failure then says why.
+# Starts a standalone etcd on a data directory, with the same size limits as the Control Plane's embedded etcd, and
+# points etcdctl at it. The peer port listens only on loopback, so no member of the old cluster can connect. Returns 1
+# if etcd exits; get_etcd_failure then says why.
 start_temporary_etcd() {
   local log_file="$1" directory="$2" listen_url="$3" client_url="$4"
   local certificates="${ETCDCTL_CACERT%/*}" megabytes
@@ -1431,7 +1593,7 @@ start_temporary_etcd() {
   EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
   export ETCDCTL_ENDPOINTS="${client_url}"
   wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${log_file}" \
-    'that log says why. For a slow disk, raise recovery.deadlines.etcd' 'ready|exited|denied' probe_temporary_etcd
+    'that log says why' 'ready|exited|denied' probe_temporary_etcd
   if [[ "${LAST_STATE}" == 'denied' ]]; then
     die 78 "the data in ${directory} does not accept the password in generated.config.json" \
       "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"
@@ -1455,7 +1617,8 @@ probe_temporary_etcd() {
   fi
 }
 
-# etcdctl has no exit status for this.
+# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
+# separate exit status for that.
 is_login_denied() {
   local error="$1"
   [[ "${error}" == *'authentication failed'* ]]
@@ -1468,7 +1631,8 @@ get_etcd_failure() {
     (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
 }
 
-# etcd is crash-safe, and with watchers connected it takes 7 s to stop on SIGTERM.
+# Stops the temporary etcd with SIGKILL. That is safe, because etcd survives crashes, and faster: with watchers
+# connected, etcd takes 7 s to stop on SIGTERM.
 stop_temporary_etcd() {
   if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
   kill -KILL "${ETCD_PID}" || true
@@ -1500,7 +1664,8 @@ restore_snapshot() {
   local -a options=("${@:3}")
   cluster_token="${PLAN}.$(openssl rand -hex 6)" || return
   size=$(stat -L -c %s -- "${file}") || return
-  # A raw copy of member/snap/db has no checksum.
+  # Skips the checksum test for a snapshot that has already been verified, and for a raw copy of member/snap/db, which
+  # has no checksum. Such a copy is recognized by its size, which is a multiple of 512 bytes.
   if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
   run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
     --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
@@ -1509,7 +1674,8 @@ restore_snapshot() {
 
 # == members.sh
 
-# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
+# cannot accept a login.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
@@ -1527,7 +1693,8 @@ probe_leader() {
   esac
 }
 
-# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
+# even without a leader.
 get_known_voters() {
   local peer_url="$1"
   etcd_http_request 5 --http1.1 "${peer_url}/members" \
@@ -1541,7 +1708,8 @@ get_revision_from_metrics() {
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
-# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
+# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
+# even for a member that has had no leader since it started, and so does not serve its client port yet.
 get_revision_from_peer() {
   local peer_url="$1"
   etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
@@ -1554,11 +1722,11 @@ get_revision_from_peer() {
 #   uninitialized             it has no data
 #   unreachable               no port accepts a connection, which does not prove that it is off
 #   unknown                   a port is open, but there is no usable answer
-# The usual time for a connection allows for one lost packet.
+# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
 probe_server() {
   local host="$1" seconds="${2:-1.3}"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # Its certificate may not cover its new address yet.
+  # If this host has moved, its certificate may not cover the new address yet, so it is probed on loopback.
   if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
   for address in ${addresses}; do
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
@@ -1612,7 +1780,7 @@ describe_server() {
   probe_server "${host}" "${seconds}"
 }
 
-# Prints the surveyed servers that are in a state, apart from this host.
+# Prints the other servers that were in the given state when they were last probed.
 get_other_servers_in() {
   local state="$1"
   local host
@@ -1646,13 +1814,40 @@ list_configured_files() {
 # with them.
 require_credentials() {
   local directory="$1" fix="$2"
-  if ! load_credentials "${directory}"; then
+  local damage
+  damage=$(describe_damaged_credentials "${directory}")
+  if [[ -n "${damage}" ]]; then
+    die 78 "${damage}" "${fix}"
+  elif ! load_credentials "${directory}"; then
     die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
   fi
   if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
     die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
       "run this script on ${HOST}, with its own data directory"
   fi
+}
+
+# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
+# fsync these files, so a power cut soon after a join can damage them.
+describe_damaged_credentials() {
+  local directory="$1"
+  local file damaged=''
+  if ! has_generated_config "${directory}"; then return 0; fi
+  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
+    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+  done
+  if [[ -z "${damaged}" ]]; then return 0; fi
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+}
+
+# Succeeds if a file can be read, but lacks the text with which it should end.
+is_cut_off() {
+  local file="$1" ending="$2"
+  local text
+  [[ -r "${file}" ]] || return
+  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
+  [[ ! "${text}" =~ ${ending} ]]
 }
 
 # The password goes into the environment, because any user can read a command line.
@@ -1674,14 +1869,14 @@ require_valid_certificates() {
   local name verdict certified_key public_key set_clock='set the clock (timedatectl), then run this script again'
   local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   for name in etcd-user etcd-server; do
-    verdict=$(get_response openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt")
+    verdict=$(ask_openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt")
     if [[ "${verdict}" != *': OK' ]]; then
       require_clock_within "${directory}/ca.crt" "${set_clock}"
       require_clock_within "${directory}/${name}.crt" "${set_clock}"
       die 78 "${name}.crt is not valid: ${verdict}" "${restore}"
     fi
     certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
-    public_key=$(get_response openssl pkey -pubout -in "${directory}/${name}.key")
+    public_key=$(ask_openssl pkey -pubout -in "${directory}/${name}.key")
     if [[ "${public_key}" != "${certified_key}" ]]; then
       die 78 "${name}.key does not match ${name}.crt" "${restore}"
     fi
@@ -1725,10 +1920,11 @@ require_host_address() {
   require_hairpin
 }
 
-# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
+# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
 require_machine_id() {
   local actual='missing' recorded='none'
-  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
   if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
   if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
   if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
@@ -1753,13 +1949,14 @@ name_if_silent() {
 }
 
 # == power-cut.sh
-# After a power cut, a fault of the machine can look like damaged data or a broken cluster. These checks name it first.
+# After a power cut, a wrong clock or a read-only disk can look like damaged data or a broken cluster. These checks
+# report the real cause first.
 
-# Requires that the clock is within the validity of a certificate. One that cannot be read is left to other checks.
+# Requires that the clock is within the validity of a certificate. Other checks report an unreadable certificate.
 require_clock_within() {
   local certificate="$1" fix="$2"
   local dates first last now
-  if [[ ! -f "${certificate}" ]] || ! is_successful openssl x509 -noout -in "${certificate}"; then return 0; fi
+  if ! is_certificate "${certificate}"; then return 0; fi
   dates=$(openssl x509 -noout -dates -in "${certificate}" | cut -d = -f 2)
   first=$(date -d "${dates%$'\n'*}" +%s)
   last=$(date -d "${dates#*$'\n'}" +%s)
@@ -1795,19 +1992,22 @@ require_address_space() {
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
-  # A service is pinned to a manager that has just joined. From another region, that can block changes for minutes.
+  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
+  # can block changes to the Swarm for minutes, so allow more time.
   if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
   spec_before=$(get_spec_before_update "$@") || return
-  deadline=$(($(get_uptime) + limit)) || return
+  deadline=$(get_deadline "${limit}") || return
   until { output=$(docker_once "$@"); } 2>"${error_file}"; do
     error=$(tail -n 1 -- "${error_file}") || return
     now=$(get_uptime) || return
-    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error:-no answer}" \
+    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
+    elif ((now >= deadline)); then
+      die_timed_out "docker $* failed: ${error:-no answer}" \
         'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
     fi
     if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to ${limit} s: ${error:-no answer}"
+      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
     fi
     reported='yes'
     sleep 3
@@ -1818,7 +2018,7 @@ docker_retry() {
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
 
-# For probes. Docker itself takes 20 s to give up on finding a leader.
+# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
 # Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
@@ -1843,6 +2043,13 @@ get_latest_container() {
     fi
   done
   die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
+}
+
+# Succeeds if this node can show a service, network, secret or config. Only a manager with a leader can.
+has_swarm_object() {
+  local kind="$1" name="$2"
+  is_successful "^1 .*(no such (${kind}|object)| not found|not a swarm manager|does not have a leader)" \
+    retry_once docker_once "${kind}" inspect "${name}"
 }
 
 get_service_names() { docker_retry service ls --format '{{.Name}}'; }
@@ -1870,15 +2077,20 @@ get_nodes() {
 
 # Prints elected or none. Without a leader, Docker says so or hangs.
 probe_swarm_leader() {
-  local error status=0 timed_out=124
+  local error status=0
+  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
+  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
   error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  ((status == timed_out)) || has_answered "${status}" "${error}" || return "${status}"
+  if ! has_answered "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
   if ((status == 0)); then echo elected; else echo none; fi
 }
 
 # == swarm/gate.sh
 
-# Prints those of the hosts that have a service. That of a removed host may have been deleted.
+# Prints those of the given hosts that have a Swarm service. The service of a removed host may have been deleted.
 get_deployed_hosts() {
   local existing host
   existing=$(get_service_names)
@@ -1956,7 +2168,9 @@ set_service_address() {
   run docker_retry service update --detach "${changes[@]}" "${service}"
 }
 
-# A Swarm node keeps the address with which it joined, even through a revival. It may be on a network that has not changed.
+# Succeeds if this host is moving, and its Swarm node has an address that the machine no longer has. A node keeps the
+# address with which it joined, even through a revival. That address stays valid if the Swarm uses a network that has
+# not changed.
 has_stale_swarm_address() {
   local address docker_root
   is_relocating || return 1
@@ -2017,7 +2231,7 @@ pin_service() {
   done <<<"${constraints}"
   # Change: docker service update ... --constraint-add node.id==<node> ${service}
   run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
-  if [[ -n "${old_node}" ]] && is_successful docker_once node inspect "${old_node}"; then # a new Swarm does not know it
+  if [[ -n "${old_node}" ]] && ! is_unknown_node "${old_node}"; then
     # Irreversible: docker node demote <old node>
     run docker_once node demote "${old_node}" || true
     # Irreversible: docker node rm --force <old node>
@@ -2026,40 +2240,92 @@ pin_service() {
   fi
 }
 
+# Succeeds only if Docker says that the node does not exist, as a new Swarm does for the nodes of the old one. After any
+# other error, the node may still exist.
+is_unknown_node() {
+  local node="$1"
+  local error
+  if error=$(docker_once node inspect "${node}" 2>&1 >/dev/null); then return 1; fi
+  [[ "${error,,}" == *'no such node'* || "${error}" == *"node ${node} not found"* ]]
+}
+
 # == swarm/power-cut.sh
 
 # Requires that Docker can write its state, and that the clock fits its Swarm certificate.
 # Docker is not asked where its state is, because it may not have started, and takes 20 s to answer without a leader.
+# The argument is `revival` in the script that can revive the Swarm.
 require_sound_machine() {
-  local docker_root=''
+  local purpose="${1:-}"
+  local docker_root='' certificate
   if [[ -f /etc/docker/daemon.json ]]; then
     docker_root=$(jq -Rsr 'fromjson? | objects | ."data-root" | strings' /etc/docker/daemon.json)
   fi
   require_writable_directory "${docker_root:=/var/lib/docker}"
-  require_clock_within "${docker_root}/swarm/certificates/swarm-node.crt" \
-    'set the clock (timedatectl), systemctl restart docker, then run this script again. If the clock is right, see errors.md'
+  certificate="${docker_root}/swarm/certificates/swarm-node.crt"
+  if [[ "${purpose}" == 'revival' ]] && can_renew_by_revival "${certificate}"; then
+    warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart Docker or this machine: reviving the Swarm renews the certificate, but only while this manager is still running"
+    return
+  fi
+  require_clock_within "${certificate}" \
+    'if it is wrong, set the clock (timedatectl), systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
 }
 
-# Swarm does not start a service that is placed by the former name. Without a leader, its placement cannot be read.
-warn_of_new_host_name() {
-  local former current
-  former=$(get_latest_container | jq -r '.Config.Hostname // empty')
+# Succeeds if the Swarm certificate has expired, but this manager is still running. A Swarm without a leader renews no
+# certificates. "docker swarm init --force-new-cluster" accepts an expired certificate, but needs a running manager, and
+# Docker cannot restart its manager with that certificate.
+can_renew_by_revival() {
+  local certificate="$1"
+  local end now DOCKER_INFO
+  if ! is_certificate "${certificate}"; then return 1; fi
+  end=$(openssl x509 -noout -enddate -in "${certificate}") || abort
+  end=$(date -d "${end#*=}" +%s) || abort
+  now=$(date +%s) || abort
+  if ((now <= end)); then return 1; fi
+  load_docker_info || abort
+  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"
+}
+
+# Swarm does not start a service that is placed by a former host name. Takes the output of "docker service inspect".
+require_placement_here() {
+  local service="$1"
+  local constraints
+  if [[ "${service}" != *node.hostname* ]]; then return 0; fi
+  constraints=$(jq -r '.[0].Spec.TaskTemplate.Placement.Constraints[]?' <<<"${service}")
+  require_host_name_in "${constraints}"
+}
+
+# Refuses if one of these placement constraints asks for another host name. Swarm ignores the case of both.
+require_host_name_in() {
+  local constraints="$1"
+  local constraint wanted current node DOCKER_INFO="${DOCKER_INFO:-}"
+  if [[ -z "${DOCKER_INFO}" ]]; then load_docker_info; fi
   current=$(get_docker_info .Name)
-  if [[ "${former:-${current}}" != "${current}" ]]; then
-    warn "this machine's host name is ${current}, but ${SERVICE} last ran on ${former}. If the stack places it by \
-node.hostname, it will not start: first run hostnamectl set-hostname ${former}; systemctl restart docker"
-  fi
+  node=$(get_docker_info .Swarm.NodeID)
+  while IFS= read -r constraint; do
+    if [[ ! "${constraint// /}" =~ ^node\.hostname==(.+) ]]; then continue; fi
+    wanted="${BASH_REMATCH[1]}"
+    if [[ "${wanted,,}" == "${current,,}" ]]; then continue; fi
+    die 78 "${SERVICE} is placed on the host name ${wanted}, but this machine is called ${current}, so it would not start" \
+      "run hostnamectl set-hostname ${wanted}; systemctl restart docker. Or, if the Swarm has a leader, keep the name and run: docker service update --detach --constraint-rm ${constraint@Q} --constraint-add node.id==${node} ${SERVICE}; then run this script again"
+  done <<<"${constraints}"
 }
 
 # == swarm/registry.sh
 
-# The daemon asks, because it has the proxy and the registry settings that a pull would use.
+# Succeeds if a registry serves an image. The request goes through the Docker daemon, which has the proxy and registry
+# settings that a pull would use.
 is_in_registry() {
   local image="$1" seconds="${2:-30}"
   http_request "${seconds}" -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" \
     "http://docker/distribution/${image}/json" && return 0
   is_peer_failure || abort
   return 1
+}
+
+# Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
+has_tag() {
+  local name="${1%@*}"
+  [[ "${name##*/}" == *:* ]]
 }
 
 # == swarm/repetition.sh
@@ -2120,7 +2386,8 @@ get_service_state() {
   if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
 }
 
-# Without a leader a service cannot be scaled, but nothing restarts its container either.
+# Prints the command that stops this host's Control Plane. Without a Swarm leader the service cannot be scaled, but
+# killing the container is then enough, because nothing restarts it.
 get_stop_command() {
   local leader containers
   leader=$(probe_swarm_leader)
@@ -2135,21 +2402,63 @@ get_stop_command() {
 get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
 
 # Requires that the Control Plane's service has the inventory's data directory and ports. On other ports, a healthy
-# cluster looks like a lost one.
+# cluster looks like a lost one, and another directory can be a copy that was left behind when the data was moved.
 require_service_as_planned() {
-  local container sources environment config
+  local container service
   container=$(get_latest_container)
-  if [[ -z "${container}" ]]; then return; fi
+  if [[ -z "${container}" ]]; then
+    # A stopped container may have been pruned. Only a manager with a leader can read the service instead, so phase 1
+    # checks it again in require_startable_service.
+    service=$(probe_own_service) || return 0
+    container=$(jq_describe_planned_container -c <<<"${service}")
+  fi
+  require_container_as_planned "${container}"
+}
+
+# Prints this host's service as "docker service inspect" does. It does not wait for the Swarm to find a leader.
+probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
+
+# Checks that Swarm would start the service on this machine, and with the data directory that is about to be restored.
+# The preflight checks may have been unable to read the service, because the Swarm had no leader yet.
+require_startable_service() {
+  local service container
+  service=$(docker_retry service inspect "${SERVICE}")
+  container=$(jq_describe_planned_container -c <<<"${service}")
+  require_container_as_planned "${container}"
+  require_placement_here "${service}"
+}
+
+require_container_as_planned() {
+  local container="$1"
+  local sources environment config
   sources=$(jq -r '.Mounts[].Source' <<<"${container}")
-  if ! has_data_dir_among "${sources}"; then
+  if [[ "${sources}" != *'{{'* ]] && ! has_data_dir_among "${sources}"; then # Swarm fills in templates
     die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
   fi
   environment=$(jq -r '.Config.Env[]' <<<"${container}")
+  require_planned_data_dir "${container}" "${environment}"
   config=$(get_config_path "${container}")
   require_planned_ports "${SERVICE}" "${environment}" "${config}"
 }
 
-# Compares the ports that NAME=VALUE lines or else a configuration file set with those in the inventory.
+# Checks PGEDGE_DATA_DIR as well as the mounts. If the service mounts a parent directory and the data has moved within
+# that parent, the inventory's path is still mounted, but may contain an old copy.
+require_planned_data_dir() {
+  local container="$1" environment="$2"
+  local path mounts actual planned
+  path=$(sed -n 's/^PGEDGE_DATA_DIR=//p' <<<"${environment}" | tail -n 1)
+  if [[ "${path}" != /* || "${path}" == "${DATA_DIR}" ]]; then return 0; fi
+  mounts=$(jq -c .Mounts <<<"${container}")
+  path=$(map_container_paths "${mounts}" <<<"${path}")
+  if [[ -z "${path}" || "${path}" == *'{{'* ]]; then return 0; fi
+  actual=$(realpath -m -- "${path}")
+  planned=$(realpath -m -- "${DATA_DIR}")
+  if [[ "${actual}" != "${planned}" ]]; then
+    die 78 "${SERVICE} keeps its data in ${path}, not in ${DATA_DIR}" 'correct the inventory, and compile again'
+  fi
+}
+
+# Compares the Control Plane's ports with the inventory. The NAME=VALUE lines override the configuration file.
 require_planned_ports() {
   local subject="$1" environment="$2" config="$3"
   local key variable port
@@ -2173,6 +2482,7 @@ require_planned_ports() {
 get_config_path() {
   local container="$1"
   local path mounts
+  if [[ "${container}" != *'"-c'* && "${container}" != *'"--config-path'* ]]; then return 0; fi # saves starting jq
   path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}") || return
   if [[ -z "${path}" ]]; then return 0; fi
   mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
@@ -2198,7 +2508,8 @@ stop_service() {
   kill_containers
 }
 
-# While Swarm replaces a task, it can miss that the service was scaled down, and would start the task 5 s later.
+# Prints stopped if the service has no scheduled task, and otherwise scales it down again. While Swarm replaces a task,
+# it can miss that the service was scaled down, and would start the task 5 s later.
 cancel_tasks() {
   local tasks
   tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
@@ -2210,7 +2521,7 @@ cancel_tasks() {
   fi
 }
 
-# Without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
+# Kills the containers, because without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
 kill_containers() {
   local containers id
   containers=$(get_containers)
@@ -2220,7 +2531,8 @@ kill_containers() {
     stopped get_service_state
 }
 
-# Prints `stopped` if this Swarm controls another host and keeps its Control Plane stopped. Without a leader it is silent.
+# Prints `stopped` if another host's Swarm node is ready and its service is scaled to 0, and otherwise what was found
+# instead. Prints `silent` if the service cannot be read, as without a leader.
 probe_remote_service() {
   local host="$1"
   local replicas node_state
@@ -2244,6 +2556,23 @@ set_recovery_mark() {
   run docker_retry node update --availability active --label-add "plan.recovery=${recovery}" "${node}"
 }
 
+# == swarm/describe-planned-container.jq
+
+# Converts the output of "docker service inspect" to the fields that "docker inspect" would print for its container.
+# The source of a volume is a name, and its files are taken to be in Docker's default place.
+jq_describe_planned_container() {
+  jq '
+    .[0].Spec.TaskTemplate.ContainerSpec
+    | {
+        Args: (.Command[1:] + .Args),
+        Config: {Env: (.Env // [])},
+        Mounts: [.Mounts[]? | select(.Source) | {
+          Source: (if .Type == "volume" then "/var/lib/docker/volumes/\(.Source)/_data" else .Source end),
+          Destination: .Target
+        }]
+      }' "$@"
+}
+
 # == swarm/readdress-environment.jq
 
 # Reads a Control Plane's NAME=VALUE lines, and prints those that change when it moves from $former to $address.
@@ -2260,22 +2589,88 @@ jq_readdress_environment() {
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
 # own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
-# Sets: RECOVERY_ID, RUN_DIR
-# State in $RUN_DIR: attempt, before, copying, id
-# State in plan-recovery/, on disk or in etcd: joined, seal
+# Sets: FATE_OF, PLAN, RECOVERY_ID, RUN_DIR
+# State in $RUN_DIR: attempt, before, copying, fates, id
+# State in plan-recovery/, on disk or in etcd: incident, joined, seal
+
+# == decisions.sh
+# Remembers which hosts the operator has declared permanently lost.
+#
+# Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
+# have to say so only once.
+# Rule: the map FATE_OF has `replace` or `retire` for each permanently lost host. Every other host is expected to
+# return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry is deleted
+# when its host is back or has been removed, and all entries expire with the recovery.
+# A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
+# of a removal.
+# The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
+
+# Sets FATE_OF to the recorded decisions about lost hosts. The argument is the incident record from etcd. The caller
+# must stop if it cannot read that record, because an empty argument means that there are no decisions.
+load_decisions() {
+  local record="$1"
+  local entry entries=''
+  declare -gA FATE_OF=()
+  if is_restoring; then
+    if has_marker fates; then entries=$(<"${RUN_DIR}/fates"); fi
+  elif [[ "${record}" == open* ]]; then
+    entries="${record#open}"
+  fi
+  for entry in ${entries}; do FATE_OF["${entry%=*}"]="${entry#*=}"; done
+}
+
+save_decisions() {
+  local entries
+  entries=$(format_decisions)
+  log "Decisions: ${entries:-none}"
+  if is_restoring; then run write_file "${RUN_DIR}/fates" <<<"${entries}"; else publish_decisions; fi
+}
+
+publish_decisions() {
+  local entries
+  entries=$(format_decisions)
+  record_incident "open${entries:+ ${entries}}"
+}
+
+# Prints HOST=FATE for each entry, in the order of the inventory.
+format_decisions() {
+  local host entries=''
+  for host in "${HOSTS[@]}"; do
+    if [[ -n "${FATE_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${FATE_OF["${host}"]}"; fi
+  done
+  echo "${entries}"
+}
+
+# Adds the hosts that --also and --retire name to the decisions. --also says only that a host is lost, not whether it
+# will be replaced, so it does not overwrite an earlier `retire`.
+add_decisions_from_options() {
+  local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
+  for host in ${lost//,/ }; do FATE_OF["${host}"]="${FATE_OF["${host}"]:-replace}"; done
+  for host in ${retired//,/ }; do FATE_OF["${host}"]='retire'; done
+  unset 'FATE_OF[${HOST}]'
+}
+
+# Succeeds on the recovery host, between the first change of the recovery in RUN_DIR and the end of phase 4.
+is_restoring() { [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_in_state begun restored started && ! has_finished_start; }
 
 # == incident.sh
-# The key plan-recovery/incident tells every host what it cannot observe. It authorizes nothing.
-#   open HOST=FATE...   the recovery is unfinished, and the operator has confirmed `replace` or `retire` for these hosts
-#   verified HOST...    the cluster has passed verification with these hosts
-# Until phase 4, the fates are in RUN_DIR/fates.
+# The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
+#   open HOST=FATE...                 the hosts have not been verified since the restore or the last removal. FATE is
+#                                     the operator's decision to replace or retire that host: see decisions.sh
+#   checked                           the hosts have passed verification, but the databases have not yet
+#   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
+#                                     listed with `repair:` still needs a decision from the operator
 
-# Prints the fates with which recover.sh has started this script.
-get_fates() { if is_guided; then sed -n 's/^Fates: //p' /dev/fd/8 | tail -n 1; fi; }
+record_incident() {
+  local record="$1"
+  # Change: etcdctl put plan-recovery/incident ...
+  run etcdctl_timed put plan-recovery/incident "${record}"
+}
 
 # == preflight-record.sh
 
-# Records what phase 1 has verified, for phases 2 to 4. The file keeps the name that released bundles look for.
+# Records what phase 1 has verified, so that phases 2 to 4 can check that it still applies. The file is named `seal`
+# because bundles from earlier releases look for that name.
 write_preflight_record() {
   local original digest uptime survivors
   original=$(get_original_data_dir)
@@ -2304,11 +2699,13 @@ get_surviving_servers() {
 }
 
 # == progress.sh
-# Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
-# so a file that someone has deleted does not turn the recovery back. The files of earlier releases count too.
+# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
+# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
+# stage. The file names of earlier releases are recognized too.
 
-# Prints the state of the recovery in a directory: how it was given up, or else its stage.
-#   quorum-intact   it replaces hosts of a cluster that has kept its quorum, so nothing was restored
+# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
+# furthest stage that the recovery has reached:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
 #   superseded      a later recovery has begun
 #   rolling-back    a rollback has begun
 #   rolled-back     the rollback has finished
@@ -2327,9 +2724,10 @@ get_recovery_state() {
   fi
 }
 
-# Prints the furthest stage that the recovery in a directory has reached, even if it was given up later.
-#   on the recovery host   none, begun, restored, started (it may have accepted writes), finished
-#   on any other host      none, begun, cleared (it has given up its old membership), rejoined
+# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
+# superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
 get_recovery_stage() {
   local directory="$1"
   if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
@@ -2349,10 +2747,23 @@ get_recovery_stage() {
   fi
 }
 
-# Only the recovery host has the file `source`.
+# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
+# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
 has_opened_own_gate() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
+# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
+get_current_run() {
+  local parent="$1"
+  local directory current=''
+  for directory in "${parent}"/*-[0-9]*; do # skips snapshots/, which may be a hung mount
+    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
+    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
+  done
+  printf '%s\n' "${current}"
 }
 
 # Succeeds if the recovery in RUN_DIR is in one of these states.
@@ -2376,7 +2787,8 @@ has_started() { has_stage started finished; }
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
-# A marker is an entry of RUN_DIR that records one fact. To learn how far a recovery has come, use get_recovery_state.
+# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
+# get_recovery_state instead of testing markers.
 has_marker() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -2393,9 +2805,36 @@ exit_already_done() {
   exit 0
 }
 
-# Sets RUN_DIR to this plan's latest recovery on this host, or to its first.
+# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
+# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
+is_own_recovery() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+# Prints a new ID for the recovery in RUN_DIR. The ID has a random suffix because the directory's name, PLAN-N, is not
+# unique: a rebuilt machine counts from 1 again.
+generate_recovery_id() {
+  local random
+  random=$(openssl rand -hex 6)
+  echo "${RUN_DIR##*/}.${PLAN_FAMILY}${random}"
+}
+
+# If the current recovery on this host was begun by a bundle that differs only in its timeouts, sets PLAN to that
+# bundle's value, so that this bundle continues the same recovery.
+adopt_related_plan() {
+  local directory
+  directory=$(get_current_run plan-recovery)
+  if [[ "${directory}" =~ -[0-9]+$ ]] && is_own_recovery "$(<"${directory}/id")"; then
+    directory="${directory##*/}"
+    PLAN="${directory%-*}"
+  fi
+}
+
+# Sets RUN_DIR to this plan's highest-numbered recovery on this host, or to number 1 if there is none yet.
 select_latest_run() {
   local directory latest=1
+  adopt_related_plan
   for directory in "plan-recovery/${PLAN}"-*; do
     if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
       latest="${BASH_REMATCH[0]}"
@@ -2423,7 +2862,8 @@ select_run_to_prepare() {
   if ((${OPTIONS[--incident]:-0} > ${RUN_DIR##*-})); then RUN_DIR="plan-recovery/${PLAN}-${OPTIONS[--incident]}"; fi
 }
 
-# If the servers that have rejoined have a quorum without this host, the recovery only needs to wait for it.
+# Exits if another server is serving the cluster that this recovery has restored. The servers that have rejoined then
+# have quorum without this host, so the operator only needs to wait for this host to start, not to recover again.
 require_restored_cluster_down() {
   local host
   host=$(find_server_of_recovery "${RUN_DIR##*/}")
@@ -2433,22 +2873,31 @@ require_restored_cluster_down() {
   fi
 }
 
-# Prints another server that has a leader in the cluster which a recovery, PLAN-N, has restored, or nothing.
+# Prints another server that has a leader and belongs to the cluster restored by the named recovery (PLAN-N), or
+# nothing.
 find_server_of_recovery() {
   local name="$1"
   local serving host published
+  local other_cluster='authentication failed|user name is empty|certificate|no such file'
   survey_servers "${OTHER_SERVERS[*]}"
   serving=$(get_other_servers_in serving)
   for host in ${serving}; do
-    if published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" get_published_recovery_id 2>/dev/null) \
-      && [[ "${published%.*}" == "${name}" ]]; then
+    if ! published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" \
+      retry_once get_published_recovery_id 2>"${SCRATCH}/error"); then
+      # The restored cluster accepts this host's credentials, so a server that rejects them belongs to another one.
+      # A host that has no credentials cannot ask at all.
+      if has_match -iE "${other_cluster}" "${SCRATCH}/error"; then continue; fi
+      die 75 "could not read from etcd on ${host} whether it serves the restored cluster: $(<"${SCRATCH}/error")" \
+        'run this script again in a minute'
+    elif [[ "${published%.*}" == "${name}" ]]; then
       echo "${host}"
       return
     fi
   done
 }
 
-# Until the gate is open no other server can have joined, so phase 4 only needs to be run again.
+# Succeeds if phase 4 was interrupted before it opened this host's gate. No other server can have joined by then, so
+# running phase 4 again is enough, and no new recovery is needed.
 is_start_interrupted() {
   if ! is_in_state started || ! has_marker id || has_finished_start; then return 1; fi
   [[ ! -d "plan-recovery/joined/$(<"${RUN_DIR}/id")" ]]
@@ -2464,10 +2913,10 @@ require_no_partial_rollback() {
 }
 
 # Requires that no other recovery is unfinished on this host.
-# What another recovery has set aside here may be the only complete data.
+# The etcd data that an unfinished recovery has moved aside may be the only complete copy.
 require_no_unfinished_recovery() {
   local directory host command='bash recover.sh'
-  for directory in plan-recovery/*-*; do # not snapshots/, which may hang
+  for directory in plan-recovery/*-*; do # skips snapshots/, which may be a hung mount
     if [[ "${directory}" == "${RUN_DIR}" ]] || ! is_unfinished_run "${directory}"; then continue; fi
     host=$(get_host_of_recovery "${directory##*/}")
     if is_one_of "${host}" "${OTHER_SERVERS[@]}"; then command+=" --recovery-host ${host}"; fi
@@ -2488,29 +2937,26 @@ is_unfinished_run() {
   if [[ ! -e "${directory}/before/etcd" ]]; then return 1; fi
   state=$(get_recovery_state "${directory}") || abort
   if [[ "${state}" == 'cleared' ]]; then
-    # Earlier releases did not record that a host had rejoined.
-    [[ ! -d etcd/member/wal ]] \
-      || { [[ -s generated.config.json ]] && is_true '.etcd_mode == "client"' generated.config.json; }
+    # Earlier releases did not record that a host had rejoined, so its data is inspected instead. The host has not
+    # rejoined if it has no etcd WAL, or is still configured as a client.
+    [[ ! -d etcd/member/wal ]] || {
+      [[ -s generated.config.json ]] && is_true -Rs '[fromjson? | .etcd_mode?] == ["client"]' generated.config.json
+    }
   else
     is_one_of "${state}" restored rolling-back
   fi
 }
 
-# Begins a recovery under a new ID, unless it has begun. PLAN-N alone can repeat on a rebuilt machine.
+# Begins a recovery in RUN_DIR under a new ID, or continues the one that has already begun there.
 begin_own_run() {
-  local suffix
-  if has_marker id; then
-    RECOVERY_ID=$(<"${RUN_DIR}/id")
-  else
-    suffix=$(openssl rand -hex 6)
-    RECOVERY_ID="${RUN_DIR##*/}.${suffix}"
-  fi
+  if has_marker id; then RECOVERY_ID=$(<"${RUN_DIR}/id"); else RECOVERY_ID=$(generate_recovery_id); fi
   begin_run
 }
 
 is_current_run() { has_marker id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_abandoned; }
 
-# Makes RUN_DIR the directory of RECOVERY_ID. Earlier recoveries can no longer be resumed or rolled back.
+# Creates RUN_DIR for the recovery RECOVERY_ID, unless that is done. All earlier recoveries on this host are marked as
+# superseded, so they can no longer be resumed or rolled back.
 begin_run() {
   local directory suffix
   if is_current_run; then return; fi
@@ -2518,7 +2964,7 @@ begin_run() {
     suffix=$(openssl rand -hex 4)
     run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
   fi
-  for directory in plan-recovery/*-*; do # not snapshots/, which may hang
+  for directory in plan-recovery/*-*; do # skips snapshots/, which may be a hung mount
     if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
       run touch -- "${directory}/superseded"
     fi
@@ -2530,9 +2976,10 @@ begin_run() {
 get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
 # == set-aside.sh
-# A recovery deletes no data. What it replaces goes to RUN_DIR/before, from where a rollback puts it back.
+# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
 
-# Moves entries of the data directory into RUN_DIR. What was set aside first is never overwritten.
+# Moves files or directories from the data directory into RUN_DIR/before. If an earlier attempt has already put an entry
+# of that name there, the new one goes to RUN_DIR/attempt-N, so the original is never overwritten.
 set_aside() {
   local name target attempt
   for name in "$@"; do
@@ -2556,7 +3003,8 @@ copy_atomically() {
   run mv -T -- "${RUN_DIR}/copying" "${target}"
 }
 
-# Prints a digest of an etcd directory. A rename keeps it; a write, a copy or a missing file changes it.
+# Prints a digest of the names, inodes, sizes and modification times of the files in an etcd data directory. Renaming
+# the directory does not change the digest, but writing, replacing or deleting a file does.
 get_data_digest() {
   local directory="$1"
   if [[ -d "${directory}/member" ]]; then
@@ -2566,7 +3014,7 @@ get_data_digest() {
 
 is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
 
-# Prints where the etcd directory from before this recovery is now.
+# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
 get_original_data_dir() {
   if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
 }
@@ -2595,8 +3043,18 @@ set_owner() {
 # State in plan-recovery/, on disk or in etcd: joined
 
 # == quorum.sh
+# Verifies that quorum is really lost, before a recovery creates a new cluster.
+#
+# Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
+# not answer may only be behind a network partition.
+# Rule: a recovery proceeds only if no server has a leader, too few voting members can run to elect one, and the
+# operator confirms that every unreachable server is fenced. No running server may have newer data than the data to be
+# restored.
+# Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
+# etcd data.
 
-# Applies the rule to the last survey, and sets QUORUM_VERDICT, QUORUM_HOSTS and TALLY.
+# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT, QUORUM_HOSTS (the servers
+# that cause the verdict) and TALLY (the count of voting members, for messages).
 assess_survey() {
   local host result
   result=$(
@@ -2607,16 +3065,17 @@ assess_survey() {
   IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
 }
 
-# Requires that no server has a leader, and that too few voting members can run to elect one. require_fencing completes
-# the proof.
-# The source is `local` if this host's own data is to be restored.
+# Requires that no server has a leader, and that too few voting members can run to elect one. Unreachable servers count
+# as down here, so require_fencing must also have the operator confirm that they are off.
+# `source` is `local` if this host's own etcd data is to be restored.
 require_quorum_lost() {
   local source="$1"
   local service_state stop_command fix
   require_silent_former_addresses
   require_no_leader "${SERVERS[*]}"
 
-  # With wrong ports in the inventory, a healthy cluster would be silent too.
+  # If the inventory had the wrong ports, a healthy cluster would look unreachable too. So this host counts as down only
+  # if its service really is stopped.
   if [[ "${STATE_OF["${HOST}"]}" == 'unreachable' ]]; then
     service_state=$(get_service_state)
     if [[ "${service_state}" != 'stopped' ]]; then
@@ -2624,11 +3083,11 @@ require_quorum_lost() {
       die 75 "${SERVICE} is running here, but does not answer on the ports in the inventory" \
         "if it has just started, wait a minute; otherwise correct the ports. Only if they are right and it cannot start: ${stop_command}, then run this script again"
     fi
-    # Starting it may be all that the cluster needs.
+    # A stopped member with intact data counts as able to run, because starting it may be enough to restore quorum.
     if [[ "${source}" == 'local' && -d etcd/member/wal ]]; then STATE_OF["${HOST}"]='startable'; fi
   fi
 
-  # The old members do not accept this one from its new address.
+  # If this host has a new address that its certificate does not cover, the old members reject it, so it cannot vote.
   if is_certificate_outdated; then STATE_OF["${HOST}"]='moved'; fi
 
   fix=$(get_majority_advice)
@@ -2640,7 +3099,7 @@ require_quorum_lost() {
   fi
 }
 
-# Prints what to do if enough voters can run after all.
+# Prints advice for the case that enough voting members can run to elect a leader.
 get_majority_advice() {
   local start_command advice='quorum is not lost: start them and let them reach each other'
   if has_marker id; then
@@ -2656,7 +3115,8 @@ get_majority_advice() {
   echo "${advice}"
 }
 
-# Saving a large snapshot takes minutes, in which a returning server may have restored quorum.
+# Exits if this host's etcd has a leader again. Saving a large snapshot takes minutes, during which a returning server
+# may have restored quorum.
 require_no_new_leader() {
   local has_leader
   has_leader=$(probe_leader "${CLIENT_URL}")
@@ -2665,7 +3125,7 @@ require_no_new_leader() {
   fi
 }
 
-# Surveys the servers, and exits if one has a leader or might have one.
+# Probes the given servers, and exits if one has a leader or might have one.
 require_no_leader() {
   local host
   survey_servers "$@"
@@ -2687,7 +3147,7 @@ require_no_leader() {
   fi
 }
 
-# Exits unless too few of the surveyed servers can run to elect a leader.
+# Exits unless the latest probes show that too few voting members can run to elect a leader.
 require_no_majority() {
   local fix="$1"
   assess_survey
@@ -2695,7 +3155,8 @@ require_no_majority() {
   if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
 }
 
-# A server that this bundle does not know cannot be probed, fenced or kept stopped.
+# Exits if a voting member is not in this bundle's inventory, because the scripts could not probe that server, ask for
+# it to be fenced, or keep it stopped.
 require_known_server() {
   local name="$1"
   if ! is_one_of "${name}" "${SERVERS[@]}"; then
@@ -2705,7 +3166,8 @@ require_known_server() {
 }
 
 # Requires that --fenced names only other servers.
-# A backup may name voters that the inventory does not.
+# The voting members listed in a backup are accepted too, because the backup may name servers that the inventory lacks.
+# So is a host that has moved, for the machine at its former address.
 require_valid_fenced_option() {
   local backup_voters="$1"
   local host fenced="${OPTIONS[--fenced]:-}"
@@ -2717,7 +3179,8 @@ require_valid_fenced_option() {
   done
 }
 
-# Requires that the operator confirms that each unreachable server is off. Silence proves nothing.
+# Requires that the operator confirms that each unreachable server is off. A server that does not answer may still be
+# running behind a network partition.
 require_fencing() {
   local source="$1"
   local unreachable host
@@ -2739,14 +3202,14 @@ require_fencing() {
 
   confirm_fencing "${unconfirmed[*]}" "add --fenced ${unreachable// /,}"
 
-  # The answer may have taken minutes.
+  # The operator may have taken minutes to answer, so the servers are probed again.
   OPTIONS[--fenced]="${unreachable// /,}"
   log "Confirmed: --fenced ${OPTIONS[--fenced]}"
   require_quorum_lost "${source}"
   require_fencing "${source}"
 }
 
-# Has the operator type the name of each of these servers, and exits if they refuse.
+# Asks the operator to confirm that each of these servers is off by typing its name, and exits on any other answer.
 confirm_fencing() {
   local servers="$1" retry="$2"
   local host machine question
@@ -2760,8 +3223,9 @@ confirm_fencing() {
   done
 }
 
-# Leaves out survivors that an earlier attempt has stopped: powering them off would take their databases down.
-# A server that has just moved may have left a machine behind, whatever answers at its new address.
+# Prints the servers that the operator must confirm as fenced: the unreachable ones, and those that have just moved,
+# because the old machine may still be running at the former address. A server whose Control Plane an earlier attempt
+# has stopped is left out: it is known to be stopped, and powering it off would take its databases down.
 get_servers_to_fence() {
   local host service_state='silent'
   for host in "${SERVERS[@]}"; do
@@ -2793,21 +3257,24 @@ require_highest_revision() {
 
 # == assess-survey.jq
 
-# Reads a line with the ID, the state and the voters of each server, and prints VERDICT;HOSTS;TALLY.
+# Decides whether quorum is lost. Reads a line for each server, with its ID, its state and the voting members that it
+# reports. Prints VERDICT;HOSTS;TALLY.
 jq_assess_survey() {
   jq '
-    # The rule for "is quorum lost". Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
-    # Its input lists every server as {id, state, voters}. The states are those of probe_server, and `startable` for a
-    # stopped member with intact data. `voters` is the member list that the server reports, or null.
+    # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+    # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a stopped
+    # member with intact data. `voters` is the list of voting members that the server reports, or null.
 
     def quorum_size: length / 2 | floor + 1;
     def ids_in(states): map(select(.state | IN(states)).id);
 
-    # Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
+    # Members can disagree about who the voting members are, so every reported list is considered. The servers in
+    # the inventory are used only if no member reports a list.
     def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
     def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
-    # Counts the voters that can run, in the list that comes closest to a majority.
+    # Counts the voting members that can run. If the reported lists differ, uses the one that is closest to having a
+    # majority, because quorum is lost only if no list has one.
     def count_voters:
       ids_in("running", "startable") as $can_run
       | reported_voter_lists
@@ -2815,7 +3282,7 @@ jq_assess_survey() {
         | .missing = .required - (.available | length))
       | min_by(.missing);
 
-    # `hosts` are the servers that the verdict is due to.
+    # Gives the verdict, which is `lost` only if no other applies. `hosts` are the servers that cause the verdict.
     def assess_quorum:
       count_voters as $count
       | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
@@ -2852,7 +3319,8 @@ list_archives() {
   done | sort -rn | cut -f 2-
 }
 
-# Prints the paths of the local backups, newest first. Bare snapshots can only be placed by modification time.
+# Prints the paths of the local backups, newest first. A bare snapshot has no sequence number, so its modification time
+# decides whether it comes before or after the archives.
 list_backup_files() {
   local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
   local -a newer=() older=()
@@ -2911,12 +3379,22 @@ has_valid_trailer() {
   [[ "${actual}" == "${expected}" ]]
 }
 
-# Waits for a job that runs `has_valid_trailer FILE || exit 3`, and succeeds if it has.
+# Waits for a job that runs `has_valid_trailer FILE || exit 3`, and succeeds if the checksum was valid.
 has_passed_trailer_check() {
   local job="$1"
   wait "${job}" && return 0
   has_status 3 || abort
   return 1
+}
+
+# Prints etcdutl's report on a snapshot, or its error about the snapshot's content. A crash counts as such an error,
+# because the database library panics, or reads beyond the end of the file, when it meets a damaged page.
+get_snapshot_status() {
+  local file="$1" limit="$2"
+  local header='invalid database|file size too small|checksum error|version mismatch'
+  local content='integrity check failed|nil bucket|bucket key iteration|panic: |unexpected fault address'
+  get_response "^[12] .*(${header}|${content})" timeout --foreground "${limit}" \
+    etcdutl snapshot status -w json -- "${file}"
 }
 
 # Prints the manifest fields that describe a snapshot, or nothing if etcdutl finds its pages inconsistent.
@@ -2925,14 +3403,15 @@ get_snapshot_facts() {
   size=$(stat -L -c %s -- "${file}") || return
   # The cluster's join token starts with the fingerprint of its CA.
   token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || has_status 1 || return
-  report=$(get_response timeout --foreground 1h etcdutl snapshot status -w json -- "${file}") || return
+  report=$(get_snapshot_status "${file}" 1h) || return
   # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
   jq -R --argjson size "${size}" --arg ca "${token:7:64}" 'fromjson? | objects | select(has("totalKey"))
     | {revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}' <<<"${report}"
 }
 
-# Prints the voting members in a snapshot. etcd stores each as JSON, and a learner has a further field before its name.
-# A member that was removed shortly before may still be in a free page, which errs on the safe side.
+# Prints the voting members in a snapshot, by searching the file for their JSON records. A learner does not match,
+# because it has another field before its name. A recently removed member may still appear in a free page. That is safe:
+# at worst, the operator has to fence one more host.
 get_snapshot_voters() {
   local file="$1"
   local entries
@@ -2962,17 +3441,17 @@ open_snapshot() {
     <<<"${facts}" >"${directory}/manifest.json"
 }
 
-# Reads the output of sha256sum, and checks the files of a directory against it.
-check_files() (
-  local directory="$1"
-  cd -- "${directory}" && sha256sum --check --strict --quiet
-)
+# Runs a command that ends in tar, and fails if tar finds the archive malformed, cut off, or without a wanted member.
+is_read_by_tar() {
+  local malformed='not look like a tar archive|skipping to next header|malformed|archive (contains|value|octal|base-256)'
+  is_successful "^2 .*(${malformed}|unexpected eof in archive|not found in archive)" "$@"
+}
 
 # Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
 unpack_manifest() {
   local file="$1" archive_head="$2" directory="$3" format cluster
-  if ! is_successful tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" \
-    || ! is_successful check_files "${directory}" <"${directory}/manifest.sha256"; then
+  if ! is_read_by_tar tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" \
+    || ! has_listed_checksums "${directory}" <"${directory}/manifest.sha256"; then
     reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
   fi
   format=$(jq -r .format "${directory}/manifest.json")
@@ -3000,13 +3479,14 @@ open_archive() {
 
   checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
   names=$(cut -c 67- <<<"${checksums}")
-  if ! is_successful tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion \
-    --verbatim-files-from -T - <<<"${names}" || ! is_successful check_files "${directory}" <<<"${checksums}"; then
+  if ! is_read_by_tar tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion \
+    --verbatim-files-from -T - <<<"${names}" || ! has_listed_checksums "${directory}" <<<"${checksums}"; then
     reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
   fi
   rm -- "${archive_head}"
 
-  # With --apply, extract_snapshot verifies the snapshot before anything is stopped. A large one is not read twice.
+  # With --apply, a large snapshot is skipped here so that it is not read twice: extract_snapshot verifies it before
+  # anything is stopped.
   size=$(jq '.size // 0' "${manifest}")
   if [[ -z "${OPTIONS[--apply]:-}" ]] || ((size < 16 * 1024 * 1024)); then
     verify_archived_snapshot "${file}" "${directory}"
@@ -3026,11 +3506,12 @@ verify_archived_snapshot() {
   require_snapshot_checksum "${file}" "${directory}" "${checksum}"
 }
 
-# Follows a read that has failed, and keeps its status. The fault may have been that of whatever took the snapshot,
-# such as a full disk, so the archive is blamed only if it cannot be read by itself either.
+# Call this after reading an archive has failed. The fault may lie with the destination, such as a full disk, so this
+# reads the archive again without writing anything, and rejects it only if that fails too. Otherwise it returns the
+# status of the original failure.
 reject_if_truncated() {
   local status="$?" file="$1" directory="$2"
-  if ! is_successful discard_snapshot "${file}" "${directory}"; then
+  if ! is_decodable "${file}" "${directory}" || ! is_read_by_tar discard_snapshot "${file}" "${directory}"; then
     reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
   fi
   return "${status}"
@@ -3090,8 +3571,8 @@ extract_snapshot() {
 }
 
 # == encoding.sh
-# An archive may be encrypted, compressed, or both in either order. The content decides, because files get renamed in
-# transit.
+# An archive may be encrypted, compressed, or both in either order. The format is detected from the content rather than
+# the file name, because files get renamed in transit.
 
 # Prints archive, snapshot, or the program that decodes the file.
 get_backup_format() {
@@ -3156,11 +3637,36 @@ decode_backup() {
   fi
 }
 
-# Writes the first 16 MiB of the decoded archive, which hold everything except the snapshot, to head.tar in a
-# directory, and the decoders that it took to "decoders".
+# Succeeds if a decoder has succeeded, or has rejected its input or the key. Fails for any other error.
+has_decoder_answered() {
+  local status="$1" error="$2"
+  local cut_off='unexpected (end of|eof)|premature end|ends unexpectedly'
+  local damaged='invalid compressed data|corrupt|data integrity error|decoding error|trailing garbage|unknown method'
+  local foreign='not in gzip format|not a bzip2 file|unsupported (format|options)|format not recognized|not supported'
+  local encrypted='age: error: .*(identit|header|nonce|armor|payload|chunk|trailing data|secret key|passphrase)'
+  has_answered "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
+}
+
+# Succeeds if an opened archive can be decoded to its end. The decoders are added one at a time, because the failure of
+# one looks like a truncated file to the next.
+is_decodable() {
+  local file="$1" directory="$2"
+  local count error status=0
+  local -a decoders
+  read -ra decoders <"${directory}/decoders"
+  for ((count = 1; count <= ${#decoders[@]}; count++)); do
+    error=$(decode_backup "${decoders[@]:0:count}" <"${file}" 2>&1 >/dev/null) || status=$?
+    has_decoder_answered "${status}" "${error}" \
+      || report_program_failure "${decoders[count - 1]}" "${status}" "${error}" || abort
+    if ((status != 0)); then return 1; fi
+  done
+}
+
+# Decodes the first 16 MiB of an archive, which contain everything except the snapshot, to head.tar in a directory.
+# Writes the names of the decoders that were needed to the file "decoders" there.
 read_archive_head() {
   local file="$1" directory="$2"
-  local format error status
+  local format error status size
   local -a decoders=()
   head -c 16M -- "${file}" >"${directory}/head.tar"
   while true; do
@@ -3174,8 +3680,11 @@ read_archive_head() {
     decoders+=("${format}")
     status=0
     error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || status=$?
-    # A decoder also fails when head stops reading: with a complaint, or of SIGPIPE.
-    ((status == 141)) || has_answered "${status}" "${error}" || fail_with "${status}" || abort
+    size=$(stat -c %s -- "${directory}/head.tar")
+    # A decoder also fails when head has read enough.
+    if ((size < 16 * 1024 * 1024)) && ! has_decoder_answered "${status}" "${error}"; then
+      report_program_failure "${format}" "${status}" "${error}" || abort
+    fi
     if [[ -s "${directory}/head.tar" ]]; then continue; fi
     if [[ "${format}" != 'age' ]]; then reject_backup "${file}" "is truncated or damaged: ${error//$'\n'/ }"; fi
     die 78 "cannot decrypt ${file} with ${OPTIONS[--identity]} (${error%%$'\n'*})" \
@@ -3202,7 +3711,7 @@ stream_snapshot() {
 # The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
 # host's archive.
 
-# Takes the files that this machine lacks from the archive that is open in a directory.
+# Selects the opened archive in a directory as the source of the files that this machine lacks.
 use_archive_files() { ARCHIVE_DIR="$1"; }
 
 has_archive_files() { [[ -n "${ARCHIVE_DIR:-}" ]]; }
@@ -3240,7 +3749,8 @@ get_recorded() {
   if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
 }
 
-# Without them the API would not start, or would refuse the scripts in phase 4, when the databases are already down.
+# Checks that the API's TLS files exist and have not expired. Otherwise the API would fail to start, or would reject the
+# scripts, and that would show only in phase 4, when the databases are already down.
 require_valid_api_certificates() {
   local paths path file
   paths=$(
@@ -3260,15 +3770,16 @@ require_valid_api_certificates() {
   if has_moved "${HOST}"; then require_relocated_api_certificate "${paths}"; fi
 }
 
-# A bundle of several CAs stays usable when some of them have expired.
+# Succeeds if a certificate has expired. A file with several CAs never counts as expired, because it stays usable when
+# only some of them have.
 has_expired_certificate() {
   local file="$1"
   local count text
-  [[ -f "${file}" ]] && is_successful openssl x509 -noout -in "${file}" || return
+  is_certificate "${file}" || return
   count=$(awk '/BEGIN CERTIFICATE/ { count++ } END { print count + 0 }' "${file}") || abort
   text=$(openssl x509 -noout -text -in "${file}") || abort
   if ((count > 1)) && [[ "${text}" == *CA:TRUE* ]]; then return 1; fi
-  ! is_successful openssl x509 -noout -checkend 0 -in "${file}"
+  ! is_successful '^1 .*certificate will expire' openssl x509 -noout -checkend 0 -in "${file}"
 }
 
 # Installs the opened archive's files and mounted directories, except for those that this machine has.
@@ -3290,7 +3801,9 @@ install_archived_files() {
   done <<<"${paths}"
 }
 
-# Only the operator's own PKI can sign the API's certificate. Which of the files that is does not matter.
+# Checks that the API's certificate covers this host's new address. The scripts cannot reissue it, because only the
+# operator's PKI can sign it. The paths do not say which file is the server certificate, so this refuses if one file
+# covers the former address and none covers the new one.
 require_relocated_api_certificate() {
   local paths="$1"
   local path file outdated=''
@@ -3307,10 +3820,10 @@ require_relocated_api_certificate() {
 }
 
 # == share.sh
-# Backups may be on a network share, which the outage that took the servers can take too.
+# Backups may be on a network share, which the same outage may have made unreachable.
 
-# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
-# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
+# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
+# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
 is_responding() {
   local path="$1"
   local status=0 killed=137
@@ -3324,7 +3837,8 @@ require_responding() {
 }
 
 # == version.sh
-# The Control Plane's version. A newer release migrates the data in etcd for good, and an older one cannot read it.
+# Compares Control Plane versions. A newer release migrates the data in etcd irreversibly, and an older release cannot
+# read the migrated data.
 
 # Prints a number that orders minor releases, or 0 for a development build.
 get_release_number() {
@@ -3372,10 +3886,11 @@ require_version_of_backup() {
 # == gossip.sh
 # Keeps a revival from cutting this host's databases off from the surviving ones for up to 90 s.
 #
-# A revival restarts Docker's network agent, which tells the other nodes that it is leaving. They look for a node that
-# has left once a minute, but for one that has only gone silent every second. So that farewell is dropped.
+# A revival restarts Docker's network agent, which announces by gossip that it is leaving. The other Swarm nodes try to
+# reconnect to a node that has left only once a minute, but to a silent node every second. So a routing rule drops the
+# announcement.
 
-# This only saves time. The rule does not outlast a reboot.
+# Drops Docker's outgoing gossip. This only saves time, so a failure is ignored. A reboot removes the rule.
 mute_gossip() {
   if ! has_port_rules; then return 0; fi
   EXIT_HOOKS+=(unmute_gossip)
@@ -3399,11 +3914,11 @@ unmute_gossip() {
   HAS_MUTED_GOSSIP='no'
 }
 
-# The list shows a rule that a killed script has left.
+# Also asks the kernel, because a script that was killed may have left the rule behind.
 is_gossip_muted() {
   local rules
   if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
-  rules=$(get_response ip rule list pref 1) || abort
+  rules=$(get_response 'dump terminated|not supported|does not take any arguments' ip rule list pref 1) || abort
   [[ "${rules}" == *7946*blackhole* ]]
 }
 
@@ -3412,14 +3927,71 @@ is_gossip_muted() {
 
 has_image() {
   local image="$1"
-  is_successful docker_once image inspect "${image}"
+  is_successful '^1 .*(no such (image|object)|invalid reference)' retry_once docker_once image inspect "${image}"
+}
+
+# Prints the image of this host's latest Control Plane container, or nothing if there is no container. This also works
+# on a Swarm worker.
+probe_own_image() {
+  local id
+  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
+  if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
+}
+
+# Gives the Control Plane's image its tag. Swarm pulls NAME:TAG@DIGEST, and Docker then knows the image only by its
+# digest. A service that is deployed without a registry asks for NAME:TAG, and would not start here. A failure is only a
+# warning, because most hosts have a registry.
+tag_own_image() {
+  local image
+  if image=$(retry_once probe_own_image); then
+    tag_image "${image}"
+  else
+    warn "could not check that the image of ${SERVICE} has its tag, which it needs without a registry: see no-registry.md"
+  fi
+}
+
+# A tag that names another image is left alone, because the operator may have pulled it for an upgrade.
+tag_image() {
+  local image="$1" tag="${1%@*}"
+  local pinned_id tagged_id
+  if [[ "${image}" != *@* ]] || ! has_tag "${image}" || ! has_image "${image}"; then return 0; fi
+  if ! has_image "${tag}"; then
+    # When: the image here has a digest, but no tag
+    # Change: docker tag <image> <its tag>
+    if run docker_once tag "${image}" "${tag}"; then
+      info "Tagged the image of ${SERVICE} as ${tag}, so that it also starts without a registry"
+    else
+      warn "could not tag the image of ${SERVICE}. Run: docker tag ${image} ${tag}"
+    fi
+    return
+  fi
+  pinned_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${image}")
+  tagged_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${tag}")
+  if [[ "${pinned_id}" != "${tagged_id}" ]]; then
+    warn "${tag} on this machine is not the image that ${SERVICE} runs, so a deploy could change its version. Unless you are upgrading, run: docker tag ${image} ${tag}"
+  fi
+}
+
+# Prints the name under which this machine has an image that a stack file names, or nothing. The name may include a
+# digest: that of the Control Plane's last container, or the one recorded in the backup.
+find_local_image() {
+  local image="$1"
+  local own recorded candidate
+  if has_image "${image}"; then echo "${image}" && return; fi
+  own=$(retry_once probe_own_image)
+  recorded=$(get_recorded .image)
+  for candidate in ${own} ${recorded}; do
+    if ! has_tag "${candidate}" || ! is_one_of "${candidate%@*}" "${image}" "${image}:latest"; then continue; fi
+    if has_image "${candidate}"; then echo "${candidate}" && return; fi
+  done
 }
 
 # == revival.sh
 
 # Requires that this machine manages a Swarm that has a leader or can be revived, and that no other recovery has marked,
 # or else has a stack file to create one.
-# Decides how this machine gets a Swarm with a leader, and sets SWARM_ACTION to keep, revive, create or replace.
+# Sets SWARM_ACTION to the way in which this machine gets a Swarm with a leader: keep, revive, create, or replace (leave
+# the Swarm and create a new one, because this machine's address has changed).
 assess_swarm() {
   local node_state
   load_docker_info
@@ -3452,7 +4024,8 @@ assess_swarm() {
   fi
 }
 
-# After a failed revival, Docker can report no Swarm although its files are intact. Leaving a Swarm deletes them.
+# Refuses to create a Swarm while the files of the old one exist. After a failed revival, Docker can report no Swarm
+# although those files are intact. A deliberate "docker swarm leave" would have deleted them.
 require_no_dormant_swarm() {
   local docker_root
   docker_root=$(get_docker_info .DockerRootDir)
@@ -3512,8 +4085,8 @@ get_swarm_action() {
   fi
 }
 
-# Prints how many of the other managers are reachable, and how many there are. Docker cannot be asked instead: for
-# half a minute after losing quorum, it answers as if it had a leader.
+# Prints how many of the other managers are reachable, and how many there are. This tests their ports, because for half
+# a minute after losing quorum, Docker still answers as if it had a leader.
 count_other_managers() {
   local listing reachable
   local -a other_managers
@@ -3587,24 +4160,27 @@ revive_swarm() {
   # When: the Swarm has other nodes that may have survived
   if ((${#CLIENTS[@]} > 0 || ${#SERVERS[@]} > 3)); then mute_gossip; fi
   close_manager_connections "${docker_root}"
-  # A revival that timed out may still take effect, and a second one would restart the containers again.
+  # The command is not retried: a revival that timed out may still take effect, and a second one would restart the
+  # containers again.
   # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
   if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
     warn "the revival did not succeed: $(<"${SCRATCH}/output")"
     is_revived='no'
   fi
   poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader \
-    || die 75 "timed out after ${DEADLINE_SWARM} s waiting for a Swarm leader" "make sure that ${docker_root} has room, \
+    || die_timed_out "timed out after $((DEADLINE_SWARM * WAIT_FACTOR)) s waiting for a Swarm leader" \
+      "make sure that ${docker_root} has room, \
 systemctl restart docker, then run this script again. The last resort is a new Swarm: docker swarm leave --force"
   load_docker_info
   # When: the Swarm has other nodes that may have survived
   unmute_gossip
-  # The leader may be another operator's recovery host, whose Control Plane this script would stop next.
+  # If this revival failed, the leader may be a host on which another operator is recovering. This script would go on to
+  # stop that host's Control Plane, so check for the other recovery's mark.
   if [[ "${is_revived}" == 'no' ]]; then require_no_foreign_mark; fi
 }
 
-# Docker waits 8 s for the lost nodes to close their connections to its manager port. This only saves that time, and
-# not every kernel supports it. Nodes that are up reconnect.
+# Closes the connections to the manager port, because Docker would otherwise wait 8 s for the lost nodes to close
+# theirs. Nodes that are up reconnect. This only saves time, and not every kernel supports it, so a failure is ignored.
 close_manager_connections() {
   local docker_root="$1"
   local port
@@ -3614,18 +4190,20 @@ close_manager_connections() {
   run ss --kill --tcp state established "sport = :${port}" || true
 }
 
-# After a revival, Docker gives each container 10 s to stop. Without etcd, Patroni uses them all, and Postgres is
-# usually killed. A clean shutdown spares it crash recovery, and lets Swarm's restart delay pass during phases 2 to 4.
+# Shuts down each Postgres on this host. After a revival, Docker gives each container 10 s to stop. Without etcd,
+# Patroni hangs for all of that time, and Postgres is usually killed. A clean shutdown avoids crash recovery, and lets
+# Swarm's restart delay elapse during phases 2 to 4.
 stop_database_containers() {
   local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres)
   ask_each "${containers}" stop_database_container
 }
 
-# Leaves the container to Docker unless its Postgres is known to have stopped. The wait is short, because the other
-# databases are down meanwhile. A replica can hang while it looks up its lost primary, and a primary while it archives
-# its WAL. After an immediate stop, a replica replays WAL from its last restartpoint. A primary that has written its
-# shutdown checkpoint has none to replay.
+# Stops Postgres, and kills its container only if Postgres is known to have stopped. Otherwise Docker stops the
+# container. The wait is short, because the other databases are down meanwhile.
+# A fast shutdown can hang: on a replica while it looks up its lost primary, and on a primary while it archives WAL.
+# After 1 s, this uses immediate mode where that costs little: a replica only replays WAL from its last restartpoint,
+# and a primary that has written its shutdown checkpoint has no WAL to replay.
 stop_database_container() {
   local id="$1"
   local status=0 not_running=3
@@ -3640,8 +4218,8 @@ stop_database_container() {
   if ((status == not_running)); then run docker_once kill "${id}" || true; fi # it may have just exited
 }
 
-# Docker advertises only IP addresses. Debian resolves a machine's own name to loopback, so fall back to the
-# address from which it reaches a server.
+# Prints the IP address for Docker to advertise, because Docker accepts no host name. Debian resolves a machine's own
+# name to loopback, so the fallback is the source address of this machine's route to a server.
 get_advertise_address() {
   local address ip_addresses ip_address
   for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
@@ -3678,8 +4256,8 @@ get_swarm_settings() {
   jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
 }
 
-# Sets SWARM_SETTINGS. From the least to the most trusted, they come from this host's newest archive, the backup that is
-# being restored, the Swarm that this recovery has left, and Docker.
+# Sets SWARM_SETTINGS by merging four sources, of which a later one overrides an earlier one: this host's newest
+# archive, the backup that is being restored, the Swarm that this recovery has left, and Docker.
 load_swarm_settings() {
   SWARM_SETTINGS=$(
     {
@@ -3704,13 +4282,15 @@ get_swarm_setting() {
   jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
 }
 
-# Docker forgets the settings when it leaves, and this script may be interrupted before it has created the new Swarm.
+# Saves the Swarm's settings, then leaves the Swarm. Docker forgets the settings when it leaves, and this script may be
+# interrupted before it has created the new Swarm.
 abandon_swarm() {
   run write_file "${RUN_DIR}/swarm-settings" <<<"${SWARM_SETTINGS}"
   leave_swarm
 }
 
-# Prints one of the addresses in the settings, unless it belongs to a lost machine or a former network.
+# Prints the named address from the settings, but only if this machine still has that address. The settings may come
+# from a lost machine or a former network.
 get_kept_address() {
   local name="$1"
   local address
@@ -3741,7 +4321,8 @@ list_new_swarm_options() {
   jq_swarm_init_options -r <<<"${SWARM_SETTINGS}"
 }
 
-# Prints the address of the interface if an address is translated to it. Docker refuses to choose among several.
+# If the given address reaches this machine through NAT, prints the local address to listen on. Docker refuses to choose
+# among several interfaces by itself.
 get_address_behind_nat() {
   local address="$1"
   if is_own_address "${address}" && ! has_address "${address}"; then get_source_address "${address}"; fi
@@ -3761,7 +4342,8 @@ report_new_swarm_settings() {
 }
 
 # == stack-checks.sh
-# Whether a new Swarm could run this host's Control Plane from a stack file. Phase 1 and the rehearsal both ask this.
+# Checks that a new Swarm could run this host's Control Plane from a stack file. Phase 1 and the rehearsal both use
+# these checks.
 
 require_deployable_stack() {
   local file="$1"
@@ -3769,7 +4351,7 @@ require_deployable_stack() {
   path=$(get_stack_file)
   fix="save a corrected stack file as ${path}, then run this script again"
   if is_new_machine_view; then fix="correct ${path}, take a backup, then run this script again"; fi
-  if has_match -E '^([^#$]|[$][$]|[$]\{\w+:?[-+])*[$](\{\w+(\}|:?[?])|[A-Za-z_])' -- "${file}"; then
+  if has_stack_variables "${file}"; then
     die 78 'the stack file uses environment variables, which this script does not inherit' "${fix}"
   fi
   stack=$(read_stack_file "${file}")
@@ -3802,17 +4384,20 @@ require_valid_stack_syntax() {
   deployed=$(get_existing_parent "${deployed%/*}")
   text=$(add_stack_version "${file}")
   error=$(cd -- "${deployed}" && docker_once stack config --compose-file - <<<"${text}" 2>&1 >/dev/null) || status="$?"
+  # Docker's messages about an invalid stack file vary, so status 1 with any message counts as a rejection.
+  check_answer "^1 .|^${unknown_flag} " 'docker stack config' "${status}" "${error}" || abort
   if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
 }
 
-# They are stored in the Swarm, and are lost with it.
+# Checks the external secrets, configs and networks that the stack file uses. They are stored in the Swarm, so a new
+# Swarm lacks them.
 require_external_objects() {
   local stack="$1"
   local objects kind name
   objects=$(list_external_objects "${stack}")
   while read -r kind name; do
     if [[ -z "${kind}" ]]; then continue; fi
-    if is_new_machine_view || ! docker_once "${kind}" inspect "${name}" >/dev/null 2>&1; then
+    if is_new_machine_view || ! has_swarm_object "${kind}" "${name}"; then
       die 78 "the stack file uses the external ${kind} ${name}, which a new Swarm does not have" \
         "define it in the stack file (a secret or config with \"file:\"). During a recovery you can instead run docker swarm init and docker ${kind} create, then this script again"
     fi
@@ -3847,17 +4432,20 @@ require_planned_environment() {
   fi
   require_planned_ports 'the stack file' "${environment}" ''
 
-  # Gating a service sets the etcd mode. Values are not shown, because they may be passwords.
+  # Compares the stack file with the environment that the backup recorded. The etcd mode is ignored, because gating a
+  # service sets it. The warning omits the values, which may be passwords.
   running=$(get_recorded '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
   if ! has_archive_files || [[ -z "${running}" ]]; then return; fi
-  if changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}" | cut -d = -f 1 | paste -sd ' '); then
+  changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}") || has_status 1 || abort
+  if [[ -n "${changed}" ]]; then
+    changed=$(cut -d = -f 1 <<<"${changed}" | paste -sd ' ')
     warn "the stack file does not set ${changed} as in the Control Plane that was running"
   fi
 }
 
 require_stack_image() {
   local stack="$1"
-  local image running tag
+  local image running tag local_image
   image=$(get_stack_image "${stack}")
   if [[ -z "${image}" ]]; then return; fi
   running=$(get_recorded .image)
@@ -3869,19 +4457,49 @@ require_stack_image() {
     fi
   fi
 
-  if { ! is_new_machine_view && has_image "${image}"; } || is_in_registry "${image}"; then
+  local_image=$(find_local_image "${image}")
+  if { ! is_new_machine_view && [[ -n "${local_image}" ]]; } || is_in_registry "${image}"; then
     return
-  elif has_image "${image}"; then
+  elif [[ -n "${local_image}" ]]; then
     warn "a new machine also needs the image ${image}, which no registry serves here without a login. Keep a copy with your backups: docker save -o image.tar ${image}"
+  elif [[ "${image}" == *@* ]]; then
+    die 69 "the image ${image} is not on this machine, and no registry serves it without a login" \
+      "run docker login and docker pull ${image}. Without a registry, use docker load, which may not restore the digest: name the same version by its tag in the stack file. Then run this script again"
   else
     die 69 "the image ${image} is not on this machine, and no registry serves it without a login" \
       "run docker load -i FILE, or docker login and docker pull ${image}; then run this script again"
   fi
 }
 
+# Requires that the Control Plane's service is not placed by a host name that this machine no longer has.
+# Without a leader the service cannot be read, but the check cannot wait for the revival, which takes the databases
+# down. So this refuses if the last container had another host name and the stack file also requires that name. Neither
+# is proof alone: the stack file may be outdated, and a container's host name may come from "hostname:".
+require_unchanged_host_name() {
+  local service former current file stack constraints
+  if ! is_one_of "${SWARM_ACTION}" keep revive; then return 0; fi # a new Swarm pins the service to this node
+  if [[ "${SWARM_ACTION}" == 'keep' ]]; then
+    service=$(docker_retry service inspect "${SERVICE}")
+    require_placement_here "${service}"
+    return
+  fi
+  former=$(get_latest_container | jq -r '.Config.Hostname // empty')
+  current=$(get_docker_info .Name)
+  if [[ "${former:-${current}}" == "${current}" ]]; then return 0; fi
+  file=$(get_stack_file)
+  if [[ ! -s "${file}" ]]; then
+    warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the stack file sets hostname:. If it has node.hostname==${former} instead, phase 1 will stop after the revival, until you change that constraint"
+    return
+  fi
+  stack=$(read_stack_file "${file}")
+  service=$(get_own_stack_path)
+  constraints=$(get_stack_values "${stack}" "${service}/deploy/placement/constraints")
+  if is_listed "node.hostname==${former}" "${constraints// /}"; then require_host_name_in "${constraints}"; fi
+}
+
 # == stack-reader.sh
-# Reading stack files. Hosts have no YAML tool, and Docker 20.10 has no "stack config". The checks use what is found
-# here only as evidence against a file, so YAML that this does not understand never blocks a recovery.
+# Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". The checks refuse
+# a file only for what this parser finds in it, so YAML that the parser does not understand never blocks a recovery.
 
 # Prints PATH, a tab and VALUE for each scalar of a stack file, such as /services/host-1/image. The items of a list
 # share its path. Aliases are resolved, and variables have their defaults, as in an empty environment.
@@ -3954,6 +4572,12 @@ read_stack_file() {
   ' "${file}"
 }
 
+# Succeeds if a stack file uses an environment variable that has no default.
+has_stack_variables() {
+  local file="$1"
+  has_match -E '^([^#$]|[$][$]|[$]\{\w+:?[-+])*[$](\{\w+(\}|:?[?])|[A-Za-z_])' -- "${file}"
+}
+
 # Prints the values at the paths that match an extended regular expression.
 get_stack_values() {
   local stack="$1" pattern="$2"
@@ -3962,11 +4586,10 @@ get_stack_values() {
 
 get_own_stack_path() { echo "/services/${SERVICE#"${STACK}_"}"; }
 
+# Prints the image of a service, by default this host's.
 get_stack_image() {
-  local stack="$1"
-  local service
-  service=$(get_own_stack_path)
-  get_stack_values "${stack}" "${service}/image" | tail -n 1
+  local stack="$1" service="${2:-${SERVICE}}"
+  get_stack_values "${stack}" "/services/${service#"${STACK}_"}/image" | tail -n 1
 }
 
 # Reads paths, and prints them as absolute ones. Relative paths start at the directory of the deployed stack file.
@@ -4050,7 +4673,7 @@ find_stack_source() {
   done
   backups=$(list_backup_files)
   while IFS= read -r backup; do
-    if [[ "${backup}" == *.tar ]] && tar -xOf "${backup}" --occurrence stack.yaml >/dev/null 2>&1; then
+    if [[ "${backup}" == *.tar ]] && is_read_by_tar tar --list -f "${backup}" --occurrence stack.yaml; then
       open_backup "${backup}" "${SCRATCH}/latest"
       STACK_SOURCE="${SCRATCH}/latest/stack.yaml"
       if ! has_archive_files; then use_archive_files "${SCRATCH}/latest"; fi
@@ -4061,8 +4684,8 @@ find_stack_source() {
 
 get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
 
-# Creates a Swarm with every Control Plane scaled to 0. The node stays drained until set_recovery_mark, so that none
-# starts before its data is in place.
+# Creates a Swarm with every Control Plane scaled to 0. The node stays drained until set_recovery_mark, so that no
+# Control Plane starts before its data is in place.
 create_swarm() {
   local node_state listing node stack_file
   local -a options
@@ -4094,19 +4717,24 @@ create_swarm() {
   run rm -- "${RUN_DIR}/deploying"
 }
 
-# Swarm would pull it only in phase 4, while the databases are down.
+# Pulls the Control Plane's image now. Swarm would pull it only in phase 4, while the databases are down.
 pull_missing_image() {
-  local stack image
+  local stack image local_image
   stack=$(read_stack_file "${STACK_SOURCE}")
   image=$(get_stack_image "${stack}")
-  # When: the image is not on this machine
-  if [[ -n "${image}" ]] && ! has_image "${image}"; then
+  if [[ -z "${image}" ]]; then return; fi
+  local_image=$(find_local_image "${image}")
+  if [[ -n "${local_image}" ]]; then
+    tag_image "${local_image}"
+  else
+    # When: the image is not on this machine
     # Change: docker pull <image>
     run with_timeout "${DEADLINE_TRANSFER}" 'docker' pull "${image}"
   fi
 }
 
-# There may be no registry. Relative paths start at the file's directory.
+# Deploys without resolving images, because there may be no registry. The command runs in the stack file's directory, so
+# that relative paths in the file work.
 deploy_stack() (
   local file="$1"
   local text
@@ -4125,7 +4753,8 @@ add_stack_version() {
 # == revival-addresses.jq
 
 # Reads this node's docker-state.json, and prints the options that keep its addresses in a revival, one word per line.
-# A node that has recorded none advertises $address. Unless $interface is empty, it listens there instead of everywhere.
+# A node with no recorded address advertises $address. If $interface is set, a node that listened on all addresses
+# listens on $interface instead.
 jq_revival_addresses() {
   jq '
     if $interface == "" then . else .ListenAddr |= (. // "0.0.0.0:2377" | sub("^0\\.0\\.0\\.0"; $interface)) end
@@ -4140,8 +4769,8 @@ jq_revival_addresses() {
 
 # == swarm-init-options.jq
 
-# Reads a Swarm's settings, and prints the options of "docker swarm init" for those that hold on every node and differ
-# from Docker's defaults, one word per line.
+# Reads a Swarm's settings, and prints the options of "docker swarm init" for the cluster-wide settings that differ from
+# Docker's defaults, one word per line.
 jq_swarm_init_options() {
   jq '
     def option($name; $default): values | select(. != $default) | $name, .;
@@ -4199,10 +4828,13 @@ jq_swarm_settings() {
 # State in plan-recovery/, on disk or in etcd: seal
 
 # == currency.sh
-# This host's data is current if no failover can be missing from it. Otherwise phase 3 holds every node with replicas.
+# This host's etcd data may have missed a Patroni failover, and restoring it could then promote a former primary and
+# discard newer commits. So the data counts as current only if no failover can be missing from it. Otherwise phase 3
+# holds (blocks promotion on) every node that has replicas.
 
-# Sets IS_DATA_CURRENT. It takes a member which has been running since it last had a leader: one that has restarted serves
-# no clients, and may have been away for any time. Phase 1 stops that member, so a second attempt relies on the first.
+# Sets IS_DATA_CURRENT to yes if the local etcd member answers that it has no leader. That answer proves that the member
+# has been running since it last had one, because a member that restarts without quorum serves no clients. A restarted
+# member may have missed failovers while it was down. Phase 1 stops etcd, so a retry uses the saved result.
 assess_data_currency() {
   local source="$1"
   local has_leader
@@ -4212,7 +4844,8 @@ assess_data_currency() {
   if [[ "${source}:${has_leader}" == 'local:no' ]] || was_data_current; then IS_DATA_CURRENT='yes'; fi
 }
 
-# The finding holds only for the revision about which it was made.
+# Succeeds if an earlier attempt found the data current, and the revision has not grown since. Once phase 2 has set the
+# data aside, the earlier result stands.
 was_data_current() {
   local revision
   has_marker current || return 1
@@ -4225,7 +4858,8 @@ record_data_currency() {
   if [[ "${IS_DATA_CURRENT}" == 'yes' ]]; then
     run write_file "${RUN_DIR}/current" <"${RUN_DIR}/revision"
   elif has_marker current; then
-    # Phase 3 may have trusted the primaries already, and has to run again to hold them.
+    # The data no longer counts as current. Phase 3 may already have trusted the recorded primaries, so it has to run
+    # again to hold their nodes.
     run rm -f -- "${RUN_DIR}"/*-rewrite-on-*.done "${RUN_DIR}/current"
   fi
 }
@@ -4246,8 +4880,9 @@ stage_restored_data() {
 
 # == salvage.sh
 
-# etcd cannot save a snapshot without quorum. So a temporary one-member etcd applies the write-ahead log to a copy of
-# the data. A snapshot is that database followed by its SHA-256; "etcdctl snapshot save" takes far longer to stream it.
+# Writes a snapshot of this host's etcd data to a file. etcd cannot save a snapshot without quorum, so a temporary
+# one-member etcd applies the write-ahead log to a copy of the data. A snapshot is just the resulting database file
+# followed by its SHA-256, and appending the checksum is much faster than "etcdctl snapshot save".
 salvage_snapshot() {
   local file="$1"
   local copy="${RUN_DIR}/copy"
@@ -4265,7 +4900,8 @@ salvage_snapshot() {
   run rm -rf -- "${copy:?}"
 }
 
-# Unlike a kill, a clean shutdown leaves everything in the database file. etcd then ends itself with the same signal.
+# Stops the temporary etcd cleanly, so that it flushes every change to the database file. After a clean shutdown, etcd
+# sends itself SIGTERM again, so status 143 also means success.
 shut_down_temporary_etcd() {
   local status=0 terminated=143
   kill -TERM "${ETCD_PID}" 2>/dev/null || true
@@ -4290,7 +4926,8 @@ append_checksum() {
     && sync -- "${file}"
 }
 
-# A member without a leader writes nothing unless it restarts, so it can keep running. Sets COPIED_DIGEST.
+# Copies etcd/, and retries if the data changed during the copy. The member can keep running, because without a leader
+# it writes nothing unless it restarts. Sets COPIED_DIGEST to the digest of the copied data.
 copy_idle_data() {
   local copy="$1"
   local digest stop_command
@@ -4306,7 +4943,9 @@ copy_idle_data() {
     "run this script again; if it happens again, stop the Control Plane first: ${stop_command}"
 }
 
-# After a power cut the database can be older than the newest raft snapshot. Without that file, etcd replays its log.
+# Handles a failed start of the temporary etcd. After a power cut, the database file can be older than the newest Raft
+# snapshot, and etcd refuses to start. Renaming that snapshot in the copy makes etcd replay its write-ahead log instead.
+# Any other failure ends the script.
 skip_newest_raft_snapshot() {
   local copy="$1"
   local failure newest
@@ -4317,6 +4956,8 @@ skip_newest_raft_snapshot() {
   elif is_fault_of_machine "${failure}"; then
     die 75 "the temporary etcd lacks memory or another resource: ${failure}" \
       'check free -m, df and ulimit -a, then run this script again. This says nothing about the data'
+  elif is_access_failure "${failure}" || [[ "${failure}" == *'address already in use'* ]]; then
+    die 75 "the temporary etcd failed: ${failure}" 'correct the cause, then run this script again'
   fi
   newest=$(find "${copy}/member/snap" -name '*.snap' | sort | tail -n 1)
   if [[ -z "${newest}" || "${failure}" != *snapshot* ]]; then
@@ -4326,14 +4967,8 @@ skip_newest_raft_snapshot() {
   run mv -- "${newest}" "${newest}.aside"
 }
 
-# etcd has one exit status for all failures, so only the operating system's words tell these from damaged data.
-is_fault_of_machine() {
-  local failure="$1"
-  local pattern='cannot allocate memory|out of memory|failed to reserve|no space left|read-only file system|too many open files'
-  [[ "${failure}" =~ ${pattern} ]]
-}
-
-# If this host's etcd was not running, it could not name the voters. Its stored host entries can.
+# Looks for servers that the inventory lacks. If this host's etcd was not running, the preflight checks could not ask it
+# for the voting members, so this reads the Control Plane's host entries from the temporary etcd.
 require_known_stored_servers() {
   local root keys key mode
   root=$(get_key_root)
@@ -4345,7 +4980,8 @@ require_known_stored_servers() {
   done
 }
 
-# Phase 3 disarms every alarm. Only this copy still has the member's old ID, by which an alarm names it.
+# Refuses data for which etcd has raised a CORRUPT alarm. The check cannot wait: an alarm names a member by its ID,
+# which the restore changes, and phase 3 disarms every alarm.
 require_no_own_corruption() {
   local alarms member
   if ! alarms=$(retry_once etcdctl_timed alarm list); then
@@ -4431,7 +5067,7 @@ select_source() {
   elif [[ -n "${planned_file}" ]] && ! has_been_restored; then
     SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
     require_checksum "${planned_file}" "${planned_sha256}"
-  elif [[ ! -e generated.config.json ]]; then
+  elif ! has_generated_config .; then
     require_no_running_server
     die_with_backups "${DATA_DIR} holds no Control Plane data"
   fi
@@ -4439,8 +5075,8 @@ select_source() {
   if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
 }
 
-# A running server has newer data than any backup, and may already have been recovered. Without certificates, this
-# machine can only see that its peer port is open.
+# Stops the restore of a backup while another server's etcd is running: that server has newer data, and may already have
+# been recovered. This machine has no certificates, so it can only test whether the peer ports are open.
 require_no_running_server() {
   local host listening
   local -a peer_urls=()
@@ -4454,7 +5090,8 @@ require_no_running_server() {
   done
 }
 
-# After a second loss, the current data is newer than the snapshot that the inventory names.
+# Succeeds if an earlier recovery with this plan has started the Control Plane and was not rolled back. If quorum is
+# then lost again, this host's data is newer than the snapshot that the inventory names.
 has_been_restored() {
   local directory stage
   for directory in "plan-recovery/${PLAN}"-*; do
@@ -4495,8 +5132,8 @@ require_checksum() {
   fi
 }
 
-# Verifies BACKUP_FILE and sets BACKUP_REVISION and BACKUP_VOTERS. An archive of this host also supplies the
-# credentials, because those are certain to match its snapshot.
+# Verifies BACKUP_FILE and sets BACKUP_REVISION and BACKUP_VOTERS. When an archive of this host is restored, the
+# credentials also come from the archive, because those are certain to match its snapshot.
 load_backup() {
   local directory="${SCRATCH}/backup"
   local summary backup_host backup_ca own_ca
@@ -4507,20 +5144,21 @@ load_backup() {
   read -r BACKUP_REVISION backup_ca backup_host <<<"${summary}"
   BACKUP_VOTERS=$(jq -r '.voters[]?' "${directory}/manifest.json")
 
-  if is_successful openssl x509 -noout -in certificates/ca.crt; then
+  if is_certificate certificates/ca.crt; then
     own_ca=$(get_ca_fingerprint certificates/ca.crt)
     if [[ "${own_ca}" != "${backup_ca}" ]]; then die_of_other_cluster; fi
   fi
   if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
     CREDENTIALS_DIR="${directory}"
     use_archive_files "${directory}"
-  elif [[ ! -e generated.config.json ]]; then
+  elif ! has_generated_config .; then
     die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
       "use a backup archive of ${HOST}${backup_host:+, or restore this one as ${backup_host}}"
   fi
 }
 
-# A new machine that was installed as usual has initialized an empty cluster, with a CA of its own.
+# Exits because the backup and this machine have different CAs. The backup may still be the right one: a normal
+# installation on a new machine initializes an empty cluster with its own CA.
 die_of_other_cluster() {
   local stop_command
   stop_command=$(get_stop_command)
@@ -4538,7 +5176,7 @@ require_usable_source() {
     report_backup_loss
   elif [[ "${SOURCE}" == 'local' ]]; then
     require_local_data
-    # If it is unknown here, prepare_snapshot compares the revision before anything is stopped.
+    # If this host's revision is still unknown, prepare_snapshot makes the comparison before anything is stopped.
     if [[ -z "${BACKUP_FILE}" && "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
       require_highest_revision "${REVISION_OF["${HOST}"]}"
     fi
@@ -4553,7 +5191,8 @@ require_room_to_restore() {
   require_free_space "${BACKUP_FILE}" "$((snapshot_size > file_size ? 2 * snapshot_size / file_size + 1 : 2))"
 }
 
-# Either the bundle or the backup is out of date, and no member is left to say which.
+# Refuses a backup that lists a voting member that is neither in the inventory nor fenced. Either the bundle or the
+# backup is out of date. If it is the bundle, that member may still be running.
 require_backup_voters_fenced() {
   local voter
   for voter in ${BACKUP_VOTERS}; do
@@ -4591,7 +5230,8 @@ get_age_of_source() {
   get_age "${created}"
 }
 
-# Prints the revision of this host's data, whether or not its etcd is running, or nothing if it is damaged.
+# Prints the revision of this host's data, whether or not its etcd is running. Prints nothing if the revision cannot be
+# read, for example because the data is damaged.
 get_own_revision() {
   if [[ "${REVISION_OF["${HOST}"]}" == 'unknown' ]]; then
     get_intact_database_revision
@@ -4600,7 +5240,8 @@ get_own_revision() {
   fi
 }
 
-# Says which data is restored, and sets RESTORED_FILE to the database file, snapshot or backup that has it.
+# Announces which data will be restored, and sets RESTORED_FILE to the database file, snapshot or backup that contains
+# that data.
 announce_source() {
   local own_revision
   if [[ "${SOURCE}" == 'restored' ]]; then
@@ -4633,7 +5274,8 @@ die_with_backups() {
   local problem="$1"
   local backups revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db" database_revision
   backups=$(list_backups)
-  # Without its log, the database lacks at most the last few changes, so it is usually newer than any backup.
+  # Even without the write-ahead log, the database file lacks at most the last few changes, so it is usually newer than
+  # any backup.
   database_revision=$(get_intact_database_revision)
   if [[ -n "${database_revision}" ]]; then
     info "Database file: revision ${database_revision}, intact: ${database}"
@@ -4655,11 +5297,12 @@ die_with_backups() {
   die 78 "${problem}" "restore a backup: bash recover.sh --from ${best}"
 }
 
-# Prints the revision of this host's database file, or nothing unless it is idle, consistent and of this cluster.
+# Prints the revision of this host's database file. Prints nothing if the file is in use or damaged, or belongs to
+# another cluster.
 get_intact_database_revision() {
   local database='etcd/member/snap/db' fingerprint facts
-  if [[ ! -f "${database}" ]] || is_in_use "${database}"; then return 0; fi
-  if ! is_successful openssl x509 -noout -in certificates/ca.crt; then return 0; fi
+  if [[ ! -f "${database}" || ! -s "${database}" ]] || is_in_use "${database}"; then return 0; fi
+  if ! is_certificate certificates/ca.crt; then return 0; fi
   fingerprint=$(get_ca_fingerprint certificates/ca.crt) || return
   facts=$(get_snapshot_facts "${database}") || return
   jq --arg ca "${fingerprint}" 'select(.ca == $ca).revision' <<<"${facts}"
@@ -4673,7 +5316,7 @@ is_in_use() {
 
 # Writes RUN_DIR/snapshot.db, with its revision and its source next to it.
 prepare_snapshot() {
-  local candidate="${RUN_DIR}/saving.db" origin="${DATA_DIR}/etcd" revision=''
+  local candidate="${RUN_DIR}/saving.db" origin="${DATA_DIR}/etcd" revision='' report
   unset IS_SNAPSHOT_VERIFIED
   EXIT_HOOKS+=(remove_working_copies)
   remove_working_copies
@@ -4681,19 +5324,17 @@ prepare_snapshot() {
   if [[ "${SOURCE}" == 'local' ]]; then
     # When: no backup is restored
     salvage_snapshot "${candidate}"
-    revision=$(get_response get_snapshot_revision "${candidate}")
-    if is_fault_of_machine "${revision}"; then
-      die 75 "etcdutl lacks memory or another resource: ${revision%%$'\n'*}" 'check free -m and df, then run this script again'
-    fi
-    revision="${revision##*$'\n'}" # etcdutl may log before it
-    if [[ ! "${revision}" =~ ^[0-9]+$ ]]; then die_with_backups 'the snapshot of etcd/ is damaged'; fi
+    report=$(get_snapshot_status "${candidate}" "$((DEADLINE_TRANSFER * WAIT_FACTOR))")
+    revision=$(jq -R 'fromjson? | objects | select(has("totalKey")).revision' <<<"${report}")
+    if [[ ! "${revision}" =~ ^[0-9]+$ ]]; then die_with_backups "the snapshot of etcd/ is damaged: ${report%%$'\n'*}"; fi
   fi
   if [[ "${SOURCE}" == 'backup' ]] || [[ -n "${BACKUP_FILE}" && "${BACKUP_REVISION}" -gt "${revision}" ]]; then
     run rm -f -- "${candidate}"
     run extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${candidate}"
     origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
   fi
-  # What was salvaged or came out of an archive has just been hashed, so a restore in this script need not do it again.
+  # A snapshot that was salvaged or extracted from an archive has just been hashed, so a restore in the same script need
+  # not verify the checksum again.
   # shellcheck disable=SC2034  # not every script restores
   if [[ "${origin}" == "${DATA_DIR}/etcd" || -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
   require_highest_revision "${revision}"
@@ -4709,11 +5350,11 @@ prepare_snapshot() {
 
 remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/half" "${RUN_DIR:?}"/saving.db*; }
 
-# Installs the credentials from the opened backup. Differing ones are set aside.
+# Installs the credentials from the opened backup. Installed credentials that differ are set aside first.
 install_credentials() {
   local name archived installed
   record_machine_id
-  if [[ ! -e generated.config.json && ! -d etcd/member ]]; then set_marker new-machine; fi
+  if ! has_generated_config . && [[ ! -d etcd/member ]]; then set_marker new-machine; fi
   for name in certificates generated.config.json; do
     archived=$(cd -- "${CREDENTIALS_DIR}" && get_checksums "${name}")
     installed=''
@@ -4738,12 +5379,14 @@ get_checksums() {
 # State in plan-recovery/, on disk or in etcd: incident
 
 # == records.sh
-# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, or scope.
+# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
 
-die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints one revision of these scripts' keys, Patroni's keys and the instances, or exits: see jq_decode_records. The
-# arguments are further prefixes. The key root is usually empty, and looking it up would take another login.
+# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
+# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
+# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
+# login, so it is looked up only if the first read fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_records() {
   local records root
@@ -4768,8 +5411,11 @@ read_records_below() {
 
 # == decode-records.jq
 
-# Reads etcd's response, and the contents of its compressed values. Prints nothing if $root is wrong, or else an object
-# with each folder of plan-recovery/. An instance that was added again has its old id, but is not in quarantine.
+# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
+# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
+# Control Plane's key prefix.
+# An instance that was removed and added again has the same id as before. A quarantine record therefore applies only if
+# its creation time matches the instance's.
 jq_decode_records() {
   jq '
     [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
@@ -4787,15 +5433,16 @@ jq_decode_records() {
 }
 
 # ==== 12. Promotion ===================================================================================================
-# A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
-# itself has shown which one has the most commits.
+# A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
+# held: none of its instances is promoted until queries on Postgres itself have shown which one has the most commits.
 #
 # State in $RUN_DIR: id, new-machine
 
 # == forecast.sh
 # Tells the operator, before phase 1, what phases 3 and 4 will do with each database node.
 
-# Takes the host whose instances restart, if any.
+# Reports the expected outcome for each node. `restarted` is the host whose database instances the recovery will
+# restart, or empty.
 forecast_nodes() {
   local restarted="$1"
   local state silent off forecast lines confirmed=''
@@ -4809,15 +5456,17 @@ forecast_nodes() {
   lines=$(jq -r '.lines[]' <<<"${forecast}")
   announce_consequences "${lines}"
   if is_true .promotes <<<"${forecast}"; then add_irreversible 'promoting a replica'; fi
-  # One server of two cannot have gone on alone.
+  # Has recover.sh ask whether the other servers could have kept running, and so failed over, without this host. With
+  # only two servers that is impossible, because one server alone has no quorum.
   if ((${#SERVERS[@]} > 2)) && is_true .trusts_leaders <<<"${forecast}"; then
     if has_marker id && was_data_current; then confirmed='no'; fi
     request_option --hold-promotions "${confirmed}"
   fi
 }
 
-# Prints the instances, Patroni's keys and this host's last heartbeat. Nobody can log in to an etcd without quorum, so
-# this starts a temporary one on a copy in memory. It fails rather than delay the recovery for a large database.
+# Prints the instances, Patroni's keys and the time of this host's last heartbeat, from the data that will be restored.
+# An etcd without quorum rejects every login, so this starts a temporary etcd on a copy in memory. Fails if the data is
+# larger than 256 MB or does not fit, because a forecast is not worth delaying the recovery.
 read_state_to_restore() (
   local file="${RESTORED_FILE}" copy="${SCRATCH}/preview" copies=1 size free
   size=$(stat -L -c %s -- "${file}") || return
@@ -4853,12 +5502,13 @@ announce_age() {
   announce_consequence 'etcd' "age of that data: ${age}"
 }
 
-# Prints the hosts that are silent, and this one if it is a new machine.
+# Prints the hosts whose instances cannot be assumed to run: other hosts whose Control Plane does not answer, and this
+# host if it is a new machine.
 list_hosts_without_instances() {
   local survivors host listening
   local -a client_urls=()
   survivors=$(get_surviving_servers)
-  if [[ -e generated.config.json ]] && ! has_marker new-machine; then survivors+=" ${HOST}"; fi
+  if has_generated_config . && ! has_marker new-machine; then survivors+=" ${HOST}"; fi
   for host in "${CLIENTS[@]}"; do client_urls+=("${API_URL_OF["${host}"]}"); done
   listening=$(get_listening 1.3 "${client_urls[@]}")
   for host in "${HOSTS[@]}"; do
@@ -4870,10 +5520,12 @@ list_hosts_without_instances() {
 
 # == forecast-nodes.jq
 
-# Reads the instances and Patroni's keys, if they could be read, and foresees what hold_promotions and
-# jq_decide_hold decide. Prints `lines` of SUBJECT OUTCOME, whether phase 4 `promotes` a replica, and whether
-# it `trusts_leaders`, which a failover that this host has missed would make wrong.
-# $silent lists the hosts without a Control Plane, and $off the client hosts among them whose machine does not answer.
+# Predicts what hold_promotions and jq_decide_hold will do with each node. Reads the instances and Patroni's etcd keys,
+# or an empty object if they could not be read. $silent lists the hosts without a running Control Plane, and $off the
+# client hosts whose machine does not answer at all. Prints:
+#   lines            a line of SUBJECT OUTCOME for each node
+#   promotes         whether phase 4 may promote a replica
+#   trusts_leaders   whether the prediction relies on the restored leader keys, which are wrong after a missed failover
 jq_forecast_nodes() {
   jq '
     def names: unique | join(", ");
@@ -4894,7 +5546,7 @@ jq_forecast_nodes() {
       elif $awaited == [] then promote("")
       elif $current == "yes" and $leader != "plan-recovery-hold" and ($awaited - $servers / " " - $off / "\n") == [] then
         promote(" if that replica has caught up")
-      # Without quorum, a client host'\''s Control Plane may have exited while its Postgres runs on.
+      # The Control Plane of a client host may have exited because quorum was lost, while its Postgres still runs.
       elif $awaited - $servers / " " == $awaited then
         {promotes: true, text: "gets a primary if Postgres is running on \($awaited | names), and is otherwise read-only"}
       else {text: "is read-only until it can be compared with \($awaited | names)"} end;
@@ -4914,8 +5566,8 @@ jq_forecast_nodes() {
 
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it, with the changes that it may make. If the title has
-# further lines, they are the step's plan, which is shown instead.
+# Prints a step's title and calls its function. A dry run only prints the title and the changes that the step may make.
+# Any further lines of the title are the step's detailed plan, which a dry run prints instead of those changes.
 step() {
   local title line
   local -a plan
@@ -4923,14 +5575,15 @@ step() {
   shift
   announce_part # the last step may have started another script
   log "== ${title}"
-  # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
+  # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
+  # screen it could be confused with the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_detail "  ${title}"
     for line in "${plan[@]}"; do print_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
-    # Under recover.sh, what a step does only if needed is reported when it happens.
+    # Under recover.sh, omit the title's conditional part ("If ..."). The step reports that action if it happens.
     if is_guided; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
@@ -4939,7 +5592,7 @@ step() {
   fi
 }
 
-# Under recover.sh, names the part of the review that this script belongs to, unless it was the last to be named.
+# Under recover.sh, prints which part of the review document covers this script, unless that part was printed last.
 announce_part() {
   local last
   if ! is_guided; then return 0; fi
@@ -4968,6 +5621,7 @@ report_failure() {
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output") || output=''
     if [[ -n "${output}" ]]; then info "${output}"; fi
+    if ((status == 124)); then retry+=". It timed out: to wait longer, add --wait-factor $((4 * WAIT_FACTOR))"; fi
     die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
   fi
   report_failed_read "${status}" "${line}"
@@ -4979,12 +5633,12 @@ report_interrupt() {
   exit "${status}"
 }
 
-# Leaves no process and no secret behind, however the script exits.
+# Stops this script's background jobs and deletes its temporary files, which may contain secrets, on every exit.
 clean_up() {
   local status="$1"
   local hook
   trap - ERR
-  trap '' TERM # a second one would cut this short
+  trap '' TERM # a second signal would interrupt the cleanup
   set +e
   if ((status == 70)); then status=1; fi # see `die`
   stop_jobs
@@ -4998,8 +5652,8 @@ clean_up() {
   exit "${status}"
 } 2>/dev/null
 
-# Locks the data directory and makes it the working directory. Child processes inherit the lock, so a tool that
-# outlives a killed script keeps the next run out.
+# Locks the data directory and makes it the working directory. Child processes inherit the lock, so if the script is
+# killed while a tool that it started keeps running, no new run can start until that tool has exited.
 enter_data_dir() {
   local directory
   directory=$(get_existing_parent "${DATA_DIR}")
@@ -5010,13 +5664,13 @@ enter_data_dir() {
       "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
   fi
   if [[ ! -d "${DATA_DIR}" ]]; then
-    directory="${SCRATCH}/empty" # a new machine: no relative path may find anything
+    directory="${SCRATCH}/empty" # on a new machine, relative paths must not match any file
     mkdir -- "${directory}"
   fi
   cd -P -- "${directory}"
 }
 
-# Nothing is written to disk until the preflight checks have passed.
+# Moves the log from memory to the data directory. Nothing is written to disk until the preflight checks have passed.
 start_log() {
   local given_options="$1"
   if [[ ! -d "${DATA_DIR}" ]]; then
@@ -5029,7 +5683,8 @@ start_log() {
   cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
 }
 
-# The header says what a script may be unable to undo. One that recover.sh asks about says what is true of this run.
+# Works out the consequences of this particular run, for the operator to confirm. They replace the header's general
+# statement of what cannot be undone. This applies only to scripts that describe their consequences.
 assess_consequences() {
   if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || is_held_to_confirmation; then

@@ -5,6 +5,8 @@
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
 # It runs in strict mode (set -Eeuo pipefail, at the end of this file). To read it, start at "---- main".
 #
+# Phase 1 has usually run etcdutl already, and this script then only swaps the result in.
+# etcdutl gets --skip-hash-check for a snapshot that has just been verified, or that is a raw copy without a checksum.
 # The current etcd/ stays in place until the restored one is complete and on disk. It is then set aside, not deleted.
 #
 # Options:
@@ -12,6 +14,7 @@
 #   --address ADDRESS   this machine's IP address, if the inventory has another
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #   --incident N   act only on recovery number N; the backup scripts ignore it
+#   --wait-factor FACTOR   multiply every time limit, for a slow disk or network
 #   --verbose   also print every command; plan-recovery/log always has them
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
@@ -21,7 +24,7 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   swap_data:
-#       mv etcd $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:12
+#       mv etcd $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:13
 #       mv $RUN_DIR/new etcd  @swap_data:7
 #   ONLY ON RARER PATHS
 #   stage_restored_data:  [rarely, if phase 1 has not restored it yet]
@@ -52,7 +55,8 @@ readonly -a OTHER_SERVERS=('host-2' 'host-3')
 readonly PREPARE_SCRIPT='01-prepare-on-host-1.sh'
 readonly UNDO_SCRIPT='undo/undo-on-host-1.sh'
 declare NEXT='03-rewrite-on-host-1.sh, here on host-1'
-readonly PLAN='acme-host-1-06c4b23ddce6'
+declare PLAN='acme-host-1-06c4b23ddce6'
+readonly PLAN_FAMILY='4e87e8d7'
 readonly RECOVERY_HOST='host-1'
 readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
 readonly OWNER='reference'
@@ -91,6 +95,7 @@ readonly -A OPTION_SYNTAX=(
   ['--address']='ADDRESS'
   ['--moved']='HOST=ADDRESS,...'
   ['--incident']='N'
+  ['--wait-factor']='FACTOR'
   ['--verbose']=''
 )
 declare IRREVERSIBLE=''
@@ -108,7 +113,7 @@ preflight() {
 }
 
 apply() {
-  # Phase 1 has already done this, unless it had to save the snapshot a second time.
+  # Phase 1 has already restored the snapshot into a staging directory, unless it had to save a newer snapshot.
   # Rarely: phase 1 has not restored it yet
   if [[ ! -e "${RUN_DIR}/new" ]] && ! is_data_set_aside; then
     # Bump the revision, so that no watcher sees it go backwards.
@@ -121,7 +126,7 @@ apply() {
 swap_data() {
   keep_copies certificates generated.config.json
   if ! is_data_set_aside; then
-    run mkdir -p -- etcd # a new machine has none
+    run mkdir -p -- etcd # a new machine has no etcd/
     set_aside etcd
   fi
   # Change: mv ${RUN_DIR}/new etcd
@@ -135,19 +140,21 @@ swap_data() {
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
-# Sets: BUNDLED_TOOLS_DIR, HEARTBEAT_PID, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD, PLAN_VERIFIED_TOOLS
+# Sets: BUNDLED_TOOLS_DIR, HEARTBEAT_PID, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD, PLAN_VERIFIED_TOOLS,
+#   WAIT_FACTOR
 
 # == consequences.sh
 # On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
 # script observes and announces them again, and stops at the first one that the operator has not confirmed.
 
-# Succeeds if the operator has confirmed this script's own screen. That of phase 1 also covers phases 2 to 4, and every
-# screen covers the scripts that its script starts.
+# Succeeds if the operator has confirmed the consequences of this very script. Phases 2 to 4 are covered by the
+# confirmation of phase 1 instead, and a child script by that of the script that starts it.
 is_held_to_confirmation() {
   is_interviewing && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
 
-# Prints a step or a command of a dry run. recover.sh keeps it until the operator types `show`, or out of --status.
+# Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
+# `show`, and --status omits them.
 print_detail() {
   local text="$1"
   if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
@@ -193,7 +200,8 @@ require_renamable_data() {
   done
 }
 
-# Databases and backups may have disks of their own.
+# Prints the mount points that would prevent renaming the data. Other mount points in the data directory are allowed,
+# because databases and backups may have their own disks.
 get_obstructing_mounts() {
   local escaped mount_point
   while read -r _ _ _ _ escaped _; do
@@ -216,11 +224,20 @@ write_file() {
   sync -- "${path%/*}"
 }
 
-# == failures.sh
-# "Could not tell" has one spelling: a failed status. A function that reads prints its answer or fails, and a predicate
-# that cannot answer aborts. Bash turns `set -e` off for all that a condition calls, so each read there has its own guard.
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. A host that has been cleared for
+# a join has only the placeholder {}.
+has_generated_config() {
+  local directory="$1"
+  local file="${directory}/generated.config.json"
+  [[ -e "${file}" ]] && ! has_match -axF '{}' -- "${file}"
+}
 
-# Does what `set -e` would have done. A subshell leaves the report to the shell that waits for its answer.
+# == failures.sh
+# A read that failed must never be mistaken for the answer "no". So a function that reads either prints its answer or
+# returns a failed status, and a predicate that cannot answer aborts the script. Bash disables `set -e` in every
+# function that a condition calls, so each read in such a function has to check its own status.
+
+# Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
 abort() {
   local status="$?"
   if ((status == 0)); then status=1; fi
@@ -237,7 +254,7 @@ is_reported() {
 # Exits, and says what could not be read and what is left undone.
 report_failed_read() {
   local status="$1" line="$2"
-  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}"
+  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
   local -a code etcd_failure=()
   if is_reported "${status}"; then exit "${status}"; fi
   if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
@@ -245,59 +262,94 @@ report_failed_read() {
     mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"
   fi
   if is_listed "${line}" "${etcd_failure[0]:-}"; then
-    die 75 "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
+    die_timed_out "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
   fi
   mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
   if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
   if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
+  if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
   add_to_summary "Unread: ${subject}"
   die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
-    "run this script again, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
 }
 
-# Takes the arguments of grep.
+# Runs grep with these arguments, and succeeds if a line matches. Aborts if grep itself fails.
 has_match() {
   grep -q "$@" && return 0
   has_status 1 || abort
   return 1
 }
 
-# Succeeds if the last command had this status, and otherwise fails with the one that it had.
+# Succeeds if the last command exited with the given status. Otherwise returns that command's status.
 has_status() {
   local actual="$?" expected="$1"
   ((actual == expected)) || return "${actual}"
 }
 
-# A program that fails has answered only if it says why, and was not killed.
+# Succeeds if a program has given an answer: either it succeeded, or it failed in the way that means "no". The first
+# argument describes that failure, as a regular expression for the exit status, a space, and the output in lower case.
+# An operating system error, such as a full disk, is never an answer, even if the output also matches: after such an
+# error, programs often go on to blame their input.
 has_answered() {
-  local status="$1" output="$2"
-  ((status == 0)) || { ((status < 128 && status != 124)) && [[ -n "${output}" ]]; }
+  local no="$1" status="$2" output="$3"
+  if ((status == 0)); then return 0; fi
+  if ((status > 128)) || is_fault_of_machine "${output}" || is_access_failure "${output}"; then return 1; fi
+  [[ "${status} ${output,,}" =~ ${no} ]]
 }
 
-# For a program whose failure is an answer, such as that a certificate is invalid.
+is_fault_of_machine() {
+  local output="$1"
+  local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
+  local others='no space left|disk quota exceeded|read-only file system|too many open files'
+  [[ "${output,,}" =~ ${memory}|${others} ]]
+}
+
+is_access_failure() {
+  local output="$1"
+  local pattern='permission denied|operation not permitted|input/output error|stale file handle'
+  [[ "${output,,}" =~ ${pattern} ]]
+}
+
+# Exits with the error message of a program that failed without answering. If the program was killed, timed out or
+# printed nothing, this only returns its status: any output is then a partial answer, and may contain secrets.
+report_program_failure() {
+  local command="$1" status="$2" output="$3"
+  if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
+  if is_fault_of_machine "${output}"; then
+    die 75 "this machine lacks memory or another resource, so ${command} failed: ${output:0:500}" \
+      'check free -m, df and ulimit -a, then run this script again'
+  fi
+  die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
+}
+
+# Succeeds if a program has answered, and otherwise reports its failure.
+check_answer() {
+  local no="$1" command="$2" status="$3" output="$4"
+  has_answered "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+}
+
+# Runs a command, and returns whether it succeeded. The first argument is the pattern of the failure that means "no"
+# (see has_answered). Any other failure ends the script.
 is_successful() {
+  local no="$1" command=("${@:2}")
   local output status=0
-  output=$("$@" 2>&1) || status=$?
-  has_answered "${status}" "${output}" || fail_with "${status}" || abort
+  output=$("${command[@]}" 2>&1) || status=$?
+  check_answer "${no}" "${command[*]}" "${status}" "${output}" || abort
   ((status == 0))
 }
 
-# Prints all that such a program says, whether it succeeds or not.
+# Like is_successful, but prints the program's output, and succeeds whether the answer is yes or no.
 get_response() {
+  local no="$1" command=("${@:2}")
   local output status=0
-  output=$("$@" 2>&1) || status=$?
-  has_answered "${status}" "${output}" || return "${status}"
+  output=$("${command[@]}" 2>&1) || status=$?
+  check_answer "${no}" "${command[*]}" "${status}" "${output}" || return
   printf '%s\n' "${output}"
 }
 
-fail_with() {
-  local status="$1"
-  return "${status}"
-}
-
-# Fails if another process has held the lock of a descriptor for that many seconds.
+# Locks a file descriptor, or fails if another process still has the lock after that many seconds.
 take_lock() {
-  local seconds="$1" descriptor="$2"
+  local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
   flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
   has_status 3 || abort
   return 1
@@ -306,8 +358,8 @@ take_lock() {
 # == heartbeat.sh
 # Says that a script is still working when it has been silent for a while, whatever it is waiting for.
 
-# The listener also serves the scripts that this one starts. It must not be a child, even a disowned one:
-# bash can miss the end of a job, and then waits for as long as it has any child.
+# Starts the process that reports silence, which child scripts share. A subshell starts it, so that it is not a child of
+# this shell, even a disowned one: bash can miss the end of a job, and then waits for as long as it has any child.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -320,7 +372,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# init may take seconds to reap it, but a process that has exited has no working directory.
+# Kills the heartbeat process and waits for it to exit. init may take seconds to reap the process, so this watches its
+# working directory in /proc, which disappears as soon as it exits.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -328,7 +381,8 @@ stop_heartbeat() {
   while [[ -e "/proc/${HEARTBEAT_PID}/cwd" ]] && ((SECONDS < deadline)); do :; done
 }
 
-# Reads `output` for each line that is printed, and `question` while it is the operator's turn.
+# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
+# `question` suspends the reports during a prompt.
 report_silence() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
@@ -386,7 +440,8 @@ ask_each() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address. A name has none while the name server is down, as it may be.
+# Prints the IP addresses of a host name or address. If the name is unknown or the lookup times out, this prints nothing
+# and succeeds, because the outage may include the name server.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -415,10 +470,24 @@ has_address() {
   local ip_addresses ip_address route
   ip_addresses=$(get_ip_addresses "${address}") || abort
   for ip_address in ${ip_addresses}; do
-    route=$(get_response ip -o route get "${ip_address}") || abort
+    route=$(get_route "${ip_address}") || abort
     if [[ "${route}" == 'local '* ]]; then return 0; fi
   done
   return 1
+}
+
+# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" as an error, whose text
+# differs for a missing route, for the route types unreachable, blackhole and prohibit, and without IPv6.
+get_route() {
+  local ip_address="$1"
+  local route status=0
+  local none='Network is unreachable|No route to host|Invalid argument|Permission denied|not supported|prefix is expected'
+  route=$(ip -o route get "${ip_address}" 2>&1) || status=$?
+  if ((status == 0)); then
+    printf '%s\n' "${route}"
+  elif ((status > 2)) || [[ ! "${route}" =~ ${none} ]]; then
+    report_program_failure "ip route get ${ip_address}" "${status}" "${route}"
+  fi
 }
 
 # Prints a URL with another address in it.
@@ -428,7 +497,8 @@ get_url_at() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. bash has no exit status for a refusal.
+# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. This reads the error message,
+# because bash has no distinct exit status for a refused connection.
 probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   local error status=0
@@ -438,8 +508,8 @@ probe_port() {
   case "${status} ${error}" in
     '0 '*) echo open ;;
     '1 '*'Connection refused'*) echo refused ;;
-    '1 '?* | '124 '*) echo silent ;;
-    *) return "${status}" ;;
+    '1 '*': connect: '* | '1 '*'Invalid argument' | '1 '*'not supported'* | '124 '*) echo silent ;; # a bad name is invalid
+    *) printf '%s\n' "${error}" >&2 && return "${status}" ;;
   esac
 }
 
@@ -462,7 +532,7 @@ name_if_listening() {
 http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
-    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "$((seconds * ${WAIT_FACTOR:-1}))" "${@:2}"
 }
 
 # Succeeds if the last request has failed because of the other side, and not because curl could not run or was killed.
@@ -492,6 +562,7 @@ parse_options() {
       shift 2
     fi
   done
+  WAIT_FACTOR="${OPTIONS['--wait-factor']:-1}"
 }
 
 set_option() {
@@ -509,6 +580,7 @@ set_option() {
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -518,7 +590,7 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
-# Succeeds if another script has started this one as one of its steps, and has lent it its lock.
+# Succeeds if another script has started this one as one of its steps, and shares its lock with it.
 is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
 
 # == output.sh
@@ -549,7 +621,7 @@ debug() {
   log "${text}"
 }
 
-# Succeeds under recover.sh, which ends the whole run with one summary. It collects that on descriptor 8.
+# Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
 is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
@@ -557,17 +629,17 @@ add_to_summary() {
   if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
 
-# Succeeds if recover.sh has an operator whom it can ask.
+# Succeeds if recover.sh is running interactively, and so can prompt the operator.
 is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 
-# Shows what recover.sh would say in its summary, unless it is there to say it.
+# Prints advice, except under recover.sh, whose final summary gives the advice instead.
 advise() {
   local text="$1"
   if is_guided; then debug "${text}"; else info "${text}"; fi
 }
 
-# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
-# tell a reported error from a command that failed silently.
+# Reports an error with its fix, and exits. Status 1 is replaced by 70 until the script itself exits, so that a parent
+# shell can tell an error that has been reported from a command that failed silently.
 die() {
   local status="$1" problem="$2" fix="$3"
   report_error "${problem}" "${fix}"
@@ -583,7 +655,8 @@ report_error() {
 # == processes.sh
 # Ends the background jobs when a script exits. A job does not pass a signal on, so its subshells would keep working.
 
-# All are frozen first, so that none starts another, or reports the end of another as a failure.
+# Suspends every process of every job before terminating them, so that no process can start a new one, or report the
+# termination of another as a failure.
 stop_jobs() {
   local running pid frozen
   local -a pids
@@ -595,7 +668,8 @@ stop_jobs() {
   kill -CONT "${pids[@]}"
 }
 
-# Prints the ID of each process. A script that this one has started cleans up after itself.
+# Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
+# that script stops them itself.
 freeze_process_tree() {
   local pid="$1"
   local child children=''
@@ -608,8 +682,8 @@ freeze_process_tree() {
 
 # == sudo.sh
 
-# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
-# that advice can be pasted. Errors and progress reports only name commands.
+# Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
+# can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_commands)" || return
@@ -629,6 +703,8 @@ get_service_commands() {
 }
 
 # == time.sh
+# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce a
+# limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -639,7 +715,7 @@ get_uptime() {
 
 # Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
 with_timeout() {
-  local seconds="$1"
+  local seconds=$(($1 * ${WAIT_FACTOR:-1}))
   local status=0
   timeout -k 3 "${seconds}" "${@:2}" <&0 &
   # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
@@ -649,7 +725,7 @@ with_timeout() {
   return "${status}"
 }
 
-# Prints the output of a query. One timeout on a busy host is no reason to stop.
+# Runs a query, retries it once if it fails, and prints its output. A single timeout on a busy host is not fatal.
 retry_once() {
   local output
   output=$("$@" 2>/dev/null) || output=$("$@") || return
@@ -657,9 +733,9 @@ retry_once() {
 }
 
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE. A probe that fails has none.
+# Leaves the last state in LAST_STATE, which is "no answer" if the probe failed or printed nothing.
 poll_until() {
-  local limit="$1" subject="$2" expected="$3"
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" expected="$3"
   local started elapsed next_report=5
   local -A in_words=([false]='not yet' [no]='not yet' [silent]='no answer')
   started=$(get_uptime) || abort
@@ -676,11 +752,32 @@ poll_until() {
   done
 }
 
-# Like poll_until, but exits when the time is up. The way out is for a wait that would never end.
+# Like poll_until, but exits when the time is up. The third argument tells the operator what to do if a longer wait does
+# not help.
 wait_for() {
   local limit="$1" subject="$2" way_out="$3"
-  poll_until "${limit}" "${subject}" "${@:4}" || die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
-    "run this script again to keep waiting. If it times out again, ${way_out}"
+  poll_until "${limit}" "${subject}" "${@:4}" || die_waiting "${limit}" "${subject}" "${way_out}"
+}
+
+# Exits after a timeout, and first suggests waiting longer.
+die_waiting() {
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
+    "run this script again with --wait-factor $((4 * ${WAIT_FACTOR:-1})), to wait longer. If it times out again, ${way_out}"
+}
+
+# Reports a timeout that has a likelier cause than a slow machine, so the fix for that cause comes first.
+die_timed_out() {
+  local problem="$1" fix="$2"
+  die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
+}
+
+# Prints the uptime at which a wait of that many seconds ends.
+get_deadline() {
+  local seconds="$1"
+  local now
+  now=$(get_uptime) || return
+  echo "$((now + seconds * ${WAIT_FACTOR:-1}))"
 }
 
 # == tools.sh
@@ -700,7 +797,6 @@ use_bundled_tools() {
     fi
     BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
     require_reviewed_tools "${folder}/tools" "${architecture}" "${expected}"
-    require_executable_tools "${BUNDLED_TOOLS_DIR}"
     PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
     debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
     return
@@ -708,8 +804,8 @@ use_bundled_tools() {
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Hashing takes about a second, and databases are down during phases 2 to 4. So the scripts that recover.sh runs inherit
-# its result, which holds for as long as every file keeps its inode and change time.
+# Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
+# 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
 require_reviewed_tools() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
@@ -718,22 +814,38 @@ require_reviewed_tools() {
     return
   fi
   debug 'Verifying the bundled tools'
-  found=$(cd -- "${folder}" && get_response sha256sum -- "${architecture}"/*)
+  found=$(cd -- "${folder}" && get_response '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
   if [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
       "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
   fi
+  require_executable_tools "${BUNDLED_TOOLS_DIR}"
   export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
 
 require_executable_tools() {
   local directory="$1"
-  local unusable
+  local unusable name error status
   unusable=$(find "${directory}" ! -executable)
   if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
     die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
       'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
   fi
+  # A policy such as fapolicyd's can forbid execution although the file modes and the mount allow it, so try each tool.
+  for name in 'age' 'etcd' 'etcdctl' 'etcdutl' 'jq'; do
+    if [[ ! -e "${directory}/${name}" ]]; then continue; fi
+    status=0
+    error=$(print_version "${directory}/${name}" 2>&1) || status=$?
+    if ((status == 126)); then
+      die 69 "cannot execute ${directory}/${name}: ${error}" \
+        "allow the bundled tools in this host's execution policy (fapolicyd, SELinux), or remove the bundle's tools/ to use this host's tools"
+    fi
+  done
+}
+
+print_version() {
+  local program="$1"
+  if [[ "${program}" == *etcd[cu]tl ]]; then command "${program}" version; else command "${program}" --version; fi
 }
 
 # Requires that the programs that the script calls are installed.
@@ -746,25 +858,25 @@ require_commands() {
 
 # Requires that etcd's tools are installed in version 3.6. The Control Plane cannot read data that etcd 3.7 has opened.
 require_etcd_tools() {
-  local name argument version
+  local name version
   local fix='install etcd 3.6 from https://github.com/etcd-io/etcd/releases in /usr/local/bin'
   for name in "$@"; do
     if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "${fix}"; fi
-    if [[ "${name}" == 'etcd' ]]; then argument='--version'; else argument='version'; fi
-    version=$(get_response command "${name}" "${argument}") \
-      || die 69 "${name} 3.6 is required, and its version could not be read" "run this script again, or else ${fix}"
+    version=$(print_version "${name}" 2>&1) \
+      || die 69 "could not read the version of ${name} (status $?): ${version}" \
+        "correct the cause and run this script again, or else ${fix}"
     if [[ "${version,,}" != "${name} version: 3.6."* ]]; then
       die 69 "${name} 3.6 is required, found: ${version%%$'\n'*}" "${fix}"
     fi
   done
 }
 
-# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. An unknown version passes.
 require_version() {
   local minimum="$1" name="$2"
   local version
   version=$(get_tool_version "${@:2}")
-  if [[ -n "${version}" ]] && ! is_successful sort -V -c <<<"${minimum}"$'\n'"${version}"; then
+  if [[ -n "${version}" ]] && ! is_successful '^1 .*disorder' sort -V -c <<<"${minimum}"$'\n'"${version}"; then
     die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
   fi
 }
@@ -779,13 +891,15 @@ get_tool_version() {
 require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
-  if ! is_successful df --output=avail / || ! is_successful find / -maxdepth 0 -printf ''; then
+  if ! has_options df --output=avail / || ! has_options find / -maxdepth 0 -printf ''; then
     die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
 
-# BusyBox's versions of these lack options that the scripts use. They would fail in ways that look like a held lock or
-# a damaged file, so this comes before any other check.
+has_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
+
+# Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
+# like a lock conflict or a damaged file, so this check comes first.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -800,15 +914,16 @@ require_no_busybox() {
 }
 
 # ==== 2. Addresses ====================================================================================================
-# A host may come back at another address than the inventory gives it. The variables that hold addresses are rewritten
-# when a script starts, so every later subject sees the current one, and so does the dry run's list of changes.
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
 #
 # Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
 # State in plan-recovery/, on disk or in etcd: addresses
 
 # == changes.sh
 
-# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+# Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
+# in. If the command of a step is given, prints only the changes of that step.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
   local listing change
@@ -822,7 +937,9 @@ show_changes() {
   done <<<"${listing}"
 }
 
-# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
+# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
+# conditions are already met.
 get_listed_changes() {
   local script="$1" step_command="$2"
   STEP_COMMAND="${step_command}" awk '
@@ -835,7 +952,8 @@ get_listed_changes() {
     selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
-# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+# Replaces each $name in a text, and then each ${TABLE[key]}, with the variable's value. A variable that has no value
+# yet is left as it is. The text is never run as shell code.
 fill_in_variables() {
   local filled="$1"
   local pattern unread reference
@@ -856,7 +974,8 @@ fill_in_variables() {
 # Finds what still uses the address that a host had before it moved.
 
 # Requires that no etcd listens at the former address of a server that has moved.
-# Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
+# Every other check probes a server at its new address, and so would miss the old machine if that were still running in
+# the old cluster.
 require_silent_former_addresses() {
   local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
@@ -880,13 +999,14 @@ require_silent_former_addresses() {
 }
 
 # == new-addresses.sh
-# A host may have another IP address than the inventory gives it. The variables that hold its address are then
-# rewritten when a script starts, so that no other function needs to know.
+# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
+# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
 #
-# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
-# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
+# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
-# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
+# options. The arguments are data directories, and the first one that has a file of saved moves is used.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -920,7 +1040,8 @@ require_valid_move() {
   elif ! is_same_family "${address}" "${known%% *}"; then
     die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
   fi
-  # Hosts that shared an address may move together.
+  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
+  # may move to the same new address.
   machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
   for other in "${!ADDRESSES_OF[@]}"; do
     other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
@@ -930,7 +1051,8 @@ require_valid_move() {
   done
 }
 
-# Rewrites those of the host's address variables that this script has.
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
 move_host() {
   local host="$1" address="$2"
   local current="${ADDRESSES_OF["${host}"]%% *}" name
@@ -962,7 +1084,8 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+# Succeeds if this host's certificates and configuration may contain an outdated address. That includes the case where
+# --address gives the address that is in the inventory, which may be newer than those files.
 is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
@@ -973,7 +1096,8 @@ list_moves() {
   done | sort
 }
 
-# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
+# host with its new one.
 replace_former_addresses() {
   local line_pattern="$1"
   local host former boundary program=''
@@ -986,8 +1110,9 @@ replace_former_addresses() {
 }
 
 # == translation.sh
-# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
-# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
+# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
+# /etc/plan-nat-addresses.
 
 list_translated_addresses() {
   local address
@@ -1016,8 +1141,9 @@ describe_declaring_translation() {
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
 
-# The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
-# While the Control Plane is stopped, a refused connection is the sign that this one does.
+# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
+# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
+# listening on loopback either, because the Control Plane is then simply stopped.
 require_hairpin() {
   local port
   port=$(probe_port "${API_URL}")
@@ -1035,13 +1161,14 @@ require_hairpin() {
 
 # == api.sh
 
-# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
 api_request() {
   local seconds="$1"
   http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
 }
 
-# Prints serving, uninitialized or silent. /v1/version would not do: it also answers without data or quorum.
+# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
+# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
 probe_api() {
   local url="$1" seconds="${2:-5}"
   local http_status
@@ -1064,7 +1191,8 @@ restore_snapshot() {
   local -a options=("${@:3}")
   cluster_token="${PLAN}.$(openssl rand -hex 6)" || return
   size=$(stat -L -c %s -- "${file}") || return
-  # A raw copy of member/snap/db has no checksum.
+  # Skips the checksum test for a snapshot that has already been verified, and for a raw copy of member/snap/db, which
+  # has no checksum. Such a copy is recognized by its size, which is a multiple of 512 bytes.
   if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
   run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
     --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
@@ -1073,7 +1201,8 @@ restore_snapshot() {
 
 # == members.sh
 
-# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
+# cannot accept a login.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
@@ -1091,7 +1220,8 @@ probe_leader() {
   esac
 }
 
-# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
+# even without a leader.
 get_known_voters() {
   local peer_url="$1"
   etcd_http_request 5 --http1.1 "${peer_url}/members" \
@@ -1105,7 +1235,8 @@ get_revision_from_metrics() {
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
-# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
+# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
+# even for a member that has had no leader since it started, and so does not serve its client port yet.
 get_revision_from_peer() {
   local peer_url="$1"
   etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
@@ -1118,11 +1249,11 @@ get_revision_from_peer() {
 #   uninitialized             it has no data
 #   unreachable               no port accepts a connection, which does not prove that it is off
 #   unknown                   a port is open, but there is no usable answer
-# The usual time for a connection allows for one lost packet.
+# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
 probe_server() {
   local host="$1" seconds="${2:-1.3}"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # Its certificate may not cover its new address yet.
+  # If this host has moved, its certificate may not cover the new address yet, so it is probed on loopback.
   if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
   for address in ${addresses}; do
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
@@ -1176,7 +1307,7 @@ describe_server() {
   probe_server "${host}" "${seconds}"
 }
 
-# Prints the surveyed servers that are in a state, apart from this host.
+# Prints the other servers that were in the given state when they were last probed.
 get_other_servers_in() {
   local state="$1"
   local host
@@ -1205,13 +1336,40 @@ require_own_host() {
 # with them.
 require_credentials() {
   local directory="$1" fix="$2"
-  if ! load_credentials "${directory}"; then
+  local damage
+  damage=$(describe_damaged_credentials "${directory}")
+  if [[ -n "${damage}" ]]; then
+    die 78 "${damage}" "${fix}"
+  elif ! load_credentials "${directory}"; then
     die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
   fi
   if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
     die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
       "run this script on ${HOST}, with its own data directory"
   fi
+}
+
+# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
+# fsync these files, so a power cut soon after a join can damage them.
+describe_damaged_credentials() {
+  local directory="$1"
+  local file damaged=''
+  if ! has_generated_config "${directory}"; then return 0; fi
+  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
+    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+  done
+  if [[ -z "${damaged}" ]]; then return 0; fi
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+}
+
+# Succeeds if a file can be read, but lacks the text with which it should end.
+is_cut_off() {
+  local file="$1" ending="$2"
+  local text
+  [[ -r "${file}" ]] || return
+  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
+  [[ ! "${text}" =~ ${ending} ]]
 }
 
 # The password goes into the environment, because any user can read a command line.
@@ -1249,10 +1407,11 @@ require_host_address() {
   require_hairpin
 }
 
-# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
+# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
 require_machine_id() {
   local actual='missing' recorded='none'
-  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
   if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
   if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
   if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
@@ -1269,19 +1428,22 @@ require_machine_id() {
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
-  # A service is pinned to a manager that has just joined. From another region, that can block changes for minutes.
+  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
+  # can block changes to the Swarm for minutes, so allow more time.
   if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
   spec_before=$(get_spec_before_update "$@") || return
-  deadline=$(($(get_uptime) + limit)) || return
+  deadline=$(get_deadline "${limit}") || return
   until { output=$(docker_once "$@"); } 2>"${error_file}"; do
     error=$(tail -n 1 -- "${error_file}") || return
     now=$(get_uptime) || return
-    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error:-no answer}" \
+    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
+    elif ((now >= deadline)); then
+      die_timed_out "docker $* failed: ${error:-no answer}" \
         'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
     fi
     if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to ${limit} s: ${error:-no answer}"
+      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
     fi
     reported='yes'
     sleep 3
@@ -1292,7 +1454,7 @@ docker_retry() {
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
 
-# For probes. Docker itself takes 20 s to give up on finding a leader.
+# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
 get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
@@ -1311,9 +1473,14 @@ probe_replicas() {
 
 # Prints elected or none. Without a leader, Docker says so or hangs.
 probe_swarm_leader() {
-  local error status=0 timed_out=124
+  local error status=0
+  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
+  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
   error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  ((status == timed_out)) || has_answered "${status}" "${error}" || return "${status}"
+  if ! has_answered "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
   if ((status == 0)); then echo elected; else echo none; fi
 }
 
@@ -1398,7 +1565,7 @@ get_service_state() {
 require_service_stopped() {
   local replicas state
   if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
-    die 75 'the Swarm has no leader, or Docker does not answer' \
+    die_timed_out 'the Swarm has no leader, or Docker does not answer' \
       "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
   fi
   replicas=$(get_service_spec "${SERVICE}" .Mode.Replicated.Replicas)
@@ -1409,7 +1576,8 @@ require_service_stopped() {
   fi
 }
 
-# Prints `stopped` if this Swarm controls another host and keeps its Control Plane stopped. Without a leader it is silent.
+# Prints `stopped` if another host's Swarm node is ready and its service is scaled to 0, and otherwise what was found
+# instead. Prints `silent` if the service cannot be read, as without a leader.
 probe_remote_service() {
   local host="$1"
   local replicas node_state
@@ -1428,7 +1596,7 @@ probe_remote_service() {
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
 # own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
-# Sets: PREFLIGHT, RECOVERY_ID, RUN_DIR
+# Sets: PLAN, PREFLIGHT, RECOVERY_ID, RUN_DIR
 # State in $RUN_DIR: attempt, before, copying, id
 # State in plan-recovery/, on disk or in etcd: seal
 
@@ -1439,6 +1607,7 @@ probe_remote_service() {
 load_preflight_record() {
   local key value
   declare -gA PREFLIGHT=()
+  adopt_related_plan
   if [[ -s plan-recovery/seal ]]; then
     while read -r key value; do PREFLIGHT["${key}"]="${value}"; done <plan-recovery/seal
     if [[ "${PREFLIGHT[plan]:-}" != "${PLAN}" ]]; then
@@ -1479,7 +1648,8 @@ require_valid_preflight_record() {
   require_renamable_data
 }
 
-# Holds etcd's own file lock until the script exits, so that no etcd can start on this database.
+# Takes the file lock that etcd itself uses, and keeps it until the script exits, so that no etcd can start on this
+# database in the meantime.
 lock_etcd_database() {
   local file="$1"
   local descriptor
@@ -1490,20 +1660,21 @@ lock_etcd_database() {
   fi
 }
 
-# Phases 2 and 3 work on the data directly, so they never run again once the service has been started on it.
+# Exits successfully if this phase is already done, or if the Control Plane has been started on the restored data.
+# Phases 2 and 3 modify the data files directly, so they must never run again after that start.
 exit_if_phase_done() {
   if has_started; then exit_already_done; fi
   exit_if_done
 }
 
-# Requires that no server that was running in phase 1 has gone silent, unless this recovery stopped it. Someone else may
-# be recovering it.
+# Requires that no server that was running in phase 1 has gone silent, unless this recovery stopped it. Otherwise
+# someone else may have stopped that server to run a second recovery there, which would cause split brain.
 require_no_rival_recovery() {
   local host
   for host in ${PREFLIGHT[survivors]}; do
     if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
       'running|stopped' probe_survivor "${host}"; then
-      die 75 "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
+      die_timed_out "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
         "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
     fi
   done
@@ -1515,11 +1686,13 @@ probe_survivor() {
 }
 
 # == progress.sh
-# Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
-# so a file that someone has deleted does not turn the recovery back. The files of earlier releases count too.
+# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
+# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
+# stage. The file names of earlier releases are recognized too.
 
-# Prints the state of the recovery in a directory: how it was given up, or else its stage.
-#   quorum-intact   it replaces hosts of a cluster that has kept its quorum, so nothing was restored
+# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
+# furthest stage that the recovery has reached:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
 #   superseded      a later recovery has begun
 #   rolling-back    a rollback has begun
 #   rolled-back     the rollback has finished
@@ -1538,9 +1711,10 @@ get_recovery_state() {
   fi
 }
 
-# Prints the furthest stage that the recovery in a directory has reached, even if it was given up later.
-#   on the recovery host   none, begun, restored, started (it may have accepted writes), finished
-#   on any other host      none, begun, cleared (it has given up its old membership), rejoined
+# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
+# superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
 get_recovery_stage() {
   local directory="$1"
   if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
@@ -1560,18 +1734,19 @@ get_recovery_stage() {
   fi
 }
 
-# Only the recovery host has the file `source`.
+# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
+# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
 has_opened_own_gate() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
-# Prints the directory of the recovery that began last in a plan-recovery directory, under any plan, or nothing.
-# Numbers start again on a rebuilt recovery host, so the highest is not always the latest.
+# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
+# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
 get_current_run() {
   local parent="$1"
   local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # not snapshots/, which may hang
+  for directory in "${parent}"/*-[0-9]*; do # skips snapshots/, which may be a hung mount
     if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
     if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
   done
@@ -1599,7 +1774,8 @@ has_started() { has_stage started finished; }
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
-# A marker is an entry of RUN_DIR that records one fact. To learn how far a recovery has come, use get_recovery_state.
+# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
+# get_recovery_state instead of testing markers.
 has_marker() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -1614,9 +1790,28 @@ exit_if_done() {
   if has_marker "${SELF##*/}.done"; then exit_already_done; fi
 }
 
-# Sets RUN_DIR to this plan's latest recovery on this host, or to its first.
+# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
+# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
+is_own_recovery() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+# If the current recovery on this host was begun by a bundle that differs only in its timeouts, sets PLAN to that
+# bundle's value, so that this bundle continues the same recovery.
+adopt_related_plan() {
+  local directory
+  directory=$(get_current_run plan-recovery)
+  if [[ "${directory}" =~ -[0-9]+$ ]] && is_own_recovery "$(<"${directory}/id")"; then
+    directory="${directory##*/}"
+    PLAN="${directory%-*}"
+  fi
+}
+
+# Sets RUN_DIR to this plan's highest-numbered recovery on this host, or to number 1 if there is none yet.
 select_latest_run() {
   local directory latest=1
+  adopt_related_plan
   for directory in "plan-recovery/${PLAN}"-*; do
     if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
       latest="${BASH_REMATCH[0]}"
@@ -1625,8 +1820,10 @@ select_latest_run() {
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
-# Sets RUN_DIR to the recovery that began last on this host or, if that has another plan, to this plan's latest.
+# Sets RUN_DIR to the most recently begun recovery on this host. If that belongs to another plan, or there is none, uses
+# this plan's highest-numbered recovery instead.
 select_current_run() {
+  adopt_related_plan
   RUN_DIR=$(get_current_run plan-recovery)
   if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_run; fi
 }
@@ -1639,9 +1836,10 @@ require_matching_incident() {
 }
 
 # == set-aside.sh
-# A recovery deletes no data. What it replaces goes to RUN_DIR/before, from where a rollback puts it back.
+# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
 
-# Moves entries of the data directory into RUN_DIR. What was set aside first is never overwritten.
+# Moves files or directories from the data directory into RUN_DIR/before. If an earlier attempt has already put an entry
+# of that name there, the new one goes to RUN_DIR/attempt-N, so the original is never overwritten.
 set_aside() {
   local name target attempt
   for name in "$@"; do
@@ -1674,7 +1872,8 @@ copy_atomically() {
   run mv -T -- "${RUN_DIR}/copying" "${target}"
 }
 
-# Prints a digest of an etcd directory. A rename keeps it; a write, a copy or a missing file changes it.
+# Prints a digest of the names, inodes, sizes and modification times of the files in an etcd data directory. Renaming
+# the directory does not change the digest, but writing, replacing or deleting a file does.
 get_data_digest() {
   local directory="$1"
   if [[ -d "${directory}/member" ]]; then
@@ -1684,7 +1883,7 @@ get_data_digest() {
 
 is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
 
-# Prints where the etcd directory from before this recovery is now.
+# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
 get_original_data_dir() {
   if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
 }
@@ -1712,8 +1911,18 @@ set_owner() {
 # State in $RUN_DIR: id, revision
 
 # == quorum.sh
+# Verifies that quorum is really lost, before a recovery creates a new cluster.
+#
+# Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
+# not answer may only be behind a network partition.
+# Rule: a recovery proceeds only if no server has a leader, too few voting members can run to elect one, and the
+# operator confirms that every unreachable server is fenced. No running server may have newer data than the data to be
+# restored.
+# Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
+# etcd data.
 
-# Applies the rule to the last survey, and sets QUORUM_VERDICT, QUORUM_HOSTS and TALLY.
+# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT, QUORUM_HOSTS (the servers
+# that cause the verdict) and TALLY (the count of voting members, for messages).
 assess_survey() {
   local host result
   result=$(
@@ -1725,7 +1934,7 @@ assess_survey() {
 }
 
 # Requires that the other servers still have no leader and no majority, and that none has newer data. Each of phases 2
-# to 4 repeats this proof, because a fenced host may have come back.
+# to 4 repeats this check, because a fenced host may have come back.
 require_no_other_cluster() {
   local seconds="${1:-}" revision
   require_silent_former_addresses "${seconds}"
@@ -1738,11 +1947,12 @@ require_no_other_cluster() {
 }
 
 # Requires that the other servers still have no leader and no majority, judging by a shorter wait.
-# For a phase that shows the restored data to no other host. Databases are down meanwhile, so this does not wait for a
-# lost packet to be sent again. Phase 4 does, before it starts anything.
+# This is for a phase that does not expose the restored data to other hosts. Databases are down in the meantime, so the
+# probe waits only 0.3 s, which is too short for TCP to retransmit a lost packet. Phase 4 repeats the check with the
+# full timeout before it starts anything.
 require_no_other_cluster_quickly() { require_no_other_cluster 0.3; }
 
-# Surveys the servers, and exits if one has a leader or might have one.
+# Probes the given servers, and exits if one has a leader or might have one.
 require_no_leader() {
   local host
   survey_servers "$@"
@@ -1764,7 +1974,7 @@ require_no_leader() {
   fi
 }
 
-# Exits unless too few of the surveyed servers can run to elect a leader.
+# Exits unless the latest probes show that too few voting members can run to elect a leader.
 require_no_majority() {
   local fix="$1"
   assess_survey
@@ -1772,7 +1982,8 @@ require_no_majority() {
   if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
 }
 
-# A server that this bundle does not know cannot be probed, fenced or kept stopped.
+# Exits if a voting member is not in this bundle's inventory, because the scripts could not probe that server, ask for
+# it to be fenced, or keep it stopped.
 require_known_server() {
   local name="$1"
   if ! is_one_of "${name}" "${SERVERS[@]}"; then
@@ -1800,21 +2011,24 @@ require_highest_revision() {
 
 # == assess-survey.jq
 
-# Reads a line with the ID, the state and the voters of each server, and prints VERDICT;HOSTS;TALLY.
+# Decides whether quorum is lost. Reads a line for each server, with its ID, its state and the voting members that it
+# reports. Prints VERDICT;HOSTS;TALLY.
 jq_assess_survey() {
   jq '
-    # The rule for "is quorum lost". Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
-    # Its input lists every server as {id, state, voters}. The states are those of probe_server, and `startable` for a
-    # stopped member with intact data. `voters` is the member list that the server reports, or null.
+    # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+    # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a stopped
+    # member with intact data. `voters` is the list of voting members that the server reports, or null.
 
     def quorum_size: length / 2 | floor + 1;
     def ids_in(states): map(select(.state | IN(states)).id);
 
-    # Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
+    # Members can disagree about who the voting members are, so every reported list is considered. The servers in
+    # the inventory are used only if no member reports a list.
     def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
     def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
-    # Counts the voters that can run, in the list that comes closest to a majority.
+    # Counts the voting members that can run. If the reported lists differ, uses the one that is closest to having a
+    # majority, because quorum is lost only if no list has one.
     def count_voters:
       ids_in("running", "startable") as $can_run
       | reported_voter_lists
@@ -1822,7 +2036,7 @@ jq_assess_survey() {
         | .missing = .required - (.available | length))
       | min_by(.missing);
 
-    # `hosts` are the servers that the verdict is due to.
+    # Gives the verdict, which is `lost` only if no other applies. `hosts` are the servers that cause the verdict.
     def assess_quorum:
       count_voters as $count
       | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
@@ -1859,8 +2073,8 @@ stage_restored_data() {
 
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it, with the changes that it may make. If the title has
-# further lines, they are the step's plan, which is shown instead.
+# Prints a step's title and calls its function. A dry run only prints the title and the changes that the step may make.
+# Any further lines of the title are the step's detailed plan, which a dry run prints instead of those changes.
 step() {
   local title line
   local -a plan
@@ -1868,14 +2082,15 @@ step() {
   shift
   announce_part # the last step may have started another script
   log "== ${title}"
-  # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
+  # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
+  # screen it could be confused with the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_detail "  ${title}"
     for line in "${plan[@]}"; do print_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
-    # Under recover.sh, what a step does only if needed is reported when it happens.
+    # Under recover.sh, omit the title's conditional part ("If ..."). The step reports that action if it happens.
     if is_guided; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
@@ -1884,7 +2099,7 @@ step() {
   fi
 }
 
-# Under recover.sh, names the part of the review that this script belongs to, unless it was the last to be named.
+# Under recover.sh, prints which part of the review document covers this script, unless that part was printed last.
 announce_part() {
   local last
   if ! is_guided; then return 0; fi
@@ -1913,6 +2128,7 @@ report_failure() {
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output") || output=''
     if [[ -n "${output}" ]]; then info "${output}"; fi
+    if ((status == 124)); then retry+=". It timed out: to wait longer, add --wait-factor $((4 * WAIT_FACTOR))"; fi
     die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
   fi
   report_failed_read "${status}" "${line}"
@@ -1924,12 +2140,12 @@ report_interrupt() {
   exit "${status}"
 }
 
-# Leaves no process and no secret behind, however the script exits.
+# Stops this script's background jobs and deletes its temporary files, which may contain secrets, on every exit.
 clean_up() {
   local status="$1"
   local hook
   trap - ERR
-  trap '' TERM # a second one would cut this short
+  trap '' TERM # a second signal would interrupt the cleanup
   set +e
   if ((status == 70)); then status=1; fi # see `die`
   stop_jobs
@@ -1943,8 +2159,8 @@ clean_up() {
   exit "${status}"
 } 2>/dev/null
 
-# Locks the data directory and makes it the working directory. Child processes inherit the lock, so a tool that
-# outlives a killed script keeps the next run out.
+# Locks the data directory and makes it the working directory. Child processes inherit the lock, so if the script is
+# killed while a tool that it started keeps running, no new run can start until that tool has exited.
 enter_data_dir() {
   local directory
   directory=$(get_existing_parent "${DATA_DIR}")
@@ -1955,13 +2171,13 @@ enter_data_dir() {
       "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
   fi
   if [[ ! -d "${DATA_DIR}" ]]; then
-    directory="${SCRATCH}/empty" # a new machine: no relative path may find anything
+    directory="${SCRATCH}/empty" # on a new machine, relative paths must not match any file
     mkdir -- "${directory}"
   fi
   cd -P -- "${directory}"
 }
 
-# Nothing is written to disk until the preflight checks have passed.
+# Moves the log from memory to the data directory. Nothing is written to disk until the preflight checks have passed.
 start_log() {
   local given_options="$1"
   if [[ ! -d "${DATA_DIR}" ]]; then
@@ -1974,7 +2190,8 @@ start_log() {
   cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
 }
 
-# The header says what a script may be unable to undo. One that recover.sh asks about says what is true of this run.
+# Works out the consequences of this particular run, for the operator to confirm. They replace the header's general
+# statement of what cannot be undone. This applies only to scripts that describe their consequences.
 assess_consequences() {
   if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || is_held_to_confirmation; then

@@ -13,6 +13,7 @@
 #   --address ADDRESS   this machine's IP address, if the inventory has another
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #   --incident N   act only on recovery number N; the backup scripts ignore it
+#   --wait-factor FACTOR   multiply every time limit, for a slow disk or network
 #   --verbose   also print every command; plan-recovery/log always has them
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
@@ -22,22 +23,22 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   start_restored_etcd:
-#       etcd --data-dir etcd ... --force-new-cluster ...  (temporary, with clients on loopback)  @start_restored_etcd:3
-#       etcdctl del plan-recovery  (our own key, in the Control Plane's etcd)  @start_restored_etcd:8
+#       etcd --data-dir etcd ... --force-new-cluster ...  (temporary, with clients on loopback)  @start_restored_etcd:4
+#       etcdctl del plan-recovery  (our own key, in the Control Plane's etcd)  @start_restored_etcd:9
 #   hold_promotions:  [if a database node has replicas]
-#       etcdctl txn  (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)  @hold_node:11
-#       etcdctl put plan-recovery/quarantine/<instance> ...  @quarantine_instance:10
-#       etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  @quarantine_instance:12
+#       etcdctl txn  (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)  @hold_node:13
+#       etcdctl put plan-recovery/quarantine/<instance> ...  @quarantine_instance:12
+#       etcdctl user revoke-role instance-<instance> ...  (one on a lost host: it cannot start until its WAL is checked)  @quarantine_instance:14
 #   invalidate_auth_tokens:  [if a database has kept running]
-#       etcd --data-dir etcd ... --auth-token ...  (temporary, with clients on all interfaces)  @invalidate_auth_tokens:7
+#       etcd --data-dir etcd ... --auth-token ...  (temporary, with clients on all interfaces)  @invalidate_auth_tokens:8
 #   stop_restored_etcd:
 #       {chown,chmod,chcon} ... etcd  (gives the restored data its owner and permissions)  @set_owner:6
 #   ONLY ON RARER PATHS
 #   start_restored_etcd:
-#       etcdctl defrag  [rarely, if etcd had reached its quota]  @clear_alarms:8
-#       etcdctl alarm disarm  [rarely, if etcd had an alarm]  @clear_alarms:15
+#       etcdctl defrag  [rarely, if etcd had reached its quota]  @clear_alarms:9
+#       etcdctl alarm disarm  [rarely, if etcd had an alarm]  @clear_alarms:16
 #   reissue_server_certificate:  [rarely, if this host has moved]
-#       write certificates/etcd-server.crt...  (signed for the new address; the original is kept)  @reissue_server_certificate:2
+#       write certificates/etcd-server.crt...  (signed for the new address; the original is kept)  @reissue_server_certificate:3
 #   repoint_instances:  [rarely, if this host has moved]
 #       write <instance directory>/configs/patroni.yaml...  (with the new addresses; the original is kept)  @repoint_instance:8
 #       docker stop <container>  (of that instance, if it is running)  @restart_running_instance:6
@@ -66,7 +67,8 @@ readonly PREPARE_SCRIPT='01-prepare-on-host-1.sh'
 readonly PREVIOUS_SCRIPT='02-restore-on-host-1.sh'
 readonly UNDO_SCRIPT='undo/undo-on-host-1.sh'
 declare NEXT='04-start-on-host-1.sh, here on host-1'
-readonly PLAN='acme-host-1-06c4b23ddce6'
+declare PLAN='acme-host-1-06c4b23ddce6'
+readonly PLAN_FAMILY='4e87e8d7'
 readonly RECOVERY_HOST='host-1'
 declare RECOVERY_ETCD='https://192.168.104.1:2379'
 readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
@@ -108,6 +110,7 @@ readonly -A OPTION_SYNTAX=(
   ['--address']='ADDRESS'
   ['--moved']='HOST=ADDRESS,...'
   ['--incident']='N'
+  ['--wait-factor']='FACTOR'
   ['--verbose']=''
 )
 declare IRREVERSIBLE=''
@@ -140,20 +143,22 @@ apply() {
   step '3.3 Stop the temporary etcd, and set the owner again' stop_restored_etcd
 }
 
-# It listens on loopback, so that no Patroni sees the restored data before the holds are in place.
+# Starts a temporary etcd on the restored data. It listens only on loopback, so that no Patroni can act on that data
+# before the promotion holds are in place.
 start_restored_etcd() {
   # Change: etcd --data-dir etcd ... --force-new-cluster ... (temporary, with clients on loopback)
   start_etcd_on "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" --force-new-cluster
   require_only_voter
   clear_alarms
-  # The snapshot may hold the ID of an earlier recovery, which returning hosts must not act on.
+  # The snapshot may contain the ID of an earlier recovery. Delete it, so that returning hosts do not act on it.
   # Change: etcdctl del plan-recovery (our own key, in the Control Plane's etcd)
   run etcdctl_timed del plan-recovery
 }
 
-# An old auth token holds a raft index that the restored etcd would wait months to reach, leaving databases
-# read-only. With JWT tokens it rejects them at once, and clients log in again. Like the Control Plane, it listens
-# on all interfaces.
+# Makes running etcd clients, such as Patroni, log in again. An old auth token contains a raft index that the restored
+# etcd may take months to reach. etcd waits for that index instead of rejecting the token, which leaves databases
+# read-only. An etcd that uses JWT tokens rejects the old tokens at once, so run one for a short time. Like the Control
+# Plane, it listens on all interfaces.
 invalidate_auth_tokens() {
   stop_temporary_etcd
   head -c 64 /dev/urandom >"${SCRATCH}/jwt.key"
@@ -172,7 +177,8 @@ start_etcd_on() {
   fi
 }
 
-# A snapshot is restored with its alarms, under which etcd accepts no write.
+# Disarms etcd's alarms. A restored snapshot keeps the old cluster's alarms, and etcd rejects writes while one is
+# active.
 clear_alarms() {
   local alarms
   alarms=$(etcdctl_timed alarm list)
@@ -201,19 +207,21 @@ stop_restored_etcd() {
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
-# Sets: BUNDLED_TOOLS_DIR, HEARTBEAT_PID, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD, PLAN_VERIFIED_TOOLS
+# Sets: BUNDLED_TOOLS_DIR, HEARTBEAT_PID, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD, PLAN_VERIFIED_TOOLS,
+#   WAIT_FACTOR
 
 # == consequences.sh
 # On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
 # script observes and announces them again, and stops at the first one that the operator has not confirmed.
 
-# Succeeds if the operator has confirmed this script's own screen. That of phase 1 also covers phases 2 to 4, and every
-# screen covers the scripts that its script starts.
+# Succeeds if the operator has confirmed the consequences of this very script. Phases 2 to 4 are covered by the
+# confirmation of phase 1 instead, and a child script by that of the script that starts it.
 is_held_to_confirmation() {
   is_interviewing && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
 
-# Prints a step or a command of a dry run. recover.sh keeps it until the operator types `show`, or out of --status.
+# Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
+# `show`, and --status omits them.
 print_detail() {
   local text="$1"
   if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
@@ -259,7 +267,8 @@ require_renamable_data() {
   done
 }
 
-# Databases and backups may have disks of their own.
+# Prints the mount points that would prevent renaming the data. Other mount points in the data directory are allowed,
+# because databases and backups may have their own disks.
 get_obstructing_mounts() {
   local escaped mount_point
   while read -r _ _ _ _ escaped _; do
@@ -294,11 +303,20 @@ rewrite_file() {
   run sync -f -- "${path}"
 }
 
-# == failures.sh
-# "Could not tell" has one spelling: a failed status. A function that reads prints its answer or fails, and a predicate
-# that cannot answer aborts. Bash turns `set -e` off for all that a condition calls, so each read there has its own guard.
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. A host that has been cleared for
+# a join has only the placeholder {}.
+has_generated_config() {
+  local directory="$1"
+  local file="${directory}/generated.config.json"
+  [[ -e "${file}" ]] && ! has_match -axF '{}' -- "${file}"
+}
 
-# Does what `set -e` would have done. A subshell leaves the report to the shell that waits for its answer.
+# == failures.sh
+# A read that failed must never be mistaken for the answer "no". So a function that reads either prints its answer or
+# returns a failed status, and a predicate that cannot answer aborts the script. Bash disables `set -e` in every
+# function that a condition calls, so each read in such a function has to check its own status.
+
+# Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
 abort() {
   local status="$?"
   if ((status == 0)); then status=1; fi
@@ -315,7 +333,7 @@ is_reported() {
 # Exits, and says what could not be read and what is left undone.
 report_failed_read() {
   local status="$1" line="$2"
-  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}"
+  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
   local -a code etcd_failure=()
   if is_reported "${status}"; then exit "${status}"; fi
   if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
@@ -323,76 +341,120 @@ report_failed_read() {
     mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"
   fi
   if is_listed "${line}" "${etcd_failure[0]:-}"; then
-    die 75 "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
+    die_timed_out "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
   fi
   mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
   if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
   if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
+  if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
   add_to_summary "Unread: ${subject}"
   die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
-    "run this script again, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
 }
 
-# Takes the arguments of jq, and succeeds unless its result is false or null.
+# Runs jq with these arguments, and succeeds unless the result is false or null. Aborts if jq fails or prints nothing.
 is_true() {
   local answer
   answer=$(jq -c "$@") && [[ -n "${answer}" ]] || abort
   [[ "${answer}" != 'false' && "${answer}" != 'null' ]]
 }
 
-# Takes the arguments of grep.
+# Runs grep with these arguments, and succeeds if a line matches. Aborts if grep itself fails.
 has_match() {
   grep -q "$@" && return 0
   has_status 1 || abort
   return 1
 }
 
-# Succeeds if the last command had this status, and otherwise fails with the one that it had.
+# Succeeds if the last command exited with the given status. Otherwise returns that command's status.
 has_status() {
   local actual="$?" expected="$1"
   ((actual == expected)) || return "${actual}"
 }
 
-# A program that fails has answered only if it says why, and was not killed.
+# Succeeds if a program has given an answer: either it succeeded, or it failed in the way that means "no". The first
+# argument describes that failure, as a regular expression for the exit status, a space, and the output in lower case.
+# An operating system error, such as a full disk, is never an answer, even if the output also matches: after such an
+# error, programs often go on to blame their input.
 has_answered() {
-  local status="$1" output="$2"
-  ((status == 0)) || { ((status < 128 && status != 124)) && [[ -n "${output}" ]]; }
+  local no="$1" status="$2" output="$3"
+  if ((status == 0)); then return 0; fi
+  if ((status > 128)) || is_fault_of_machine "${output}" || is_access_failure "${output}"; then return 1; fi
+  [[ "${status} ${output,,}" =~ ${no} ]]
 }
 
-# For a program whose failure is an answer, such as that a certificate is invalid.
+is_fault_of_machine() {
+  local output="$1"
+  local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
+  local others='no space left|disk quota exceeded|read-only file system|too many open files'
+  [[ "${output,,}" =~ ${memory}|${others} ]]
+}
+
+is_access_failure() {
+  local output="$1"
+  local pattern='permission denied|operation not permitted|input/output error|stale file handle'
+  [[ "${output,,}" =~ ${pattern} ]]
+}
+
+# Exits with the error message of a program that failed without answering. If the program was killed, timed out or
+# printed nothing, this only returns its status: any output is then a partial answer, and may contain secrets.
+report_program_failure() {
+  local command="$1" status="$2" output="$3"
+  if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
+  if is_fault_of_machine "${output}"; then
+    die 75 "this machine lacks memory or another resource, so ${command} failed: ${output:0:500}" \
+      'check free -m, df and ulimit -a, then run this script again'
+  fi
+  die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
+}
+
+# Succeeds if a program has answered, and otherwise reports its failure.
+check_answer() {
+  local no="$1" command="$2" status="$3" output="$4"
+  has_answered "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+}
+
+# Runs a command, and returns whether it succeeded. The first argument is the pattern of the failure that means "no"
+# (see has_answered). Any other failure ends the script.
 is_successful() {
+  local no="$1" command=("${@:2}")
   local output status=0
-  output=$("$@" 2>&1) || status=$?
-  has_answered "${status}" "${output}" || fail_with "${status}" || abort
+  output=$("${command[@]}" 2>&1) || status=$?
+  check_answer "${no}" "${command[*]}" "${status}" "${output}" || abort
   ((status == 0))
 }
 
-# Prints all that such a program says, whether it succeeds or not.
+# Like is_successful, but prints the program's output, and succeeds whether the answer is yes or no.
 get_response() {
+  local no="$1" command=("${@:2}")
   local output status=0
-  output=$("$@" 2>&1) || status=$?
-  has_answered "${status}" "${output}" || return "${status}"
+  output=$("${command[@]}" 2>&1) || status=$?
+  check_answer "${no}" "${command[*]}" "${status}" "${output}" || return
   printf '%s\n' "${output}"
 }
 
-fail_with() {
-  local status="$1"
-  return "${status}"
-}
-
-# Fails if another process has held the lock of a descriptor for that many seconds.
+# Locks a file descriptor, or fails if another process still has the lock after that many seconds.
 take_lock() {
-  local seconds="$1" descriptor="$2"
+  local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
   flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
   has_status 3 || abort
   return 1
 }
 
+# == file-checks.sh
+# File checks that rely on a program's exit status. Each function tells the program's "no" from its other failures.
+
+# Runs openssl and prints its output, including a report that a certificate or key is invalid or missing.
+ask_openssl() {
+  local unreadable='unable to load|could not (read|find|open)|error loading file'
+  get_response "^[12] .*(${unreadable}|verification failed|does not match)" openssl "$@"
+}
+
 # == heartbeat.sh
 # Says that a script is still working when it has been silent for a while, whatever it is waiting for.
 
-# The listener also serves the scripts that this one starts. It must not be a child, even a disowned one:
-# bash can miss the end of a job, and then waits for as long as it has any child.
+# Starts the process that reports silence, which child scripts share. A subshell starts it, so that it is not a child of
+# this shell, even a disowned one: bash can miss the end of a job, and then waits for as long as it has any child.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -405,7 +467,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# init may take seconds to reap it, but a process that has exited has no working directory.
+# Kills the heartbeat process and waits for it to exit. init may take seconds to reap the process, so this watches its
+# working directory in /proc, which disappears as soon as it exits.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -413,7 +476,8 @@ stop_heartbeat() {
   while [[ -e "/proc/${HEARTBEAT_PID}/cwd" ]] && ((SECONDS < deadline)); do :; done
 }
 
-# Reads `output` for each line that is printed, and `question` while it is the operator's turn.
+# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
+# `question` suspends the reports during a prompt.
 report_silence() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
@@ -471,7 +535,8 @@ ask_each() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address. A name has none while the name server is down, as it may be.
+# Prints the IP addresses of a host name or address. If the name is unknown or the lookup times out, this prints nothing
+# and succeeds, because the outage may include the name server.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -500,10 +565,24 @@ has_address() {
   local ip_addresses ip_address route
   ip_addresses=$(get_ip_addresses "${address}") || abort
   for ip_address in ${ip_addresses}; do
-    route=$(get_response ip -o route get "${ip_address}") || abort
+    route=$(get_route "${ip_address}") || abort
     if [[ "${route}" == 'local '* ]]; then return 0; fi
   done
   return 1
+}
+
+# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" as an error, whose text
+# differs for a missing route, for the route types unreachable, blackhole and prohibit, and without IPv6.
+get_route() {
+  local ip_address="$1"
+  local route status=0
+  local none='Network is unreachable|No route to host|Invalid argument|Permission denied|not supported|prefix is expected'
+  route=$(ip -o route get "${ip_address}" 2>&1) || status=$?
+  if ((status == 0)); then
+    printf '%s\n' "${route}"
+  elif ((status > 2)) || [[ ! "${route}" =~ ${none} ]]; then
+    report_program_failure "ip route get ${ip_address}" "${status}" "${route}"
+  fi
 }
 
 # Prints a URL with another address in it.
@@ -513,7 +592,8 @@ get_url_at() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. bash has no exit status for a refusal.
+# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. This reads the error message,
+# because bash has no distinct exit status for a refused connection.
 probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   local error status=0
@@ -523,8 +603,8 @@ probe_port() {
   case "${status} ${error}" in
     '0 '*) echo open ;;
     '1 '*'Connection refused'*) echo refused ;;
-    '1 '?* | '124 '*) echo silent ;;
-    *) return "${status}" ;;
+    '1 '*': connect: '* | '1 '*'Invalid argument' | '1 '*'not supported'* | '124 '*) echo silent ;; # a bad name is invalid
+    *) printf '%s\n' "${error}" >&2 && return "${status}" ;;
   esac
 }
 
@@ -535,7 +615,7 @@ is_listening() {
   [[ "${port}" == 'open' ]]
 }
 
-# A machine that is off neither accepts a connection nor refuses it.
+# Succeeds if a machine accepts or refuses a connection. Even a refusal shows that the machine is up.
 is_machine_answering() {
   local endpoint="$1"
   local port
@@ -555,7 +635,7 @@ name_if_listening() {
 http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
-    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "$((seconds * ${WAIT_FACTOR:-1}))" "${@:2}"
 }
 
 # Succeeds if the last request has failed because of the other side, and not because curl could not run or was killed.
@@ -585,6 +665,7 @@ parse_options() {
       shift 2
     fi
   done
+  WAIT_FACTOR="${OPTIONS['--wait-factor']:-1}"
 }
 
 set_option() {
@@ -602,6 +683,7 @@ set_option() {
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -611,7 +693,7 @@ set_option() {
   OPTIONS["${flag}"]="${value}"
 }
 
-# Succeeds if another script has started this one as one of its steps, and has lent it its lock.
+# Succeeds if another script has started this one as one of its steps, and shares its lock with it.
 is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
 
 # == output.sh
@@ -642,7 +724,7 @@ debug() {
   log "${text}"
 }
 
-# Under recover.sh, this is shown once, however many dry runs and scripts come across it.
+# Prints a message. Under recover.sh, the message appears only once, even if several dry runs and scripts report it.
 inform_once() {
   local text="$1"
   if is_guided && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
@@ -658,7 +740,7 @@ warn() {
   inform_once "WARNING: ${text}"
 }
 
-# Succeeds under recover.sh, which ends the whole run with one summary. It collects that on descriptor 8.
+# Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
 is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
@@ -666,17 +748,17 @@ add_to_summary() {
   if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
 
-# Succeeds if recover.sh has an operator whom it can ask.
+# Succeeds if recover.sh is running interactively, and so can prompt the operator.
 is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 
-# Shows what recover.sh would say in its summary, unless it is there to say it.
+# Prints advice, except under recover.sh, whose final summary gives the advice instead.
 advise() {
   local text="$1"
   if is_guided; then debug "${text}"; else info "${text}"; fi
 }
 
-# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
-# tell a reported error from a command that failed silently.
+# Reports an error with its fix, and exits. Status 1 is replaced by 70 until the script itself exits, so that a parent
+# shell can tell an error that has been reported from a command that failed silently.
 die() {
   local status="$1" problem="$2" fix="$3"
   report_error "${problem}" "${fix}"
@@ -692,7 +774,8 @@ report_error() {
 # == processes.sh
 # Ends the background jobs when a script exits. A job does not pass a signal on, so its subshells would keep working.
 
-# All are frozen first, so that none starts another, or reports the end of another as a failure.
+# Suspends every process of every job before terminating them, so that no process can start a new one, or report the
+# termination of another as a failure.
 stop_jobs() {
   local running pid frozen
   local -a pids
@@ -704,7 +787,8 @@ stop_jobs() {
   kill -CONT "${pids[@]}"
 }
 
-# Prints the ID of each process. A script that this one has started cleans up after itself.
+# Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
+# that script stops them itself.
 freeze_process_tree() {
   local pid="$1"
   local child children=''
@@ -717,8 +801,8 @@ freeze_process_tree() {
 
 # == sudo.sh
 
-# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
-# that advice can be pasted. Errors and progress reports only name commands.
+# Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
+# can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_commands)" || return
@@ -738,6 +822,8 @@ get_service_commands() {
 }
 
 # == time.sh
+# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce a
+# limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -748,7 +834,7 @@ get_uptime() {
 
 # Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
 with_timeout() {
-  local seconds="$1"
+  local seconds=$(($1 * ${WAIT_FACTOR:-1}))
   local status=0
   timeout -k 3 "${seconds}" "${@:2}" <&0 &
   # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
@@ -758,7 +844,7 @@ with_timeout() {
   return "${status}"
 }
 
-# Prints the output of a query. One timeout on a busy host is no reason to stop.
+# Runs a query, retries it once if it fails, and prints its output. A single timeout on a busy host is not fatal.
 retry_once() {
   local output
   output=$("$@" 2>/dev/null) || output=$("$@") || return
@@ -766,9 +852,9 @@ retry_once() {
 }
 
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE. A probe that fails has none.
+# Leaves the last state in LAST_STATE, which is "no answer" if the probe failed or printed nothing.
 poll_until() {
-  local limit="$1" subject="$2" expected="$3"
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" expected="$3"
   local started elapsed next_report=5
   local -A in_words=([false]='not yet' [no]='not yet' [silent]='no answer')
   started=$(get_uptime) || abort
@@ -785,11 +871,32 @@ poll_until() {
   done
 }
 
-# Like poll_until, but exits when the time is up. The way out is for a wait that would never end.
+# Like poll_until, but exits when the time is up. The third argument tells the operator what to do if a longer wait does
+# not help.
 wait_for() {
   local limit="$1" subject="$2" way_out="$3"
-  poll_until "${limit}" "${subject}" "${@:4}" || die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
-    "run this script again to keep waiting. If it times out again, ${way_out}"
+  poll_until "${limit}" "${subject}" "${@:4}" || die_waiting "${limit}" "${subject}" "${way_out}"
+}
+
+# Exits after a timeout, and first suggests waiting longer.
+die_waiting() {
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
+    "run this script again with --wait-factor $((4 * ${WAIT_FACTOR:-1})), to wait longer. If it times out again, ${way_out}"
+}
+
+# Reports a timeout that has a likelier cause than a slow machine, so the fix for that cause comes first.
+die_timed_out() {
+  local problem="$1" fix="$2"
+  die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
+}
+
+# Prints the uptime at which a wait of that many seconds ends.
+get_deadline() {
+  local seconds="$1"
+  local now
+  now=$(get_uptime) || return
+  echo "$((now + seconds * ${WAIT_FACTOR:-1}))"
 }
 
 # == tools.sh
@@ -809,7 +916,6 @@ use_bundled_tools() {
     fi
     BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
     require_reviewed_tools "${folder}/tools" "${architecture}" "${expected}"
-    require_executable_tools "${BUNDLED_TOOLS_DIR}"
     PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
     debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
     return
@@ -817,8 +923,8 @@ use_bundled_tools() {
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Hashing takes about a second, and databases are down during phases 2 to 4. So the scripts that recover.sh runs inherit
-# its result, which holds for as long as every file keeps its inode and change time.
+# Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
+# 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
 require_reviewed_tools() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
@@ -827,22 +933,38 @@ require_reviewed_tools() {
     return
   fi
   debug 'Verifying the bundled tools'
-  found=$(cd -- "${folder}" && get_response sha256sum -- "${architecture}"/*)
+  found=$(cd -- "${folder}" && get_response '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
   if [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
       "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
   fi
+  require_executable_tools "${BUNDLED_TOOLS_DIR}"
   export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
 
 require_executable_tools() {
   local directory="$1"
-  local unusable
+  local unusable name error status
   unusable=$(find "${directory}" ! -executable)
   if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
     die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
       'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
   fi
+  # A policy such as fapolicyd's can forbid execution although the file modes and the mount allow it, so try each tool.
+  for name in 'age' 'etcd' 'etcdctl' 'etcdutl' 'jq'; do
+    if [[ ! -e "${directory}/${name}" ]]; then continue; fi
+    status=0
+    error=$(print_version "${directory}/${name}" 2>&1) || status=$?
+    if ((status == 126)); then
+      die 69 "cannot execute ${directory}/${name}: ${error}" \
+        "allow the bundled tools in this host's execution policy (fapolicyd, SELinux), or remove the bundle's tools/ to use this host's tools"
+    fi
+  done
+}
+
+print_version() {
+  local program="$1"
+  if [[ "${program}" == *etcd[cu]tl ]]; then command "${program}" version; else command "${program}" --version; fi
 }
 
 # Requires that the programs that the script calls are installed.
@@ -855,25 +977,25 @@ require_commands() {
 
 # Requires that etcd's tools are installed in version 3.6. The Control Plane cannot read data that etcd 3.7 has opened.
 require_etcd_tools() {
-  local name argument version
+  local name version
   local fix='install etcd 3.6 from https://github.com/etcd-io/etcd/releases in /usr/local/bin'
   for name in "$@"; do
     if ! type -P "${name}" >/dev/null; then die 69 "${name} is not installed" "${fix}"; fi
-    if [[ "${name}" == 'etcd' ]]; then argument='--version'; else argument='version'; fi
-    version=$(get_response command "${name}" "${argument}") \
-      || die 69 "${name} 3.6 is required, and its version could not be read" "run this script again, or else ${fix}"
+    version=$(print_version "${name}" 2>&1) \
+      || die 69 "could not read the version of ${name} (status $?): ${version}" \
+        "correct the cause and run this script again, or else ${fix}"
     if [[ "${version,,}" != "${name} version: 3.6."* ]]; then
       die 69 "${name} 3.6 is required, found: ${version%%$'\n'*}" "${fix}"
     fi
   done
 }
 
-# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. An unknown version passes.
 require_version() {
   local minimum="$1" name="$2"
   local version
   version=$(get_tool_version "${@:2}")
-  if [[ -n "${version}" ]] && ! is_successful sort -V -c <<<"${minimum}"$'\n'"${version}"; then
+  if [[ -n "${version}" ]] && ! is_successful '^1 .*disorder' sort -V -c <<<"${minimum}"$'\n'"${version}"; then
     die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
   fi
 }
@@ -888,13 +1010,15 @@ get_tool_version() {
 require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
-  if ! is_successful df --output=avail / || ! is_successful find / -maxdepth 0 -printf ''; then
+  if ! has_options df --output=avail / || ! has_options find / -maxdepth 0 -printf ''; then
     die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
 
-# BusyBox's versions of these lack options that the scripts use. They would fail in ways that look like a held lock or
-# a damaged file, so this comes before any other check.
+has_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
+
+# Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
+# like a lock conflict or a damaged file, so this check comes first.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -909,15 +1033,16 @@ require_no_busybox() {
 }
 
 # ==== 2. Addresses ====================================================================================================
-# A host may come back at another address than the inventory gives it. The variables that hold addresses are rewritten
-# when a script starts, so every later subject sees the current one, and so does the dry run's list of changes.
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
 #
 # Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
 # State in plan-recovery/, on disk or in etcd: addresses
 
 # == changes.sh
 
-# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+# Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
+# in. If the command of a step is given, prints only the changes of that step.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
   local listing change
@@ -931,7 +1056,9 @@ show_changes() {
   done <<<"${listing}"
 }
 
-# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
+# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
+# conditions are already met.
 get_listed_changes() {
   local script="$1" step_command="$2"
   STEP_COMMAND="${step_command}" awk '
@@ -944,7 +1071,8 @@ get_listed_changes() {
     selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
-# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+# Replaces each $name in a text, and then each ${TABLE[key]}, with the variable's value. A variable that has no value
+# yet is left as it is. The text is never run as shell code.
 fill_in_variables() {
   local filled="$1"
   local pattern unread reference
@@ -965,7 +1093,8 @@ fill_in_variables() {
 # Finds what still uses the address that a host had before it moved.
 
 # Requires that no etcd listens at the former address of a server that has moved.
-# Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
+# Every other check probes a server at its new address, and so would miss the old machine if that were still running in
+# the old cluster.
 require_silent_former_addresses() {
   local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
@@ -994,20 +1123,21 @@ covers_address() {
   local verdict check='-checkhost'
   if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
   # Before OpenSSL 3.2, the exit status does not show a mismatch.
-  verdict=$(get_response openssl x509 -noout "${check}" "${address}" -in "${certificate}") || abort
+  verdict=$(ask_openssl x509 -noout "${check}" "${address}" -in "${certificate}") || abort
   [[ "${verdict}" == *'does match'* ]]
 }
 
 is_certificate_outdated() { is_relocating && ! covers_address certificates/etcd-server.crt "${ADDRESS}"; }
 
 # == new-addresses.sh
-# A host may have another IP address than the inventory gives it. The variables that hold its address are then
-# rewritten when a script starts, so that no other function needs to know.
+# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
+# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
 #
-# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
-# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
+# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
-# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
+# options. The arguments are data directories, and the first one that has a file of saved moves is used.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -1041,7 +1171,8 @@ require_valid_move() {
   elif ! is_same_family "${address}" "${known%% *}"; then
     die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
   fi
-  # Hosts that shared an address may move together.
+  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
+  # may move to the same new address.
   machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
   for other in "${!ADDRESSES_OF[@]}"; do
     other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
@@ -1051,7 +1182,8 @@ require_valid_move() {
   done
 }
 
-# Rewrites those of the host's address variables that this script has.
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
 move_host() {
   local host="$1" address="$2"
   local current="${ADDRESSES_OF["${host}"]%% *}" name
@@ -1083,7 +1215,8 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+# Succeeds if this host's certificates and configuration may contain an outdated address. That includes the case where
+# --address gives the address that is in the inventory, which may be newer than those files.
 is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
@@ -1094,7 +1227,8 @@ list_moves() {
   done | sort
 }
 
-# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
+# host with its new one.
 replace_former_addresses() {
   local line_pattern="$1"
   local host former boundary program=''
@@ -1107,8 +1241,9 @@ replace_former_addresses() {
 }
 
 # == translation.sh
-# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
-# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
+# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
+# /etc/plan-nat-addresses.
 
 list_translated_addresses() {
   local address
@@ -1137,8 +1272,9 @@ describe_declaring_translation() {
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
 
-# The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
-# While the Control Plane is stopped, a refused connection is the sign that this one does.
+# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
+# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
+# listening on loopback either, because the Control Plane is then simply stopped.
 require_hairpin() {
   local port
   port=$(probe_port "${API_URL}")
@@ -1156,13 +1292,14 @@ require_hairpin() {
 
 # == api.sh
 
-# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
 api_request() {
   local seconds="$1"
   http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
 }
 
-# Prints serving, uninitialized or silent. /v1/version would not do: it also answers without data or quorum.
+# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
+# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
 probe_api() {
   local url="$1" seconds="${2:-5}"
   local http_status
@@ -1176,10 +1313,10 @@ probe_api() {
 }
 
 # == certificates.sh
-# Issues certificates with the cluster's own authority.
+# Issues certificates with the cluster's own certificate authority (CA).
 
-# Signs the key in PATH.key again, for the names in PATH.crt and this host's new address. The CA's key passes from etcd
-# to openssl through a pipe.
+# Replaces PATH.crt with a certificate for the same key and names, plus this host's new address. The CA's private key is
+# piped from etcd to openssl, so that it is never written to a file.
 reissue_certificate() {
   local path="$1"
   local names serial
@@ -1205,20 +1342,20 @@ reissue_certificate() {
 
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
-# Leaves a failed request, after the lines that have led to it, for report_failed_read.
+# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
+# report_failed_read can say which request has failed.
 etcdctl_within() {
   local seconds="$1"
-  local status=0
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}" \
-    || status=$?
+  local status=0 limit="$((seconds * ${WAIT_FACTOR:-1}))s"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
   if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
     printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
   fi
   return "${status}"
 }
 
-# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs.
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
+# and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
 get_members() {
   etcdctl_timed member list \
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
@@ -1235,7 +1372,8 @@ require_only_voter() {
   fi
 }
 
-# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
+# by looking for the key of this host's own entry.
 get_key_root() {
   local suffix="/hosts/${HOST}"
   local key
@@ -1256,8 +1394,9 @@ get_stored_value() {
 
 # == etcd-server.sh
 
-# Starts stock etcd on a directory, with the Control Plane's limits, and points etcdctl at it. Its peer port is on
-# loopback, so no old member can connect. Returns 1 if etcd exits; get_etcd_failure then says why.
+# Starts a standalone etcd on a data directory, with the same size limits as the Control Plane's embedded etcd, and
+# points etcdctl at it. The peer port listens only on loopback, so no member of the old cluster can connect. Returns 1
+# if etcd exits; get_etcd_failure then says why.
 start_temporary_etcd() {
   local log_file="$1" directory="$2" listen_url="$3" client_url="$4"
   local certificates="${ETCDCTL_CACERT%/*}" megabytes
@@ -1279,7 +1418,7 @@ start_temporary_etcd() {
   EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
   export ETCDCTL_ENDPOINTS="${client_url}"
   wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${log_file}" \
-    'that log says why. For a slow disk, raise recovery.deadlines.etcd' 'ready|exited|denied' probe_temporary_etcd
+    'that log says why' 'ready|exited|denied' probe_temporary_etcd
   if [[ "${LAST_STATE}" == 'denied' ]]; then
     die 78 "the data in ${directory} does not accept the password in generated.config.json" \
       "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"
@@ -1303,7 +1442,8 @@ probe_temporary_etcd() {
   fi
 }
 
-# etcdctl has no exit status for this.
+# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
+# separate exit status for that.
 is_login_denied() {
   local error="$1"
   [[ "${error}" == *'authentication failed'* ]]
@@ -1316,7 +1456,8 @@ get_etcd_failure() {
     (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
 }
 
-# etcd is crash-safe, and with watchers connected it takes 7 s to stop on SIGTERM.
+# Stops the temporary etcd with SIGKILL. That is safe, because etcd survives crashes, and faster: with watchers
+# connected, etcd takes 7 s to stop on SIGTERM.
 stop_temporary_etcd() {
   if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
   kill -KILL "${ETCD_PID}" || true
@@ -1326,7 +1467,8 @@ stop_temporary_etcd() {
 
 # == members.sh
 
-# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
+# cannot accept a login.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
@@ -1344,7 +1486,8 @@ probe_leader() {
   esac
 }
 
-# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
+# even without a leader.
 get_known_voters() {
   local peer_url="$1"
   etcd_http_request 5 --http1.1 "${peer_url}/members" \
@@ -1358,7 +1501,8 @@ get_revision_from_metrics() {
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
-# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
+# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
+# even for a member that has had no leader since it started, and so does not serve its client port yet.
 get_revision_from_peer() {
   local peer_url="$1"
   etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
@@ -1371,11 +1515,11 @@ get_revision_from_peer() {
 #   uninitialized             it has no data
 #   unreachable               no port accepts a connection, which does not prove that it is off
 #   unknown                   a port is open, but there is no usable answer
-# The usual time for a connection allows for one lost packet.
+# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
 probe_server() {
   local host="$1" seconds="${2:-1.3}"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # Its certificate may not cover its new address yet.
+  # If this host has moved, its certificate may not cover the new address yet, so it is probed on loopback.
   if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
   for address in ${addresses}; do
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
@@ -1429,7 +1573,7 @@ describe_server() {
   probe_server "${host}" "${seconds}"
 }
 
-# Prints the surveyed servers that are in a state, apart from this host.
+# Prints the other servers that were in the given state when they were last probed.
 get_other_servers_in() {
   local state="$1"
   local host
@@ -1458,13 +1602,40 @@ require_own_host() {
 # with them.
 require_credentials() {
   local directory="$1" fix="$2"
-  if ! load_credentials "${directory}"; then
+  local damage
+  damage=$(describe_damaged_credentials "${directory}")
+  if [[ -n "${damage}" ]]; then
+    die 78 "${damage}" "${fix}"
+  elif ! load_credentials "${directory}"; then
     die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
   fi
   if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
     die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
       "run this script on ${HOST}, with its own data directory"
   fi
+}
+
+# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
+# fsync these files, so a power cut soon after a join can damage them.
+describe_damaged_credentials() {
+  local directory="$1"
+  local file damaged=''
+  if ! has_generated_config "${directory}"; then return 0; fi
+  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
+    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+  done
+  if [[ -z "${damaged}" ]]; then return 0; fi
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+}
+
+# Succeeds if a file can be read, but lacks the text with which it should end.
+is_cut_off() {
+  local file="$1" ending="$2"
+  local text
+  [[ -r "${file}" ]] || return
+  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
+  [[ ! "${text}" =~ ${ending} ]]
 }
 
 # The password goes into the environment, because any user can read a command line.
@@ -1502,10 +1673,11 @@ require_host_address() {
   require_hairpin
 }
 
-# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
+# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
 require_machine_id() {
   local actual='missing' recorded='none'
-  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
   if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
   if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
   if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
@@ -1533,19 +1705,22 @@ name_if_silent() {
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
-  # A service is pinned to a manager that has just joined. From another region, that can block changes for minutes.
+  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
+  # can block changes to the Swarm for minutes, so allow more time.
   if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
   spec_before=$(get_spec_before_update "$@") || return
-  deadline=$(($(get_uptime) + limit)) || return
+  deadline=$(get_deadline "${limit}") || return
   until { output=$(docker_once "$@"); } 2>"${error_file}"; do
     error=$(tail -n 1 -- "${error_file}") || return
     now=$(get_uptime) || return
-    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error:-no answer}" \
+    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
+    elif ((now >= deadline)); then
+      die_timed_out "docker $* failed: ${error:-no answer}" \
         'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
     fi
     if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to ${limit} s: ${error:-no answer}"
+      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
     fi
     reported='yes'
     sleep 3
@@ -1556,7 +1731,7 @@ docker_retry() {
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
 
-# For probes. Docker itself takes 20 s to give up on finding a leader.
+# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
 get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
@@ -1575,15 +1750,20 @@ probe_replicas() {
 
 # Prints elected or none. Without a leader, Docker says so or hangs.
 probe_swarm_leader() {
-  local error status=0 timed_out=124
+  local error status=0
+  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
+  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
   error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  ((status == timed_out)) || has_answered "${status}" "${error}" || return "${status}"
+  if ! has_answered "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
   if ((status == 0)); then echo elected; else echo none; fi
 }
 
 # == swarm/new-address.sh
 
-# Swarm starts another container in its place.
+# Restarts an instance by stopping its container, which Swarm then replaces.
 restart_running_instance() {
   local instance="$1"
   local containers id
@@ -1592,10 +1772,11 @@ restart_running_instance() {
   for id in ${containers}; do run docker_once stop "${id}" || true; done # it may have just exited
 }
 
-# Instances talk to each other on their database's own network, whose addresses do not change.
+# Copies the configuration unchanged: on Swarm, instances connect over their database's own network, whose addresses do
+# not change when a host moves.
 admit_moved_hosts() { cat; }
 
-# Its certificate has only its name on that network.
+# On Swarm there is nothing to renew, because an instance's certificate has only its name on the database's network.
 renew_instance_certificate() { :; }
 
 # == swarm/placement.sh
@@ -1679,7 +1860,7 @@ get_service_state() {
 require_service_stopped() {
   local replicas state
   if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
-    die 75 'the Swarm has no leader, or Docker does not answer' \
+    die_timed_out 'the Swarm has no leader, or Docker does not answer' \
       "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
   fi
   replicas=$(get_service_spec "${SERVICE}" .Mode.Replicated.Replicas)
@@ -1690,7 +1871,8 @@ require_service_stopped() {
   fi
 }
 
-# Prints `stopped` if this Swarm controls another host and keeps its Control Plane stopped. Without a leader it is silent.
+# Prints `stopped` if another host's Swarm node is ready and its service is scaled to 0, and otherwise what was found
+# instead. Prints `silent` if the service cannot be read, as without a leader.
 probe_remote_service() {
   local host="$1"
   local replicas node_state
@@ -1709,7 +1891,7 @@ probe_remote_service() {
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
 # own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
-# Sets: PREFLIGHT, RECOVERY_ID, RUN_DIR
+# Sets: PLAN, PREFLIGHT, RECOVERY_ID, RUN_DIR
 # State in $RUN_DIR: before, id, source
 # State in plan-recovery/, on disk or in etcd: seal
 
@@ -1720,6 +1902,7 @@ probe_remote_service() {
 load_preflight_record() {
   local key value
   declare -gA PREFLIGHT=()
+  adopt_related_plan
   if [[ -s plan-recovery/seal ]]; then
     while read -r key value; do PREFLIGHT["${key}"]="${value}"; done <plan-recovery/seal
     if [[ "${PREFLIGHT[plan]:-}" != "${PLAN}" ]]; then
@@ -1760,7 +1943,8 @@ require_valid_preflight_record() {
   require_renamable_data
 }
 
-# Holds etcd's own file lock until the script exits, so that no etcd can start on this database.
+# Takes the file lock that etcd itself uses, and keeps it until the script exits, so that no etcd can start on this
+# database in the meantime.
 lock_etcd_database() {
   local file="$1"
   local descriptor
@@ -1771,7 +1955,8 @@ lock_etcd_database() {
   fi
 }
 
-# Phases 2 and 3 work on the data directly, so they never run again once the service has been started on it.
+# Exits successfully if this phase is already done, or if the Control Plane has been started on the restored data.
+# Phases 2 and 3 modify the data files directly, so they must never run again after that start.
 exit_if_phase_done() {
   if has_started; then exit_already_done; fi
   exit_if_done
@@ -1790,14 +1975,14 @@ require_previous_phase() {
   fi
 }
 
-# Requires that no server that was running in phase 1 has gone silent, unless this recovery stopped it. Someone else may
-# be recovering it.
+# Requires that no server that was running in phase 1 has gone silent, unless this recovery stopped it. Otherwise
+# someone else may have stopped that server to run a second recovery there, which would cause split brain.
 require_no_rival_recovery() {
   local host
   for host in ${PREFLIGHT[survivors]}; do
     if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
       'running|stopped' probe_survivor "${host}"; then
-      die 75 "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
+      die_timed_out "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
         "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
     fi
   done
@@ -1811,11 +1996,13 @@ probe_survivor() {
 is_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
 
 # == progress.sh
-# Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
-# so a file that someone has deleted does not turn the recovery back. The files of earlier releases count too.
+# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
+# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
+# stage. The file names of earlier releases are recognized too.
 
-# Prints the state of the recovery in a directory: how it was given up, or else its stage.
-#   quorum-intact   it replaces hosts of a cluster that has kept its quorum, so nothing was restored
+# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
+# furthest stage that the recovery has reached:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
 #   superseded      a later recovery has begun
 #   rolling-back    a rollback has begun
 #   rolled-back     the rollback has finished
@@ -1834,9 +2021,10 @@ get_recovery_state() {
   fi
 }
 
-# Prints the furthest stage that the recovery in a directory has reached, even if it was given up later.
-#   on the recovery host   none, begun, restored, started (it may have accepted writes), finished
-#   on any other host      none, begun, cleared (it has given up its old membership), rejoined
+# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
+# superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
 get_recovery_stage() {
   local directory="$1"
   if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
@@ -1856,18 +2044,19 @@ get_recovery_stage() {
   fi
 }
 
-# Only the recovery host has the file `source`.
+# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
+# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
 has_opened_own_gate() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
-# Prints the directory of the recovery that began last in a plan-recovery directory, under any plan, or nothing.
-# Numbers start again on a rebuilt recovery host, so the highest is not always the latest.
+# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
+# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
 get_current_run() {
   local parent="$1"
   local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # not snapshots/, which may hang
+  for directory in "${parent}"/*-[0-9]*; do # skips snapshots/, which may be a hung mount
     if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
     if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
   done
@@ -1895,7 +2084,8 @@ has_started() { has_stage started finished; }
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
-# A marker is an entry of RUN_DIR that records one fact. To learn how far a recovery has come, use get_recovery_state.
+# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
+# get_recovery_state instead of testing markers.
 has_marker() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -1910,9 +2100,28 @@ exit_if_done() {
   if has_marker "${SELF##*/}.done"; then exit_already_done; fi
 }
 
-# Sets RUN_DIR to this plan's latest recovery on this host, or to its first.
+# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
+# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
+is_own_recovery() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+# If the current recovery on this host was begun by a bundle that differs only in its timeouts, sets PLAN to that
+# bundle's value, so that this bundle continues the same recovery.
+adopt_related_plan() {
+  local directory
+  directory=$(get_current_run plan-recovery)
+  if [[ "${directory}" =~ -[0-9]+$ ]] && is_own_recovery "$(<"${directory}/id")"; then
+    directory="${directory##*/}"
+    PLAN="${directory%-*}"
+  fi
+}
+
+# Sets RUN_DIR to this plan's highest-numbered recovery on this host, or to number 1 if there is none yet.
 select_latest_run() {
   local directory latest=1
+  adopt_related_plan
   for directory in "plan-recovery/${PLAN}"-*; do
     if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
       latest="${BASH_REMATCH[0]}"
@@ -1921,8 +2130,10 @@ select_latest_run() {
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
-# Sets RUN_DIR to the recovery that began last on this host or, if that has another plan, to this plan's latest.
+# Sets RUN_DIR to the most recently begun recovery on this host. If that belongs to another plan, or there is none, uses
+# this plan's highest-numbered recovery instead.
 select_current_run() {
+  adopt_related_plan
   RUN_DIR=$(get_current_run plan-recovery)
   if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_run; fi
 }
@@ -1935,9 +2146,10 @@ require_matching_incident() {
 }
 
 # == set-aside.sh
-# A recovery deletes no data. What it replaces goes to RUN_DIR/before, from where a rollback puts it back.
+# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
 
-# Prints a digest of an etcd directory. A rename keeps it; a write, a copy or a missing file changes it.
+# Prints a digest of the names, inodes, sizes and modification times of the files in an etcd data directory. Renaming
+# the directory does not change the digest, but writing, replacing or deleting a file does.
 get_data_digest() {
   local directory="$1"
   if [[ -d "${directory}/member" ]]; then
@@ -1947,7 +2159,7 @@ get_data_digest() {
 
 is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
 
-# Prints where the etcd directory from before this recovery is now.
+# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
 get_original_data_dir() {
   if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
 }
@@ -1975,8 +2187,18 @@ set_owner() {
 # State in $RUN_DIR: id, revision
 
 # == quorum.sh
+# Verifies that quorum is really lost, before a recovery creates a new cluster.
+#
+# Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
+# not answer may only be behind a network partition.
+# Rule: a recovery proceeds only if no server has a leader, too few voting members can run to elect one, and the
+# operator confirms that every unreachable server is fenced. No running server may have newer data than the data to be
+# restored.
+# Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
+# etcd data.
 
-# Applies the rule to the last survey, and sets QUORUM_VERDICT, QUORUM_HOSTS and TALLY.
+# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT, QUORUM_HOSTS (the servers
+# that cause the verdict) and TALLY (the count of voting members, for messages).
 assess_survey() {
   local host result
   result=$(
@@ -1988,7 +2210,7 @@ assess_survey() {
 }
 
 # Requires that the other servers still have no leader and no majority, and that none has newer data. Each of phases 2
-# to 4 repeats this proof, because a fenced host may have come back.
+# to 4 repeats this check, because a fenced host may have come back.
 require_no_other_cluster() {
   local seconds="${1:-}" revision
   require_silent_former_addresses "${seconds}"
@@ -2001,11 +2223,12 @@ require_no_other_cluster() {
 }
 
 # Requires that the other servers still have no leader and no majority, judging by a shorter wait.
-# For a phase that shows the restored data to no other host. Databases are down meanwhile, so this does not wait for a
-# lost packet to be sent again. Phase 4 does, before it starts anything.
+# This is for a phase that does not expose the restored data to other hosts. Databases are down in the meantime, so the
+# probe waits only 0.3 s, which is too short for TCP to retransmit a lost packet. Phase 4 repeats the check with the
+# full timeout before it starts anything.
 require_no_other_cluster_quickly() { require_no_other_cluster 0.3; }
 
-# Surveys the servers, and exits if one has a leader or might have one.
+# Probes the given servers, and exits if one has a leader or might have one.
 require_no_leader() {
   local host
   survey_servers "$@"
@@ -2027,7 +2250,7 @@ require_no_leader() {
   fi
 }
 
-# Exits unless too few of the surveyed servers can run to elect a leader.
+# Exits unless the latest probes show that too few voting members can run to elect a leader.
 require_no_majority() {
   local fix="$1"
   assess_survey
@@ -2035,7 +2258,8 @@ require_no_majority() {
   if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
 }
 
-# A server that this bundle does not know cannot be probed, fenced or kept stopped.
+# Exits if a voting member is not in this bundle's inventory, because the scripts could not probe that server, ask for
+# it to be fenced, or keep it stopped.
 require_known_server() {
   local name="$1"
   if ! is_one_of "${name}" "${SERVERS[@]}"; then
@@ -2063,21 +2287,24 @@ require_highest_revision() {
 
 # == assess-survey.jq
 
-# Reads a line with the ID, the state and the voters of each server, and prints VERDICT;HOSTS;TALLY.
+# Decides whether quorum is lost. Reads a line for each server, with its ID, its state and the voting members that it
+# reports. Prints VERDICT;HOSTS;TALLY.
 jq_assess_survey() {
   jq '
-    # The rule for "is quorum lost". Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
-    # Its input lists every server as {id, state, voters}. The states are those of probe_server, and `startable` for a
-    # stopped member with intact data. `voters` is the member list that the server reports, or null.
+    # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+    # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a stopped
+    # member with intact data. `voters` is the list of voting members that the server reports, or null.
 
     def quorum_size: length / 2 | floor + 1;
     def ids_in(states): map(select(.state | IN(states)).id);
 
-    # Members may disagree about who votes, so every list is counted. The inventory counts only if no member answers.
+    # Members can disagree about who the voting members are, so every reported list is considered. The servers in
+    # the inventory are used only if no member reports a list.
     def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
     def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
 
-    # Counts the voters that can run, in the list that comes closest to a majority.
+    # Counts the voting members that can run. If the reported lists differ, uses the one that is closest to having a
+    # majority, because quorum is lost only if no list has one.
     def count_voters:
       ids_in("running", "startable") as $can_run
       | reported_voter_lists
@@ -2085,7 +2312,7 @@ jq_assess_survey() {
         | .missing = .required - (.available | length))
       | min_by(.missing);
 
-    # `hosts` are the servers that the verdict is due to.
+    # Gives the verdict, which is `lost` only if no other applies. `hosts` are the servers that cause the verdict.
     def assess_quorum:
       count_voters as $count
       | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
@@ -2107,15 +2334,17 @@ jq_assess_survey() {
 # State in plan-recovery/, on disk or in etcd: incident, repointing
 
 # == records.sh
-# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, or scope.
+# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
 
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
-die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints one revision of these scripts' keys, Patroni's keys and the instances, or exits: see jq_decode_records. The
-# arguments are further prefixes. The key root is usually empty, and looking it up would take another login.
+# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
+# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
+# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
+# login, so it is looked up only if the first read fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_records() {
   local records root
@@ -2141,17 +2370,20 @@ read_records_below() {
 get_replicated_nodes() { read_records | jq_list_replicated_nodes -c; }
 
 # == relocation.sh
-# What a host needs when it, or the recovery host, has a new address.
+# Updates a host's certificates and configuration when that host, or the recovery host, has moved to a new address.
 
-# Other servers get a new certificate when they rejoin.
+# Signs the recovery host's etcd server certificate for its new address. Other servers get a new certificate when they
+# rejoin.
 # Change: write certificates/etcd-server.crt... (signed for the new address; the original is kept)
 reissue_server_certificate() { reissue_certificate certificates/etcd-server; }
 
-# Patroni cannot find etcd if the recovery host has moved, nor its own node if this host has.
+# Succeeds if the instances on this host need new addresses. If the recovery host has moved, Patroni cannot reach etcd.
+# If this host has moved, Patroni advertises an address at which its instance cannot be reached.
 must_repoint_instances() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
 
-# The Control Plane corrects an instance's files only in an update, which needs a primary, which needs etcd. Patroni
-# reads the etcd members only when it starts.
+# Writes the new addresses into each patroni.yaml on this host. The Control Plane would correct those files only in a
+# database update, but an update needs a primary, and there is no primary until Patroni can reach etcd. Running
+# instances are restarted, because Patroni reads the etcd endpoints only at startup.
 repoint_instances() {
   local files file
   files=$(list_patroni_configs)
@@ -2183,8 +2415,11 @@ list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
 
 # == decode-records.jq
 
-# Reads etcd's response, and the contents of its compressed values. Prints nothing if $root is wrong, or else an object
-# with each folder of plan-recovery/. An instance that was added again has its old id, but is not in quarantine.
+# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
+# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
+# Control Plane's key prefix.
+# An instance that was removed and added again has the same id as before. A quarantine record therefore applies only if
+# its creation time matches the instance's.
 jq_decode_records() {
   jq '
     [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
@@ -2205,9 +2440,10 @@ jq_decode_records() {
 
 # Reads the result of read_records, and prints each node that has replicas or is held:
 #   leader        the name in Patroni's leader key, or null
-#   timeline      the highest that Patroni knows of
+#   timeline      the highest timeline that Patroni knows of
 #   position      the last WAL position that a primary published
-#   synchronous   with synchronous_mode, the instances that have every acknowledged commit. No one standby of a quorum does
+#   synchronous   with synchronous_mode, the instances that have every acknowledged commit. If a commit needs only
+#                 some of the listed standbys (quorum mode), no single standby is sure to, so only the primary is listed
 #   instances     each with is_registered: its Patroni has a member key, and so can act on the leader key
 jq_list_replicated_nodes() {
   jq '
@@ -2229,20 +2465,24 @@ jq_list_replicated_nodes() {
 }
 
 # ==== 12. Promotion ===================================================================================================
-# A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
-# itself has shown which one has the most commits.
+# A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
+# held: none of its instances is promoted until queries on Postgres itself have shown which one has the most commits.
 #
 # State in $RUN_DIR: nodes
 # State in plan-recovery/, on disk or in etcd: holds, quarantine
 
 # == promotion-hold.sh
-# Keeps Patroni from promoting an instance on the word of an etcd that may predate a failover.
+# Blocks promotions that would be based on stale etcd data.
 #
-# A node is held while its leader key names a member that does not exist. Every instance then runs as a replica and
-# serves reads, and none is promoted or rewound. The key has no lease, so a hold outlasts reboots.
+# Problem: the restored etcd may predate a failover. Patroni would then promote the old primary and rewind the newer
+# one, which discards commits.
+# Rule: a node with replicas is "held" unless its restored leader key is known to be right. A hold sets Patroni's leader
+# key to a member that does not exist.
+# Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
+# promoted or rewound. The key has no lease, so a hold outlasts reboots.
 
-# Decides for each node with replicas whether the restored leader key can be trusted. It can only if this host's etcd
-# was running up to the loss, and so was the host of the primary.
+# Holds each node with replicas whose restored leader key cannot be trusted. The key is trusted only if the restored
+# data is current, because this host's etcd was running when quorum was lost, and the primary's host is still running.
 hold_promotions() {
   local nodes node leader_host lost_hosts=''
   nodes=$(get_replicated_nodes)
@@ -2263,15 +2503,16 @@ hold_promotions() {
 
 is_restored_data_current() { [[ "${PREFLIGHT[current]:-}" == 'yes' ]] && ! is_from_backup; }
 
-# A client host that answers without its Control Plane may have rebooted, or be a new machine.
+# Succeeds if a host is not lost and, for a client host, if its Control Plane is listening. A client machine that
+# answers without a Control Plane may have rebooted, or may be a new machine.
 has_kept_running() {
   local host="$1" lost_hosts="$2"
   if [[ -z "${host}" ]] || is_listed "${host}" "${lost_hosts}"; then return 1; fi
   ! is_one_of "${host}" "${CLIENTS[@]}" || is_listening "${API_URL_OF["${host}"]}" 1.3
 }
 
-# Prints the fenced servers and the silent client hosts. Those need no fence, because a primary with replicas steps down
-# when it loses etcd.
+# Prints the fenced servers, and the client hosts whose machine does not answer. A client host needs no fencing, because
+# Patroni demotes a primary with replicas when it loses contact with etcd.
 list_lost_hosts() {
   local host
   for host in "${OTHER_SERVERS[@]}"; do
@@ -2280,15 +2521,17 @@ list_lost_hosts() {
   list_silent_machines "${CLIENTS[*]}"
 }
 
-# For a rollback, which needs to know where the primaries were. A backup does not tell.
+# Saves which instance was each node's primary at the restore, so that a rollback can tell whether that has changed. A
+# backup may be out of date, so after restoring one the primaries are saved as unknown.
 record_restored_leaders() {
   local nodes
   if is_from_backup; then nodes=$(jq -c '.leader = null'); else nodes=$(cat); fi
   run write_file "${RUN_DIR}/nodes" <<<"${nodes}"
 }
 
-# Holds a node. Its promotion need not wait for the fenced hosts that are named, as in an ordinary failover. A
-# paused primary does not step down, so then only the operator can say that it is gone.
+# Holds a node, and records the fenced hosts that its promotion need not wait for, as in an ordinary failover. If
+# Patroni is paused, no host is recorded: a paused Patroni does not demote its primary, so only the operator can confirm
+# that the primary is gone.
 hold_node() {
   local node="$1" fenced_hosts="$2"
   local scope record
@@ -2296,7 +2539,8 @@ hold_node() {
   record=$(jq -c --arg hosts "${fenced_hosts}" \
     'if .is_paused then {fenced: [], was_paused: true} else {fenced: ($hosts / ",")} end' <<<"${node}")
   show_hold "${scope}"
-  # A running Patroni writes its member key again, so afterwards those keys show which instances are back.
+  # The restored member keys are deleted too. A running Patroni writes its key again, so from then on the member keys
+  # show which instances are really running.
   # Change: etcdctl txn (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)
   run etcdctl_timed txn <<END
 
@@ -2310,7 +2554,7 @@ END
   info "Holding ${scope}: it has no primary until its instances have been compared. Those that are up serve reads"
 }
 
-# triage.sh and watch.sh read these files, which need no etcd.
+# Records a hold in a local file, so that triage.sh and watch.sh can report the hold even while etcd is down.
 show_hold() {
   local scope="$1"
   run mkdir -p -- plan-recovery/holds
@@ -2318,19 +2562,25 @@ show_hold() {
 }
 
 # == quarantine.sh
-# Keeps an instance that missed a promotion from being rewound before its WAL has been checked.
+# Protects the data of an instance that was absent during a promotion.
 #
-# A quarantined instance has lost its etcd role. Patroni does not start Postgres until it can read etcd, so the data
-# stays as it is, however the host comes back. A script on that host then checks it, and gives the role back.
+# Problem: when the instance returns, Patroni rewinds it to follow the new primary, which discards any commits that only
+# this instance has.
+# Rule: the instance is "quarantined" by revoking its etcd role. A script on its host later checks its WAL, moves its
+# data aside if it may have such commits, and grants the role again.
+# Reason: Patroni does not start Postgres until it can read etcd, so the data stays untouched however the host comes
+# back.
 
-# The record says how much of the instance's WAL the primary is known to have: {timeline, position, history}.
+# Revokes an instance's etcd role, and saves a record for the later check of its WAL. The record, {timeline, position,
+# history}, says how much of the node's WAL the primary is known to have.
 quarantine_instance() {
   local instance="$1" record="$2"
   local id roles
   id=$(jq -r .id <<<"${instance}")
   record=$(jq -c --argjson instance "${instance}" '.created_at = $instance.created_at' <<<"${record}")
   roles=$(get_etcd_roles "instance-${id}")
-  # Already quarantined: keep the earlier, stricter WAL limit.
+  # Without its role, the instance is already quarantined. Its earlier record is kept, because that has the lower WAL
+  # position and so makes for the stricter check.
   if ! is_listed "instance-${id}" "${roles}"; then return 0; fi
   # Change: etcdctl put plan-recovery/quarantine/<instance> ...
   run etcdctl_timed put "plan-recovery/quarantine/${id}" "${record}"
@@ -2338,7 +2588,8 @@ quarantine_instance() {
   run etcdctl_timed user revoke-role "instance-${id}" "instance-${id}"
 }
 
-# etcdctl fails in the same way for a user that does not exist and for an etcd that does not answer.
+# Prints the roles of an etcd user, or nothing if the user does not exist. etcdctl fails in the same way for a missing
+# user and for an etcd that does not answer, so the list of users is read to tell the two apart.
 get_etcd_roles() {
   local user="$1"
   local entry users
@@ -2350,7 +2601,8 @@ get_etcd_roles() {
   jq -r '.roles[]?' <<<"${entry}"
 }
 
-# A survivor that was cut off before the other servers failed looks current, but one of its replicas may have taken over.
+# Quarantines the replicas on lost hosts of a node whose primary has survived. If this host was partitioned off before
+# the other servers failed, its etcd data looks current, but one of those replicas may have been promoted meanwhile.
 quarantine_lost_replicas() {
   local node="$1" lost_hosts="$2"
   local record instances instance
@@ -2362,8 +2614,8 @@ quarantine_lost_replicas() {
 
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it, with the changes that it may make. If the title has
-# further lines, they are the step's plan, which is shown instead.
+# Prints a step's title and calls its function. A dry run only prints the title and the changes that the step may make.
+# Any further lines of the title are the step's detailed plan, which a dry run prints instead of those changes.
 step() {
   local title line
   local -a plan
@@ -2371,14 +2623,15 @@ step() {
   shift
   announce_part # the last step may have started another script
   log "== ${title}"
-  # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
+  # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
+  # screen it could be confused with the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_detail "  ${title}"
     for line in "${plan[@]}"; do print_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
-    # Under recover.sh, what a step does only if needed is reported when it happens.
+    # Under recover.sh, omit the title's conditional part ("If ..."). The step reports that action if it happens.
     if is_guided; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
@@ -2387,7 +2640,7 @@ step() {
   fi
 }
 
-# Under recover.sh, names the part of the review that this script belongs to, unless it was the last to be named.
+# Under recover.sh, prints which part of the review document covers this script, unless that part was printed last.
 announce_part() {
   local last
   if ! is_guided; then return 0; fi
@@ -2416,6 +2669,7 @@ report_failure() {
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output") || output=''
     if [[ -n "${output}" ]]; then info "${output}"; fi
+    if ((status == 124)); then retry+=". It timed out: to wait longer, add --wait-factor $((4 * WAIT_FACTOR))"; fi
     die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
   fi
   report_failed_read "${status}" "${line}"
@@ -2427,12 +2681,12 @@ report_interrupt() {
   exit "${status}"
 }
 
-# Leaves no process and no secret behind, however the script exits.
+# Stops this script's background jobs and deletes its temporary files, which may contain secrets, on every exit.
 clean_up() {
   local status="$1"
   local hook
   trap - ERR
-  trap '' TERM # a second one would cut this short
+  trap '' TERM # a second signal would interrupt the cleanup
   set +e
   if ((status == 70)); then status=1; fi # see `die`
   stop_jobs
@@ -2446,8 +2700,8 @@ clean_up() {
   exit "${status}"
 } 2>/dev/null
 
-# Locks the data directory and makes it the working directory. Child processes inherit the lock, so a tool that
-# outlives a killed script keeps the next run out.
+# Locks the data directory and makes it the working directory. Child processes inherit the lock, so if the script is
+# killed while a tool that it started keeps running, no new run can start until that tool has exited.
 enter_data_dir() {
   local directory
   directory=$(get_existing_parent "${DATA_DIR}")
@@ -2458,13 +2712,13 @@ enter_data_dir() {
       "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
   fi
   if [[ ! -d "${DATA_DIR}" ]]; then
-    directory="${SCRATCH}/empty" # a new machine: no relative path may find anything
+    directory="${SCRATCH}/empty" # on a new machine, relative paths must not match any file
     mkdir -- "${directory}"
   fi
   cd -P -- "${directory}"
 }
 
-# Nothing is written to disk until the preflight checks have passed.
+# Moves the log from memory to the data directory. Nothing is written to disk until the preflight checks have passed.
 start_log() {
   local given_options="$1"
   if [[ ! -d "${DATA_DIR}" ]]; then
@@ -2477,7 +2731,8 @@ start_log() {
   cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
 }
 
-# The header says what a script may be unable to undo. One that recover.sh asks about says what is true of this run.
+# Works out the consequences of this particular run, for the operator to confirm. They replace the header's general
+# statement of what cannot be undone. This applies only to scripts that describe their consequences.
 assess_consequences() {
   if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || is_held_to_confirmation; then

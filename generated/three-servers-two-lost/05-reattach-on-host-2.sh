@@ -15,6 +15,7 @@
 #   --address ADDRESS   this machine's IP address, if the inventory has another
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #   --incident N   act only on recovery number N; the backup scripts ignore it
+#   --wait-factor FACTOR   multiply every time limit, for a slow disk or network
 #   --verbose   also print every command; plan-recovery/log always has them
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
@@ -25,13 +26,20 @@
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   leave_old_cluster:
 #       docker kill <container>  (of control-plane_host-2)  [if its Control Plane is running]  @kill_containers:5
-#       mv etcd $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:12
-#       write generated.config.json  (so that it joins through https://192.168.104.1:2379; the original is kept)  @point_config_at_recovery_host:8
+#       mv etcd $RUN_DIR/...  (into before/, overwriting nothing)  @set_aside:13
+#       write generated.config.json  (so that it joins through https://192.168.104.1:2379; the original is kept)  @point_config_at_recovery_host:9
+#       chown ... certificates  (an empty directory, for the Control Plane to fill)  @make_credentials_synchronous:9
+#       write ./generated.config.json  (a placeholder, for the Control Plane to fill)  @make_credentials_synchronous:13
+#       chown ... generated.config.json  @make_credentials_synchronous:15
+#       chattr -R +S certificates generated.config.json  (so that a power cut cannot leave them empty)  @make_credentials_synchronous:18
+#   tag_own_image:
+#       docker tag <image> <its tag>  [if the image here has a digest, but no tag]  @tag_image:8
 #   ONLY ON RARER PATHS
 #   join_swarm:  [rarely, if this machine is not in the Swarm of host-1]
-#       docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]  @resign_as_manager:10
+#       docker tag <image> <its tag>  [if the image here has a digest, but no tag]  @tag_image:8
+#       docker node demote <this node>  [rarely, if this machine is in another Swarm, or has moved]  @resign_as_manager:11
 #     ! docker swarm leave --force  (stops all of that Swarm's containers here)  [rarely, if this machine is in another Swarm, or has moved]  @leave_swarm:2
-#       POST http://docker/swarm/join  (on Docker's socket)  @join_swarm:15
+#       POST http://docker/swarm/join  (on Docker's socket)  @join_swarm:16
 #   adopt_service:  [rarely, if this machine is a new Swarm node]
 #       docker service update ... --constraint-add node.id==<node> control-plane_host-2  @pin_service:14
 #     ! docker node demote <old node>  @pin_service:17
@@ -48,11 +56,11 @@
 #       docker service update --replicas 1 ... --mount-add <gate> control-plane_host-2  [rarely, if a rollback has scaled it down]  @start_returning_service:8
 #   restore_database_services:  [rarely, if this machine is a new Swarm node]
 #       POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  @create_swarm_object:6
-#       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  @repin_database_services:10
+#       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  @repin_database_services:11
 #   report_database_drift:  [rarely, if a backup is restored]
-#       etcdctl put plan-recovery/repairs/<instance> ...  @note_unknown_instances:12
+#       etcdctl put plan-recovery/repairs/<instance> ...  @note_unknown_instances:14
 #   clear_dropped_instances:  [rarely, if this host is back after its instances were dropped]
-#       mv <an old instance's directory> <next to it>/.before-$RECOVERY_ID/...  @set_instances_aside:12
+#       mv <an old instance's directory> <next to it>/.before-$RECOVERY_ID/...  @set_instances_aside:13
 #       etcdctl put plan-recovery/cleared/host-2  @record_cleared_host:3
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
@@ -81,12 +89,14 @@ readonly PROMOTE_SCRIPT='if-needed/promote-on-host-2.sh'
 declare NEXT='06-reattach-on-host-3.sh, on host-3 (192.168.104.3)'
 readonly REJOIN_ADVICE='run on host-1: bash recover.sh --replace host-2; then on host-2: bash recover.sh'
 readonly CLUSTER='acme'
-readonly PLAN='acme-host-1-06c4b23ddce6'
+declare PLAN='acme-host-1-06c4b23ddce6'
+readonly PLAN_FAMILY='4e87e8d7'
 readonly RECOVERY_HOST='host-1'
 declare RECOVERY_API='http://192.168.104.1:3000'
 declare RECOVERY_ETCD='https://192.168.104.1:2379'
 declare RECOVERY_MANAGER='192.168.104.1:2377'
 readonly DOCKER_SOCKET='/var/run/docker.sock'
+readonly OWNER='reference'
 readonly DEADLINE_STOP='60'
 readonly DEADLINE_SWARM='120'
 readonly DEADLINE_ETCD='60'
@@ -94,6 +104,7 @@ readonly DEADLINE_API='180'
 readonly DEADLINE_FRESH='90'
 readonly DEADLINE_JOIN='600'
 readonly -a API_TLS=()
+readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
 readonly -a SERVER_ADDRESSES=('192.168.104.1' '192.168.104.2' '192.168.104.3')
 declare -A ADDRESSES_OF=(['host-1']='192.168.104.1' ['host-2']='192.168.104.2' ['host-3']='192.168.104.3')
@@ -123,6 +134,7 @@ readonly -A OPTION_SYNTAX=(
   ['--address']='ADDRESS'
   ['--moved']='HOST=ADDRESS,...'
   ['--incident']='N'
+  ['--wait-factor']='FACTOR'
   ['--verbose']=''
   ['--swarm-token-file']='FILE'
 )
@@ -156,6 +168,7 @@ preflight() {
   require_service_as_planned "${DATA_DIR}"
   require_synchronized_clock
   assess_swarm_membership manager
+  if ! is_new_node; then require_returning_placement; fi
 }
 
 apply() {
@@ -174,6 +187,7 @@ apply() {
   if must_repoint_instances; then step '6.1c Give the database instances here the new addresses' repoint_instances; fi
   step "6.1c Start ${SERVICE}, which joins through ${RECOVERY_ETCD}" start_member
   step "6.1f Verify that ${HOST} is a healthy voting member" verify_rejoined_server
+  step '6.1f If the image of the Control Plane has only a digest here, give it its tag' tag_own_image
   # Rarely: this machine is a new Swarm node
   if is_new_node || has_marker new-node; then
     step "6.1f Recreate the database services of ${HOST}" restore_database_services
@@ -228,7 +242,8 @@ require_no_other_learner() {
   fi
 }
 
-# This is no reason to refuse: reattaching its members is what ends the old cluster.
+# Reports any server that is still running the old cluster. The script continues despite this split brain, because
+# reattaching the old cluster's members is what ends it.
 report_old_cluster() {
   local host
   survey_non_members
@@ -245,28 +260,31 @@ adopt_service() {
 
 leave_old_cluster() {
   begin_run
-  forget_fate "${HOST}"
+  end_decision "${HOST}"
   close_gate
   stop_returning_service
   if is_data_set_aside; then
-    # An earlier attempt may have been promoted just now. Quorum then needs it, so it must start again as it is.
-    MEMBERSHIP=$(probe_membership "${HOST}") || MEMBERSHIP='voter' # etcd would then be silent without it
+    # An earlier attempt may just have been promoted from learner to voting member. Quorum then depends on this member,
+    # so it must restart with its current data. If etcd does not answer, assume that this is the reason.
+    MEMBERSHIP=$(probe_membership "${HOST}") || MEMBERSHIP='voter' # no answer suggests that quorum needs this host
     if [[ "${MEMBERSHIP}" == 'voter' && -d etcd/member/wal ]]; then return; fi
   else
-    run mkdir -p -- etcd # it may have been lost
+    run mkdir -p -- etcd # etcd/ may have been lost
   fi
   set_marker cleared
   keep_copies generated.config.json
   set_aside etcd
   point_config_at_recovery_host
+  make_credentials_synchronous
   remove_stale_learner "${HOST}"
 }
 
-# A Control Plane that starts as a server and finds mode `client` here joins with its existing credentials.
+# Sets the etcd mode in the Control Plane's generated configuration to `client`, with the recovery host as endpoint. A
+# Control Plane that starts as a server and finds this mode joins the cluster with its existing credentials.
 point_config_at_recovery_host() {
   jq -c --arg endpoint "${RECOVERY_ETCD}" '.etcd_mode = "client" | .etcd_client.endpoints = [$endpoint]' \
     generated.config.json >"${SCRATCH}/config"
-  run cp -a -- generated.config.json "${RUN_DIR}/config" # for its owner and mode
+  run cp -a -- generated.config.json "${RUN_DIR}/config" # to keep the file's owner and mode
   run cp -- "${SCRATCH}/config" "${RUN_DIR}/config"
   run sync -- "${RUN_DIR}/config"
   # Change: write generated.config.json (so that it joins through ${RECOVERY_ETCD}; the original is kept)
@@ -279,7 +297,7 @@ start_member() {
   open_gate
   start_returning_service "${RECOVERY_ID}"
   if [[ "${LAST_STATE}" != 'serving' ]]; then
-    die 75 "${HOST} did not join: the state of its API is ${LAST_STATE}" \
+    die_timed_out "${HOST} did not join: the state of its API is ${LAST_STATE}" \
       'make sure that every voting member is up, then run this script again for another attempt'
   fi
 }
@@ -291,13 +309,13 @@ start_member() {
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
 # Sets: BUNDLED_TOOLS_DIR, HEARTBEAT_PID, IRREVERSIBLE, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD,
-#   PLAN_VERIFIED_TOOLS
+#   PLAN_VERIFIED_TOOLS, WAIT_FACTOR
 
 # == child-scripts.sh
 # Promotion and row repair are scripts of their own, which other scripts start as one of their steps.
 
-# Runs a script with this one's lock, and returns its exit status. It runs in the background because bash handles a
-# signal at once only during `wait`. The name tells apart the children of parallel jobs.
+# Runs a script that shares this script's lock, and returns its exit status. The child runs in the background, because
+# bash handles a signal immediately only during `wait`. The name distinguishes the children of parallel jobs.
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SCRATCH%%/databases/*}/child-script.${name}" status=0
@@ -309,7 +327,7 @@ run_child_script() {
   return "${status}"
 }
 
-# An exit hook. Nothing may be written after this script has exited, so it waits for them to stop their work.
+# An exit hook that stops the child scripts and waits for them, so that none makes a change after this script exits.
 stop_child_scripts() {
   local pid_file pid
   for pid_file in "${SCRATCH}"/child-script.*; do
@@ -322,7 +340,8 @@ stop_child_scripts() {
 # On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
 # script observes and announces them again, and stops at the first one that the operator has not confirmed.
 
-# The subject is a host, a database or DATABASE:NODE. Subjects with the same outcome share a line on the screen.
+# Announces a consequence in a dry run, or checks that the operator has confirmed it. The subject is a host, a database
+# or DATABASE:NODE. Subjects with the same outcome share a line in the confirmation prompt.
 announce_consequence() {
   local subject="$1" outcome="$2"
   if is_dry_run; then
@@ -338,7 +357,7 @@ announce_consequence() {
   fi
 }
 
-# Takes a line of SUBJECT OUTCOME for each.
+# Announces several consequences, given as one line of SUBJECT OUTCOME each.
 announce_consequences() {
   local consequences="$1"
   local subject outcome
@@ -347,19 +366,20 @@ announce_consequences() {
   done <<<"${consequences}"
 }
 
-# Succeeds if the operator has confirmed this script's own screen. That of phase 1 also covers phases 2 to 4, and every
-# screen covers the scripts that its script starts.
+# Succeeds if the operator has confirmed the consequences of this very script. Phases 2 to 4 are covered by the
+# confirmation of phase 1 instead, and a child script by that of the script that starts it.
 is_held_to_confirmation() {
   is_interviewing && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
 
-# Adds to what this run cannot undo.
+# Adds an effect to IRREVERSIBLE, the description of what this run cannot undo.
 add_irreversible() {
   local effect="$1"
   IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
 }
 
-# Prints a step or a command of a dry run. recover.sh keeps it until the operator types `show`, or out of --status.
+# Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
+# `show`, and --status omits them.
 print_detail() {
   local text="$1"
   if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
@@ -405,7 +425,8 @@ require_renamable_data() {
   done
 }
 
-# Databases and backups may have disks of their own.
+# Prints the mount points that would prevent renaming the data. Other mount points in the data directory are allowed,
+# because databases and backups may have their own disks.
 get_obstructing_mounts() {
   local escaped mount_point
   while read -r _ _ _ _ escaped _; do
@@ -440,11 +461,20 @@ rewrite_file() {
   run sync -f -- "${path}"
 }
 
-# == failures.sh
-# "Could not tell" has one spelling: a failed status. A function that reads prints its answer or fails, and a predicate
-# that cannot answer aborts. Bash turns `set -e` off for all that a condition calls, so each read there has its own guard.
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. A host that has been cleared for
+# a join has only the placeholder {}.
+has_generated_config() {
+  local directory="$1"
+  local file="${directory}/generated.config.json"
+  [[ -e "${file}" ]] && ! has_match -axF '{}' -- "${file}"
+}
 
-# Does what `set -e` would have done. A subshell leaves the report to the shell that waits for its answer.
+# == failures.sh
+# A read that failed must never be mistaken for the answer "no". So a function that reads either prints its answer or
+# returns a failed status, and a predicate that cannot answer aborts the script. Bash disables `set -e` in every
+# function that a condition calls, so each read in such a function has to check its own status.
+
+# Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
 abort() {
   local status="$?"
   if ((status == 0)); then status=1; fi
@@ -461,7 +491,7 @@ is_reported() {
 # Exits, and says what could not be read and what is left undone.
 report_failed_read() {
   local status="$1" line="$2"
-  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}"
+  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
   local -a code etcd_failure=()
   if is_reported "${status}"; then exit "${status}"; fi
   if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
@@ -469,76 +499,126 @@ report_failed_read() {
     mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"
   fi
   if is_listed "${line}" "${etcd_failure[0]:-}"; then
-    die 75 "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
+    die_timed_out "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
   fi
   mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
   if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
   if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
+  if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
   add_to_summary "Unread: ${subject}"
   die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
-    "run this script again, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
 }
 
-# Takes the arguments of jq, and succeeds unless its result is false or null.
+# Runs jq with these arguments, and succeeds unless the result is false or null. Aborts if jq fails or prints nothing.
 is_true() {
   local answer
   answer=$(jq -c "$@") && [[ -n "${answer}" ]] || abort
   [[ "${answer}" != 'false' && "${answer}" != 'null' ]]
 }
 
-# Takes the arguments of grep.
+# Runs grep with these arguments, and succeeds if a line matches. Aborts if grep itself fails.
 has_match() {
   grep -q "$@" && return 0
   has_status 1 || abort
   return 1
 }
 
-# Succeeds if the last command had this status, and otherwise fails with the one that it had.
+# Succeeds if the last command exited with the given status. Otherwise returns that command's status.
 has_status() {
   local actual="$?" expected="$1"
   ((actual == expected)) || return "${actual}"
 }
 
-# A program that fails has answered only if it says why, and was not killed.
+# Succeeds if a program has given an answer: either it succeeded, or it failed in the way that means "no". The first
+# argument describes that failure, as a regular expression for the exit status, a space, and the output in lower case.
+# An operating system error, such as a full disk, is never an answer, even if the output also matches: after such an
+# error, programs often go on to blame their input.
 has_answered() {
-  local status="$1" output="$2"
-  ((status == 0)) || { ((status < 128 && status != 124)) && [[ -n "${output}" ]]; }
+  local no="$1" status="$2" output="$3"
+  if ((status == 0)); then return 0; fi
+  if ((status > 128)) || is_fault_of_machine "${output}" || is_access_failure "${output}"; then return 1; fi
+  [[ "${status} ${output,,}" =~ ${no} ]]
 }
 
-# For a program whose failure is an answer, such as that a certificate is invalid.
+is_fault_of_machine() {
+  local output="$1"
+  local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
+  local others='no space left|disk quota exceeded|read-only file system|too many open files'
+  [[ "${output,,}" =~ ${memory}|${others} ]]
+}
+
+is_access_failure() {
+  local output="$1"
+  local pattern='permission denied|operation not permitted|input/output error|stale file handle'
+  [[ "${output,,}" =~ ${pattern} ]]
+}
+
+# Exits with the error message of a program that failed without answering. If the program was killed, timed out or
+# printed nothing, this only returns its status: any output is then a partial answer, and may contain secrets.
+report_program_failure() {
+  local command="$1" status="$2" output="$3"
+  if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
+  if is_fault_of_machine "${output}"; then
+    die 75 "this machine lacks memory or another resource, so ${command} failed: ${output:0:500}" \
+      'check free -m, df and ulimit -a, then run this script again'
+  fi
+  die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
+}
+
+# Succeeds if a program has answered, and otherwise reports its failure.
+check_answer() {
+  local no="$1" command="$2" status="$3" output="$4"
+  has_answered "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+}
+
+# Runs a command, and returns whether it succeeded. The first argument is the pattern of the failure that means "no"
+# (see has_answered). Any other failure ends the script.
 is_successful() {
+  local no="$1" command=("${@:2}")
   local output status=0
-  output=$("$@" 2>&1) || status=$?
-  has_answered "${status}" "${output}" || fail_with "${status}" || abort
+  output=$("${command[@]}" 2>&1) || status=$?
+  check_answer "${no}" "${command[*]}" "${status}" "${output}" || abort
   ((status == 0))
 }
 
-# Prints all that such a program says, whether it succeeds or not.
+# Like is_successful, but prints the program's output, and succeeds whether the answer is yes or no.
 get_response() {
+  local no="$1" command=("${@:2}")
   local output status=0
-  output=$("$@" 2>&1) || status=$?
-  has_answered "${status}" "${output}" || return "${status}"
+  output=$("${command[@]}" 2>&1) || status=$?
+  check_answer "${no}" "${command[*]}" "${status}" "${output}" || return
   printf '%s\n' "${output}"
 }
 
-fail_with() {
-  local status="$1"
-  return "${status}"
-}
-
-# Fails if another process has held the lock of a descriptor for that many seconds.
+# Locks a file descriptor, or fails if another process still has the lock after that many seconds.
 take_lock() {
-  local seconds="$1" descriptor="$2"
+  local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
   flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
   has_status 3 || abort
   return 1
 }
 
+# == file-checks.sh
+# File checks that rely on a program's exit status. Each function tells the program's "no" from its other failures.
+
+is_certificate() {
+  local file="$1"
+  if [[ ! -f "${file}" ]]; then return 1; fi
+  is_successful '^1 .*(unable to load|could not (read|find)) certificate' openssl x509 -noout -in "${file}"
+}
+
+# The exit status for "no" is 32 since util-linux 2.37, and was 1 before.
+is_mount_point() {
+  local directory="$1"
+  is_successful '^(1|32) .*(is not a mountpoint|no such file or directory)' mountpoint -- "${directory}"
+}
+
 # == heartbeat.sh
 # Says that a script is still working when it has been silent for a while, whatever it is waiting for.
 
-# The listener also serves the scripts that this one starts. It must not be a child, even a disowned one:
-# bash can miss the end of a job, and then waits for as long as it has any child.
+# Starts the process that reports silence, which child scripts share. A subshell starts it, so that it is not a child of
+# this shell, even a disowned one: bash can miss the end of a job, and then waits for as long as it has any child.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -551,7 +631,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# init may take seconds to reap it, but a process that has exited has no working directory.
+# Kills the heartbeat process and waits for it to exit. init may take seconds to reap the process, so this watches its
+# working directory in /proc, which disappears as soon as it exits.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -559,7 +640,8 @@ stop_heartbeat() {
   while [[ -e "/proc/${HEARTBEAT_PID}/cwd" ]] && ((SECONDS < deadline)); do :; done
 }
 
-# Reads `output` for each line that is printed, and `question` while it is the operator's turn.
+# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
+# `question` suspends the reports during a prompt.
 report_silence() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
@@ -617,7 +699,8 @@ ask_each() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address. A name has none while the name server is down, as it may be.
+# Prints the IP addresses of a host name or address. If the name is unknown or the lookup times out, this prints nothing
+# and succeeds, because the outage may include the name server.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -646,10 +729,24 @@ has_address() {
   local ip_addresses ip_address route
   ip_addresses=$(get_ip_addresses "${address}") || abort
   for ip_address in ${ip_addresses}; do
-    route=$(get_response ip -o route get "${ip_address}") || abort
+    route=$(get_route "${ip_address}") || abort
     if [[ "${route}" == 'local '* ]]; then return 0; fi
   done
   return 1
+}
+
+# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" as an error, whose text
+# differs for a missing route, for the route types unreachable, blackhole and prohibit, and without IPv6.
+get_route() {
+  local ip_address="$1"
+  local route status=0
+  local none='Network is unreachable|No route to host|Invalid argument|Permission denied|not supported|prefix is expected'
+  route=$(ip -o route get "${ip_address}" 2>&1) || status=$?
+  if ((status == 0)); then
+    printf '%s\n' "${route}"
+  elif ((status > 2)) || [[ ! "${route}" =~ ${none} ]]; then
+    report_program_failure "ip route get ${ip_address}" "${status}" "${route}"
+  fi
 }
 
 # Prints a URL with another address in it.
@@ -659,7 +756,8 @@ get_url_at() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. bash has no exit status for a refusal.
+# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. This reads the error message,
+# because bash has no distinct exit status for a refused connection.
 probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   local error status=0
@@ -669,8 +767,8 @@ probe_port() {
   case "${status} ${error}" in
     '0 '*) echo open ;;
     '1 '*'Connection refused'*) echo refused ;;
-    '1 '?* | '124 '*) echo silent ;;
-    *) return "${status}" ;;
+    '1 '*': connect: '* | '1 '*'Invalid argument' | '1 '*'not supported'* | '124 '*) echo silent ;; # a bad name is invalid
+    *) printf '%s\n' "${error}" >&2 && return "${status}" ;;
   esac
 }
 
@@ -693,7 +791,7 @@ name_if_listening() {
 http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
-    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "$((seconds * ${WAIT_FACTOR:-1}))" "${@:2}"
 }
 
 # Succeeds if the last request has failed because of the other side, and not because curl could not run or was killed.
@@ -723,6 +821,7 @@ parse_options() {
       shift 2
     fi
   done
+  WAIT_FACTOR="${OPTIONS['--wait-factor']:-1}"
 }
 
 set_option() {
@@ -740,6 +839,7 @@ set_option() {
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -759,7 +859,7 @@ list_given_options() {
   done
 }
 
-# Succeeds if another script has started this one as one of its steps, and has lent it its lock.
+# Succeeds if another script has started this one as one of its steps, and shares its lock with it.
 is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
 
 # == output.sh
@@ -790,7 +890,7 @@ debug() {
   log "${text}"
 }
 
-# Under recover.sh, this is shown once, however many dry runs and scripts come across it.
+# Prints a message. Under recover.sh, the message appears only once, even if several dry runs and scripts report it.
 inform_once() {
   local text="$1"
   if is_guided && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
@@ -806,7 +906,7 @@ warn() {
   inform_once "WARNING: ${text}"
 }
 
-# Succeeds under recover.sh, which ends the whole run with one summary. It collects that on descriptor 8.
+# Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
 is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
@@ -814,23 +914,23 @@ add_to_summary() {
   if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
 
-# Succeeds if recover.sh has an operator whom it can ask.
+# Succeeds if recover.sh is running interactively, and so can prompt the operator.
 is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 
-# Has recover.sh ask for an option once this script has exited.
+# Tells recover.sh to prompt the operator for an option after this script has exited.
 request_option() {
   local flag="$1" suggestion="$2"
   add_to_summary "Request: ${flag} ${suggestion}"
 }
 
-# Shows what recover.sh would say in its summary, unless it is there to say it.
+# Prints advice, except under recover.sh, whose final summary gives the advice instead.
 advise() {
   local text="$1"
   if is_guided; then debug "${text}"; else info "${text}"; fi
 }
 
-# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
-# tell a reported error from a command that failed silently.
+# Reports an error with its fix, and exits. Status 1 is replaced by 70 until the script itself exits, so that a parent
+# shell can tell an error that has been reported from a command that failed silently.
 die() {
   local status="$1" problem="$2" fix="$3"
   report_error "${problem}" "${fix}"
@@ -846,7 +946,8 @@ report_error() {
 # == processes.sh
 # Ends the background jobs when a script exits. A job does not pass a signal on, so its subshells would keep working.
 
-# All are frozen first, so that none starts another, or reports the end of another as a failure.
+# Suspends every process of every job before terminating them, so that no process can start a new one, or report the
+# termination of another as a failure.
 stop_jobs() {
   local running pid frozen
   local -a pids
@@ -858,7 +959,8 @@ stop_jobs() {
   kill -CONT "${pids[@]}"
 }
 
-# Prints the ID of each process. A script that this one has started cleans up after itself.
+# Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
+# that script stops them itself.
 freeze_process_tree() {
   local pid="$1"
   local child children=''
@@ -900,8 +1002,8 @@ ask_for_secret() {
 
 # == sudo.sh
 
-# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
-# that advice can be pasted. Errors and progress reports only name commands.
+# Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
+# can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_commands)" || return
@@ -921,6 +1023,8 @@ get_service_commands() {
 }
 
 # == time.sh
+# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce a
+# limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -931,7 +1035,7 @@ get_uptime() {
 
 # Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
 with_timeout() {
-  local seconds="$1"
+  local seconds=$(($1 * ${WAIT_FACTOR:-1}))
   local status=0
   timeout -k 3 "${seconds}" "${@:2}" <&0 &
   # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
@@ -941,7 +1045,7 @@ with_timeout() {
   return "${status}"
 }
 
-# Prints the output of a query. One timeout on a busy host is no reason to stop.
+# Runs a query, retries it once if it fails, and prints its output. A single timeout on a busy host is not fatal.
 retry_once() {
   local output
   output=$("$@" 2>/dev/null) || output=$("$@") || return
@@ -949,9 +1053,9 @@ retry_once() {
 }
 
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE. A probe that fails has none.
+# Leaves the last state in LAST_STATE, which is "no answer" if the probe failed or printed nothing.
 poll_until() {
-  local limit="$1" subject="$2" expected="$3"
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" expected="$3"
   local started elapsed next_report=5
   local -A in_words=([false]='not yet' [no]='not yet' [silent]='no answer')
   started=$(get_uptime) || abort
@@ -968,11 +1072,32 @@ poll_until() {
   done
 }
 
-# Like poll_until, but exits when the time is up. The way out is for a wait that would never end.
+# Like poll_until, but exits when the time is up. The third argument tells the operator what to do if a longer wait does
+# not help.
 wait_for() {
   local limit="$1" subject="$2" way_out="$3"
-  poll_until "${limit}" "${subject}" "${@:4}" || die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
-    "run this script again to keep waiting. If it times out again, ${way_out}"
+  poll_until "${limit}" "${subject}" "${@:4}" || die_waiting "${limit}" "${subject}" "${way_out}"
+}
+
+# Exits after a timeout, and first suggests waiting longer.
+die_waiting() {
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
+    "run this script again with --wait-factor $((4 * ${WAIT_FACTOR:-1})), to wait longer. If it times out again, ${way_out}"
+}
+
+# Reports a timeout that has a likelier cause than a slow machine, so the fix for that cause comes first.
+die_timed_out() {
+  local problem="$1" fix="$2"
+  die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
+}
+
+# Prints the uptime at which a wait of that many seconds ends.
+get_deadline() {
+  local seconds="$1"
+  local now
+  now=$(get_uptime) || return
+  echo "$((now + seconds * ${WAIT_FACTOR:-1}))"
 }
 
 # == tools.sh
@@ -992,7 +1117,6 @@ use_bundled_tools() {
     fi
     BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
     require_reviewed_tools "${folder}/tools" "${architecture}" "${expected}"
-    require_executable_tools "${BUNDLED_TOOLS_DIR}"
     PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
     debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
     return
@@ -1000,8 +1124,8 @@ use_bundled_tools() {
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Hashing takes about a second, and databases are down during phases 2 to 4. So the scripts that recover.sh runs inherit
-# its result, which holds for as long as every file keeps its inode and change time.
+# Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
+# 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
 require_reviewed_tools() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
@@ -1010,22 +1134,38 @@ require_reviewed_tools() {
     return
   fi
   debug 'Verifying the bundled tools'
-  found=$(cd -- "${folder}" && get_response sha256sum -- "${architecture}"/*)
+  found=$(cd -- "${folder}" && get_response '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
   if [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
       "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
   fi
+  require_executable_tools "${BUNDLED_TOOLS_DIR}"
   export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
 
 require_executable_tools() {
   local directory="$1"
-  local unusable
+  local unusable name error status
   unusable=$(find "${directory}" ! -executable)
   if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
     die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
       'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
   fi
+  # A policy such as fapolicyd's can forbid execution although the file modes and the mount allow it, so try each tool.
+  for name in 'age' 'etcd' 'etcdctl' 'etcdutl' 'jq'; do
+    if [[ ! -e "${directory}/${name}" ]]; then continue; fi
+    status=0
+    error=$(print_version "${directory}/${name}" 2>&1) || status=$?
+    if ((status == 126)); then
+      die 69 "cannot execute ${directory}/${name}: ${error}" \
+        "allow the bundled tools in this host's execution policy (fapolicyd, SELinux), or remove the bundle's tools/ to use this host's tools"
+    fi
+  done
+}
+
+print_version() {
+  local program="$1"
+  if [[ "${program}" == *etcd[cu]tl ]]; then command "${program}" version; else command "${program}" --version; fi
 }
 
 # Requires that the programs that the script calls are installed.
@@ -1036,12 +1176,12 @@ require_commands() {
   done
 }
 
-# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. An unknown version passes.
 require_version() {
   local minimum="$1" name="$2"
   local version
   version=$(get_tool_version "${@:2}")
-  if [[ -n "${version}" ]] && ! is_successful sort -V -c <<<"${minimum}"$'\n'"${version}"; then
+  if [[ -n "${version}" ]] && ! is_successful '^1 .*disorder' sort -V -c <<<"${minimum}"$'\n'"${version}"; then
     die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
   fi
 }
@@ -1056,13 +1196,15 @@ get_tool_version() {
 require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
-  if ! is_successful df --output=avail / || ! is_successful find / -maxdepth 0 -printf ''; then
+  if ! has_options df --output=avail / || ! has_options find / -maxdepth 0 -printf ''; then
     die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
 
-# BusyBox's versions of these lack options that the scripts use. They would fail in ways that look like a held lock or
-# a damaged file, so this comes before any other check.
+has_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
+
+# Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
+# like a lock conflict or a damaged file, so this check comes first.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -1077,15 +1219,16 @@ require_no_busybox() {
 }
 
 # ==== 2. Addresses ====================================================================================================
-# A host may come back at another address than the inventory gives it. The variables that hold addresses are rewritten
-# when a script starts, so every later subject sees the current one, and so does the dry run's list of changes.
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
 #
 # Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
 # State in plan-recovery/, on disk or in etcd: addresses
 
 # == changes.sh
 
-# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+# Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
+# in. If the command of a step is given, prints only the changes of that step.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
   local listing change
@@ -1099,7 +1242,9 @@ show_changes() {
   done <<<"${listing}"
 }
 
-# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
+# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
+# conditions are already met.
 get_listed_changes() {
   local script="$1" step_command="$2"
   STEP_COMMAND="${step_command}" awk '
@@ -1112,7 +1257,8 @@ get_listed_changes() {
     selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
-# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+# Replaces each $name in a text, and then each ${TABLE[key]}, with the variable's value. A variable that has no value
+# yet is left as it is. The text is never run as shell code.
 fill_in_variables() {
   local filled="$1"
   local pattern unread reference
@@ -1130,13 +1276,14 @@ fill_in_variables() {
 }
 
 # == new-addresses.sh
-# A host may have another IP address than the inventory gives it. The variables that hold its address are then
-# rewritten when a script starts, so that no other function needs to know.
+# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
+# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
 #
-# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
-# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
+# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
-# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
+# options. The arguments are data directories, and the first one that has a file of saved moves is used.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -1170,7 +1317,8 @@ require_valid_move() {
   elif ! is_same_family "${address}" "${known%% *}"; then
     die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
   fi
-  # Hosts that shared an address may move together.
+  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
+  # may move to the same new address.
   machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
   for other in "${!ADDRESSES_OF[@]}"; do
     other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
@@ -1180,7 +1328,8 @@ require_valid_move() {
   done
 }
 
-# Rewrites those of the host's address variables that this script has.
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
 move_host() {
   local host="$1" address="$2"
   local current="${ADDRESSES_OF["${host}"]%% *}" name
@@ -1198,7 +1347,8 @@ move_host() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Takes the other servers' addresses from the API's host entries. The entry of one that is down may predate its move.
+# Detects other servers that have moved, from the addresses in the API's list of hosts. If a server is already known to
+# have moved and is not healthy, its entry is ignored, because the entry may still have the former address.
 learn_new_addresses() {
   local host_states="$1"
   local host state addresses known
@@ -1210,7 +1360,8 @@ learn_new_addresses() {
   done <<<"${host_states}"
 }
 
-# A host name follows its host by itself.
+# Succeeds if the reported addresses are IP addresses that all differ from the known ones. A host that uses a host name
+# never counts as moved, because name resolution takes care of its new address.
 are_new_addresses() {
   local addresses="$1" known="$2"
   local address
@@ -1234,7 +1385,8 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+# Succeeds if this host's certificates and configuration may contain an outdated address. That includes the case where
+# --address gives the address that is in the inventory, which may be newer than those files.
 is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
@@ -1245,7 +1397,8 @@ list_moves() {
   done | sort
 }
 
-# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
+# host with its new one.
 replace_former_addresses() {
   local line_pattern="$1"
   local host former boundary program=''
@@ -1258,8 +1411,9 @@ replace_former_addresses() {
 }
 
 # == translation.sh
-# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
-# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
+# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
+# /etc/plan-nat-addresses.
 
 list_translated_addresses() {
   local address
@@ -1288,8 +1442,9 @@ describe_declaring_translation() {
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
 
-# The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
-# While the Control Plane is stopped, a refused connection is the sign that this one does.
+# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
+# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
+# listening on loopback either, because the Control Plane is then simply stopped.
 require_hairpin() {
   local port
   port=$(probe_port "${API_URL}")
@@ -1307,7 +1462,7 @@ require_hairpin() {
 
 # == api.sh
 
-# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
 api_request() {
   local seconds="$1"
   http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
@@ -1319,13 +1474,18 @@ api_get() {
   api_request 15 -f "${RECOVERY_API}${path}"
 }
 
-# Prints the result of a jq program on the body of a GET. If there is none, it logs why, and fails as for an HTTP error.
+# Prints the result of a jq program on the response to a GET. If the program fails or prints nothing, logs the reason
+# and returns 22, which is curl's status for an HTTP error.
 api_query() {
   local path="$1" jq_arguments=("${@:2}")
   local body result status=0
   body=$(api_get "${path}") || return
   result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
-  has_answered "${status}" "${result}" || return "${status}"
+  if ! has_answered '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
+    if ((status > 128)); then return "${status}"; fi
+    printf '%s\n' "${result}" >&2
+    return 1
+  fi
   if ((status != 0)) || [[ -z "${result}" ]]; then
     debug "Unexpected response to GET ${path}${result:+: ${result}}"
     return 22
@@ -1333,7 +1493,8 @@ api_query() {
   printf '%s\n' "${result}"
 }
 
-# Prints serving, uninitialized or silent. /v1/version would not do: it also answers without data or quorum.
+# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
+# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
 probe_api() {
   local url="$1" seconds="${2:-5}"
   local http_status
@@ -1346,7 +1507,8 @@ probe_api() {
   esac
 }
 
-# Sets HOST_ENTRIES to a JSON array, HOST_STATES to lines of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS, or fails.
+# Reads the list of hosts from the API, or fails. Sets HOST_ENTRIES to that list as a JSON array, HOST_STATES to lines
+# of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
 read_host_entries() {
   local answer
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
@@ -1360,7 +1522,7 @@ read_host_entries() {
 
 load_host_entries() {
   if ! read_host_entries; then
-    die 75 "could not read the hosts from the API at ${RECOVERY_API}" \
+    die_timed_out "could not read the hosts from the API at ${RECOVERY_API}" \
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
@@ -1387,13 +1549,14 @@ wait_for_healthy_hosts() {
   local now
   now=$(date +%s)
   if ! poll_until "${DEADLINE_FRESH}" 'healthy hosts' healthy probe_hosts "${now}" "$@"; then
-    die 75 "timed out after ${DEADLINE_FRESH} s waiting for healthy hosts: ${LAST_STATE}" \
+    die_timed_out "timed out after $((DEADLINE_FRESH * WAIT_FACTOR)) s waiting for healthy hosts: ${LAST_STATE}" \
       'check that the host is up and its clock is right, run bash recover.sh there, then run this script again'
   fi
 }
 
-# Prints `healthy`, or the first of the hosts that is not. A dead host is still listed as healthy for 30 s, so each
-# must also answer itself, or have reported since the given Unix time.
+# Prints `healthy` if all the given hosts are, and otherwise what is wrong with the first that is not. The API lists a
+# dead host as healthy for another 30 s. So each host must also have sent a heartbeat since the given Unix time, or
+# answer on its own API.
 probe_hosts() {
   local since="$1"
   local statuses
@@ -1449,20 +1612,20 @@ require_api_certificates() {
 
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
-# Leaves a failed request, after the lines that have led to it, for report_failed_read.
+# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
+# report_failed_read can say which request has failed.
 etcdctl_within() {
   local seconds="$1"
-  local status=0
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}" \
-    || status=$?
+  local status=0 limit="$((seconds * ${WAIT_FACTOR:-1}))s"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
   if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
     printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
   fi
   return "${status}"
 }
 
-# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs.
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
+# and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
 get_members() {
   etcdctl_timed member list \
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
@@ -1486,7 +1649,7 @@ probe_membership() {
   echo "${role:-absent}"
 }
 
-# Removes what a failed join has left in the member list, because it blocks every later join.
+# Removes any etcd learner that a failed join of this server has left behind, because it would block every later join.
 remove_stale_learner() {
   local host="$1"
   local ids id
@@ -1504,13 +1667,15 @@ report_fault_tolerance() {
   state+="; the cluster tolerates the loss of $(((count - 1) / 2))"
   advise "${state}"
   add_to_summary "Cluster: ${state}"
-  # recover.sh asks for the servers that are still to come, and then verifies.
+  # Two voting members are a normal intermediate state under recover.sh, which goes on to the remaining servers. So
+  # under recover.sh, only the final verification warns about it.
   if ((count == 2)) && { ! is_guided || [[ "${SELF##*/}" == *-verify-on-* ]]; }; then
     warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
   fi
 }
 
-# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
+# by looking for the key of this host's own entry.
 get_key_root() {
   local suffix="/hosts/${HOST}"
   local key
@@ -1531,7 +1696,8 @@ get_stored_value() {
 
 # == etcd-server.sh
 
-# etcdctl has no exit status for this.
+# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
+# separate exit status for that.
 is_login_denied() {
   local error="$1"
   [[ "${error}" == *'authentication failed'* ]]
@@ -1539,7 +1705,8 @@ is_login_denied() {
 
 # == members.sh
 
-# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
+# cannot accept a login.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
@@ -1557,7 +1724,8 @@ probe_leader() {
   esac
 }
 
-# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
+# even without a leader.
 get_known_voters() {
   local peer_url="$1"
   etcd_http_request 5 --http1.1 "${peer_url}/members" \
@@ -1571,7 +1739,8 @@ get_revision_from_metrics() {
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
-# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
+# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
+# even for a member that has had no leader since it started, and so does not serve its client port yet.
 get_revision_from_peer() {
   local peer_url="$1"
   etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
@@ -1584,11 +1753,11 @@ get_revision_from_peer() {
 #   uninitialized             it has no data
 #   unreachable               no port accepts a connection, which does not prove that it is off
 #   unknown                   a port is open, but there is no usable answer
-# The usual time for a connection allows for one lost packet.
+# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
 probe_server() {
   local host="$1" seconds="${2:-1.3}"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # Its certificate may not cover its new address yet.
+  # If this host has moved, its certificate may not cover the new address yet, so it is probed on loopback.
   if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
   for address in ${addresses}; do
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
@@ -1642,7 +1811,8 @@ describe_server() {
   probe_server "${host}" "${seconds}"
 }
 
-# Surveys the servers that are not members of the restored cluster. One that has a leader is part of the old cluster.
+# Probes the servers that are not members of the restored cluster. If one of them has a leader, the old cluster is still
+# running.
 survey_non_members() {
   local names host
   local -a outsiders=()
@@ -1666,13 +1836,40 @@ survey_non_members() {
 # with them.
 require_credentials() {
   local directory="$1" fix="$2"
-  if ! load_credentials "${directory}"; then
+  local damage
+  damage=$(describe_damaged_credentials "${directory}")
+  if [[ -n "${damage}" ]]; then
+    die 78 "${damage}" "${fix}"
+  elif ! load_credentials "${directory}"; then
     die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
   fi
   if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
     die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
       "run this script on ${HOST}, with its own data directory"
   fi
+}
+
+# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
+# fsync these files, so a power cut soon after a join can damage them.
+describe_damaged_credentials() {
+  local directory="$1"
+  local file damaged=''
+  if ! has_generated_config "${directory}"; then return 0; fi
+  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
+    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+  done
+  if [[ -z "${damaged}" ]]; then return 0; fi
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+}
+
+# Succeeds if a file can be read, but lacks the text with which it should end.
+is_cut_off() {
+  local file="$1" ending="$2"
+  local text
+  [[ -r "${file}" ]] || return
+  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
+  [[ ! "${text}" =~ ${ending} ]]
 }
 
 # The password goes into the environment, because any user can read a command line.
@@ -1710,10 +1907,11 @@ require_host_address() {
   require_hairpin
 }
 
-# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
+# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
 require_machine_id() {
   local actual='missing' recorded='none'
-  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
   if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
   if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
   if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
@@ -1723,13 +1921,14 @@ require_machine_id() {
 }
 
 # == power-cut.sh
-# After a power cut, a fault of the machine can look like damaged data or a broken cluster. These checks name it first.
+# After a power cut, a wrong clock or a read-only disk can look like damaged data or a broken cluster. These checks
+# report the real cause first.
 
-# Requires that the clock is within the validity of a certificate. One that cannot be read is left to other checks.
+# Requires that the clock is within the validity of a certificate. Other checks report an unreadable certificate.
 require_clock_within() {
   local certificate="$1" fix="$2"
   local dates first last now
-  if [[ ! -f "${certificate}" ]] || ! is_successful openssl x509 -noout -in "${certificate}"; then return 0; fi
+  if ! is_certificate "${certificate}"; then return 0; fi
   dates=$(openssl x509 -noout -dates -in "${certificate}" | cut -d = -f 2)
   first=$(date -d "${dates%$'\n'*}" +%s)
   last=$(date -d "${dates#*$'\n'}" +%s)
@@ -1755,19 +1954,22 @@ require_writable_directory() {
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
-  # A service is pinned to a manager that has just joined. From another region, that can block changes for minutes.
+  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
+  # can block changes to the Swarm for minutes, so allow more time.
   if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
   spec_before=$(get_spec_before_update "$@") || return
-  deadline=$(($(get_uptime) + limit)) || return
+  deadline=$(get_deadline "${limit}") || return
   until { output=$(docker_once "$@"); } 2>"${error_file}"; do
     error=$(tail -n 1 -- "${error_file}") || return
     now=$(get_uptime) || return
-    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error:-no answer}" \
+    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
+    elif ((now >= deadline)); then
+      die_timed_out "docker $* failed: ${error:-no answer}" \
         'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
     fi
     if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to ${limit} s: ${error:-no answer}"
+      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
     fi
     reported='yes'
     sleep 3
@@ -1778,7 +1980,7 @@ docker_retry() {
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
 
-# For probes. Docker itself takes 20 s to give up on finding a leader.
+# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
 # Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
@@ -1821,8 +2023,9 @@ probe_replicas() {
 
 # == swarm/gate.sh
 
-# Lets Swarm start a returning server as soon as its own script has opened the gate, and never with its old data:
-# the container needs the gate as a bind mount. Labels keep the settings that ungate_service restores.
+# Gates the service of a lost server, so that it cannot start with its old data. The gate is a bind mount whose source
+# exists only once the recovery script on that server has created it. Swarm retries the task until then, and so starts
+# the server as soon as the gate is open. Labels save the original settings for ungate_service.
 gate_service() {
   local service="$1" data_dir="$2" recovery_id="$3"
   local gate="${data_dir}/plan-recovery/joined/${recovery_id}"
@@ -1870,7 +2073,9 @@ set_service_address() {
   run docker_retry service update --detach "${changes[@]}" "${service}"
 }
 
-# A Swarm node keeps the address with which it joined, even through a revival. It may be on a network that has not changed.
+# Succeeds if this host is moving, and its Swarm node has an address that the machine no longer has. A node keeps the
+# address with which it joined, even through a revival. That address stays valid if the Swarm uses a network that has
+# not changed.
 has_stale_swarm_address() {
   local address docker_root
   is_relocating || return 1
@@ -1890,7 +2095,7 @@ leave_swarm() {
   run docker_retry swarm leave --force
 }
 
-# Swarm starts another container in its place.
+# Restarts an instance by stopping its container, which Swarm then replaces.
 restart_running_instance() {
   local instance="$1"
   local containers id
@@ -1899,10 +2104,11 @@ restart_running_instance() {
   for id in ${containers}; do run docker_once stop "${id}" || true; done # it may have just exited
 }
 
-# Instances talk to each other on their database's own network, whose addresses do not change.
+# Copies the configuration unchanged: on Swarm, instances connect over their database's own network, whose addresses do
+# not change when a host moves.
 admit_moved_hosts() { cat; }
 
-# Its certificate has only its name on that network.
+# On Swarm there is nothing to renew, because an instance's certificate has only its name on the database's network.
 renew_instance_certificate() { :; }
 
 # == swarm/placement.sh
@@ -1933,7 +2139,7 @@ pin_service() {
   done <<<"${constraints}"
   # Change: docker service update ... --constraint-add node.id==<node> ${service}
   run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
-  if [[ -n "${old_node}" ]] && is_successful docker_once node inspect "${old_node}"; then # a new Swarm does not know it
+  if [[ -n "${old_node}" ]] && ! is_unknown_node "${old_node}"; then
     # Irreversible: docker node demote <old node>
     run docker_once node demote "${old_node}" || true
     # Irreversible: docker node rm --force <old node>
@@ -1942,18 +2148,89 @@ pin_service() {
   fi
 }
 
+# Succeeds only if Docker says that the node does not exist, as a new Swarm does for the nodes of the old one. After any
+# other error, the node may still exist.
+is_unknown_node() {
+  local node="$1"
+  local error
+  if error=$(docker_once node inspect "${node}" 2>&1 >/dev/null); then return 1; fi
+  [[ "${error,,}" == *'no such node'* || "${error}" == *"node ${node} not found"* ]]
+}
+
 # == swarm/power-cut.sh
 
 # Requires that Docker can write its state, and that the clock fits its Swarm certificate.
 # Docker is not asked where its state is, because it may not have started, and takes 20 s to answer without a leader.
+# The argument is `revival` in the script that can revive the Swarm.
 require_sound_machine() {
-  local docker_root=''
+  local purpose="${1:-}"
+  local docker_root='' certificate
   if [[ -f /etc/docker/daemon.json ]]; then
     docker_root=$(jq -Rsr 'fromjson? | objects | ."data-root" | strings' /etc/docker/daemon.json)
   fi
   require_writable_directory "${docker_root:=/var/lib/docker}"
-  require_clock_within "${docker_root}/swarm/certificates/swarm-node.crt" \
-    'set the clock (timedatectl), systemctl restart docker, then run this script again. If the clock is right, see errors.md'
+  certificate="${docker_root}/swarm/certificates/swarm-node.crt"
+  if [[ "${purpose}" == 'revival' ]] && can_renew_by_revival "${certificate}"; then
+    warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart Docker or this machine: reviving the Swarm renews the certificate, but only while this manager is still running"
+    return
+  fi
+  require_clock_within "${certificate}" \
+    'if it is wrong, set the clock (timedatectl), systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
+}
+
+# Succeeds if the Swarm certificate has expired, but this manager is still running. A Swarm without a leader renews no
+# certificates. "docker swarm init --force-new-cluster" accepts an expired certificate, but needs a running manager, and
+# Docker cannot restart its manager with that certificate.
+can_renew_by_revival() {
+  local certificate="$1"
+  local end now DOCKER_INFO
+  if ! is_certificate "${certificate}"; then return 1; fi
+  end=$(openssl x509 -noout -enddate -in "${certificate}") || abort
+  end=$(date -d "${end#*=}" +%s) || abort
+  now=$(date +%s) || abort
+  if ((now <= end)); then return 1; fi
+  load_docker_info || abort
+  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"
+}
+
+# Swarm does not start a service that is placed by a former host name. Takes the output of "docker service inspect".
+require_placement_here() {
+  local service="$1"
+  local constraints
+  if [[ "${service}" != *node.hostname* ]]; then return 0; fi
+  constraints=$(jq -r '.[0].Spec.TaskTemplate.Placement.Constraints[]?' <<<"${service}")
+  require_host_name_in "${constraints}"
+}
+
+# Refuses if one of these placement constraints asks for another host name. Swarm ignores the case of both.
+require_host_name_in() {
+  local constraints="$1"
+  local constraint wanted current node DOCKER_INFO="${DOCKER_INFO:-}"
+  if [[ -z "${DOCKER_INFO}" ]]; then load_docker_info; fi
+  current=$(get_docker_info .Name)
+  node=$(get_docker_info .Swarm.NodeID)
+  while IFS= read -r constraint; do
+    if [[ ! "${constraint// /}" =~ ^node\.hostname==(.+) ]]; then continue; fi
+    wanted="${BASH_REMATCH[1]}"
+    if [[ "${wanted,,}" == "${current,,}" ]]; then continue; fi
+    die 78 "${SERVICE} is placed on the host name ${wanted}, but this machine is called ${current}, so it would not start" \
+      "run hostnamectl set-hostname ${wanted}; systemctl restart docker. Or, if the Swarm has a leader, keep the name and run: docker service update --detach --constraint-rm ${constraint@Q} --constraint-add node.id==${node} ${SERVICE}; then run this script again"
+  done <<<"${constraints}"
+}
+
+# Requires that the service of a returning host is not placed by a former host name, if the Swarm can be asked.
+require_returning_placement() {
+  local service
+  service=$(probe_own_service) || return 0 # only a manager with a leader can ask
+  require_placement_here "${service}"
+}
+
+# == swarm/registry.sh
+
+# Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
+has_tag() {
+  local name="${1%@*}"
+  [[ "${name##*/}" == *:* ]]
 }
 
 # == swarm/repetition.sh
@@ -2015,21 +2292,53 @@ get_service_state() {
 }
 
 # Requires that the Control Plane's service has the inventory's data directory and ports. On other ports, a healthy
-# cluster looks like a lost one.
+# cluster looks like a lost one, and another directory can be a copy that was left behind when the data was moved.
 require_service_as_planned() {
-  local container sources environment config
+  local container service
   container=$(get_latest_container)
-  if [[ -z "${container}" ]]; then return; fi
+  if [[ -z "${container}" ]]; then
+    # A stopped container may have been pruned. Only a manager with a leader can read the service instead, so phase 1
+    # checks it again in require_startable_service.
+    service=$(probe_own_service) || return 0
+    container=$(jq_describe_planned_container -c <<<"${service}")
+  fi
+  require_container_as_planned "${container}"
+}
+
+# Prints this host's service as "docker service inspect" does. It does not wait for the Swarm to find a leader.
+probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
+
+require_container_as_planned() {
+  local container="$1"
+  local sources environment config
   sources=$(jq -r '.Mounts[].Source' <<<"${container}")
-  if ! has_data_dir_among "${sources}"; then
+  if [[ "${sources}" != *'{{'* ]] && ! has_data_dir_among "${sources}"; then # Swarm fills in templates
     die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
   fi
   environment=$(jq -r '.Config.Env[]' <<<"${container}")
+  require_planned_data_dir "${container}" "${environment}"
   config=$(get_config_path "${container}")
   require_planned_ports "${SERVICE}" "${environment}" "${config}"
 }
 
-# Compares the ports that NAME=VALUE lines or else a configuration file set with those in the inventory.
+# Checks PGEDGE_DATA_DIR as well as the mounts. If the service mounts a parent directory and the data has moved within
+# that parent, the inventory's path is still mounted, but may contain an old copy.
+require_planned_data_dir() {
+  local container="$1" environment="$2"
+  local path mounts actual planned
+  path=$(sed -n 's/^PGEDGE_DATA_DIR=//p' <<<"${environment}" | tail -n 1)
+  if [[ "${path}" != /* || "${path}" == "${DATA_DIR}" ]]; then return 0; fi
+  mounts=$(jq -c .Mounts <<<"${container}")
+  path=$(map_container_paths "${mounts}" <<<"${path}")
+  if [[ -z "${path}" || "${path}" == *'{{'* ]]; then return 0; fi
+  actual=$(realpath -m -- "${path}")
+  planned=$(realpath -m -- "${DATA_DIR}")
+  if [[ "${actual}" != "${planned}" ]]; then
+    die 78 "${SERVICE} keeps its data in ${path}, not in ${DATA_DIR}" 'correct the inventory, and compile again'
+  fi
+}
+
+# Compares the Control Plane's ports with the inventory. The NAME=VALUE lines override the configuration file.
 require_planned_ports() {
   local subject="$1" environment="$2" config="$3"
   local key variable port
@@ -2053,6 +2362,7 @@ require_planned_ports() {
 get_config_path() {
   local container="$1"
   local path mounts
+  if [[ "${container}" != *'"-c'* && "${container}" != *'"--config-path'* ]]; then return 0; fi # saves starting jq
   path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}") || return
   if [[ -z "${path}" ]]; then return 0; fi
   mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
@@ -2070,7 +2380,7 @@ has_data_dir_among() {
   return 1
 }
 
-# Without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
+# Kills the containers, because without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
 kill_containers() {
   local containers id
   containers=$(get_containers)
@@ -2096,7 +2406,7 @@ start_returning_service() {
   poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized|swarm error' probe_returning_service || true
   if ! is_one_of "${LAST_STATE}" serving uninitialized 'swarm error'; then require_no_service_error "${SERVICE}"; fi
   if is_one_of "${LAST_STATE}" 'swarm error' 'no container'; then
-    die 75 "Docker does not start ${SERVICE}: ${LAST_STATE}" \
+    die_timed_out "Docker does not start ${SERVICE}: ${LAST_STATE}" \
       'systemctl restart docker, wait a minute, then run this script again'
   fi
 }
@@ -2114,7 +2424,8 @@ require_no_service_error() {
   fi
 }
 
-# Docker gives up for good if it once fails to rejoin a Swarm that was revived without it.
+# Prints the state of a returning host's API, or why no container is running. "swarm error" is permanent: Docker stops
+# trying after one failure to rejoin a Swarm that was revived without it.
 probe_returning_service() {
   local service_state node_state
   service_state=$(get_service_state) || return
@@ -2124,6 +2435,23 @@ probe_returning_service() {
   fi
   node_state=$(docker_once info --format '{{json .}}' | jq -r .Swarm.LocalNodeState) || return
   if [[ "${node_state}" == 'error' ]]; then echo 'swarm error'; else echo 'no container'; fi
+}
+
+# == swarm/describe-planned-container.jq
+
+# Converts the output of "docker service inspect" to the fields that "docker inspect" would print for its container.
+# The source of a volume is a name, and its files are taken to be in Docker's default place.
+jq_describe_planned_container() {
+  jq '
+    .[0].Spec.TaskTemplate.ContainerSpec
+    | {
+        Args: (.Command[1:] + .Args),
+        Config: {Env: (.Env // [])},
+        Mounts: [.Mounts[]? | select(.Source) | {
+          Source: (if .Type == "volume" then "/var/lib/docker/volumes/\(.Source)/_data" else .Source end),
+          Destination: .Target
+        }]
+      }' "$@"
 }
 
 # == swarm/readdress-environment.jq
@@ -2141,8 +2469,8 @@ jq_readdress_environment() {
 # == swarm/settings-before-gate.jq
 
 # Reads a service, and prints the settings that gating changes, separated by semicolons: the restart delay that an
-# earlier gate has saved, the current one, the etcd mode, and OPTION=VALUE for each limit. A gated task fails until the
-# gate opens, and under those limits Swarm would give up on it.
+# earlier gate has saved, the current delay, the etcd mode, and OPTION=VALUE for each setting that limits retries. A
+# gated task fails until the gate opens, so with those settings Swarm would stop retrying it.
 jq_settings_before_gate() {
   jq '
     .[0].Spec | [
@@ -2159,15 +2487,74 @@ jq_settings_before_gate() {
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
 # own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
-# Sets: ETCDCTL_ENDPOINTS, RECOVERY_ID, RUN_DIR
-# State in $RUN_DIR: attempt, before, copying, id
+# Sets: ETCDCTL_ENDPOINTS, FATE_OF, RECOVERY_ID, RUN_DIR
+# State in $RUN_DIR: attempt, before, copying, fates, id
 # State in plan-recovery/, on disk or in etcd: incident, joined
 
+# == decisions.sh
+# Remembers which hosts the operator has declared permanently lost.
+#
+# Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
+# have to say so only once.
+# Rule: the map FATE_OF has `replace` or `retire` for each permanently lost host. Every other host is expected to
+# return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry is deleted
+# when its host is back or has been removed, and all entries expire with the recovery.
+# A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
+# of a removal.
+# The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
+
+# Sets FATE_OF to the recorded decisions about lost hosts. The argument is the incident record from etcd. The caller
+# must stop if it cannot read that record, because an empty argument means that there are no decisions.
+load_decisions() {
+  local record="$1"
+  local entry entries=''
+  declare -gA FATE_OF=()
+  if is_restoring; then
+    if has_marker fates; then entries=$(<"${RUN_DIR}/fates"); fi
+  elif [[ "${record}" == open* ]]; then
+    entries="${record#open}"
+  fi
+  for entry in ${entries}; do FATE_OF["${entry%=*}"]="${entry#*=}"; done
+}
+
+publish_decisions() {
+  local entries
+  entries=$(format_decisions)
+  record_incident "open${entries:+ ${entries}}"
+}
+
+# Prints HOST=FATE for each entry, in the order of the inventory.
+format_decisions() {
+  local host entries=''
+  for host in "${HOSTS[@]}"; do
+    if [[ -n "${FATE_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${FATE_OF["${host}"]}"; fi
+  done
+  echo "${entries}"
+}
+
+# Deletes the recorded decision to replace or retire a host. The decision must not apply to a host that has come back
+# after all, or to its replacement, which has the same name.
+end_decision() {
+  local host="$1"
+  local record
+  record=$(get_incident)
+  load_decisions "${record}"
+  if [[ -z "${FATE_OF["${host}"]:-}" ]]; then return 0; fi
+  unset 'FATE_OF[${host}]'
+  # Rarely: the host had been given up
+  publish_decisions
+}
+
+# Succeeds on the recovery host, between the first change of the recovery in RUN_DIR and the end of phase 4.
+is_restoring() { [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_in_state begun restored started && ! has_finished_start; }
+
 # == incident.sh
-# The key plan-recovery/incident tells every host what it cannot observe. It authorizes nothing.
-#   open HOST=FATE...   the recovery is unfinished, and the operator has confirmed `replace` or `retire` for these hosts
-#   verified HOST...    the cluster has passed verification with these hosts
-# Until phase 4, the fates are in RUN_DIR/fates.
+# The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
+#   open HOST=FATE...                 the hosts have not been verified since the restore or the last removal. FATE is
+#                                     the operator's decision to replace or retire that host: see decisions.sh
+#   checked                           the hosts have passed verification, but the databases have not yet
+#   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
+#                                     listed with `repair:` still needs a decision from the operator
 
 get_incident() { etcdctl_timed get --print-value-only plan-recovery/incident; }
 
@@ -2177,21 +2564,14 @@ record_incident() {
   run etcdctl_timed put plan-recovery/incident "${record}"
 }
 
-# A fate must not outlive the machine that it was about, or apply to one that has come back after all.
-forget_fate() {
-  local host="$1"
-  local record
-  record=$(get_incident)
-  # Rarely: the host had been given up
-  if [[ "${record}" =~ ^(.*)\ "${host}"=[a-z]+(.*)$ ]]; then record_incident "${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
-}
-
 # == progress.sh
-# Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
-# so a file that someone has deleted does not turn the recovery back. The files of earlier releases count too.
+# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
+# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
+# stage. The file names of earlier releases are recognized too.
 
-# Prints the state of the recovery in a directory: how it was given up, or else its stage.
-#   quorum-intact   it replaces hosts of a cluster that has kept its quorum, so nothing was restored
+# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
+# furthest stage that the recovery has reached:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
 #   superseded      a later recovery has begun
 #   rolling-back    a rollback has begun
 #   rolled-back     the rollback has finished
@@ -2210,9 +2590,10 @@ get_recovery_state() {
   fi
 }
 
-# Prints the furthest stage that the recovery in a directory has reached, even if it was given up later.
-#   on the recovery host   none, begun, restored, started (it may have accepted writes), finished
-#   on any other host      none, begun, cleared (it has given up its old membership), rejoined
+# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
+# superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
 get_recovery_stage() {
   local directory="$1"
   if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
@@ -2232,7 +2613,8 @@ get_recovery_stage() {
   fi
 }
 
-# Only the recovery host has the file `source`.
+# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
+# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
 has_opened_own_gate() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -2250,7 +2632,8 @@ is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; 
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
-# A marker is an entry of RUN_DIR that records one fact. To learn how far a recovery has come, use get_recovery_state.
+# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
+# get_recovery_state instead of testing markers.
 has_marker() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -2267,6 +2650,15 @@ exit_already_done() {
   exit 0
 }
 
+# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
+# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
+is_own_recovery() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+has_finished_start() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
+
 # Requires that no rollback was interrupted on this host.
 require_no_partial_rollback() {
   if is_in_state rolling-back; then
@@ -2276,7 +2668,8 @@ require_no_partial_rollback() {
 
 is_current_run() { has_marker id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_abandoned; }
 
-# Makes RUN_DIR the directory of RECOVERY_ID. Earlier recoveries can no longer be resumed or rolled back.
+# Creates RUN_DIR for the recovery RECOVERY_ID, unless that is done. All earlier recoveries on this host are marked as
+# superseded, so they can no longer be resumed or rolled back.
 begin_run() {
   local directory suffix
   if is_current_run; then return; fi
@@ -2284,7 +2677,7 @@ begin_run() {
     suffix=$(openssl rand -hex 4)
     run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
   fi
-  for directory in plan-recovery/*-*; do # not snapshots/, which may hang
+  for directory in plan-recovery/*-*; do # skips snapshots/, which may be a hung mount
     if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
       run touch -- "${directory}/superseded"
     fi
@@ -2293,8 +2686,9 @@ begin_run() {
   run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
 }
 
-# The gate is a directory that exists only on hosts whose data belongs to this recovery. A gated service cannot start
-# without it. It is outside RUN_DIR, so that deleting old data never keeps a service from starting.
+# The gate is a directory that exists only on hosts whose etcd data belongs to this recovery. A gated service cannot
+# start without that directory, so a server with old data stays down. The gate is outside RUN_DIR, so that deleting
+# RUN_DIR to free space never keeps a service from starting.
 is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
 
 open_gate() {
@@ -2307,7 +2701,7 @@ close_gate() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
 get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
 # Requires that etcd answers, accepts this host's certificate and password, and was restored by this plan. Sets
-# RECOVERY_ID and RUN_DIR from what phase 4 published.
+# RECOVERY_ID and RUN_DIR from the ID that phase 4 has written to etcd.
 require_restored_cluster() {
   local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
@@ -2316,7 +2710,7 @@ require_restored_cluster() {
     require_accepted_login "$(<"${SCRATCH}/error")"
     die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
   fi
-  if [[ ! "${RECOVERY_ID}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]]; then
+  if ! is_own_recovery "${RECOVERY_ID}"; then
     die 78 "the cluster at ${RECOVERY_ETCD} was not restored by this plan" \
       "${finish}. If quorum was never lost, just start the hosts that are down"
   fi
@@ -2342,9 +2736,10 @@ require_matching_incident() {
 }
 
 # == set-aside.sh
-# A recovery deletes no data. What it replaces goes to RUN_DIR/before, from where a rollback puts it back.
+# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
 
-# Moves entries of the data directory into RUN_DIR. What was set aside first is never overwritten.
+# Moves files or directories from the data directory into RUN_DIR/before. If an earlier attempt has already put an entry
+# of that name there, the new one goes to RUN_DIR/attempt-N, so the original is never overwritten.
 set_aside() {
   local name target attempt
   for name in "$@"; do
@@ -2413,10 +2808,10 @@ get_recorded() {
 }
 
 # == share.sh
-# Backups may be on a network share, which the outage that took the servers can take too.
+# Backups may be on a network share, which the same outage may have made unreachable.
 
-# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
-# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
+# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
+# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
 is_responding() {
   local path="$1"
   local status=0 killed=137
@@ -2431,10 +2826,61 @@ is_responding() {
 # Sets: DOCKER_INFO, SWARM_MANAGER, SWARM_MEMBERSHIP, SWARM_NODE, SWARM_SETTINGS, SWARM_TOKEN
 # State in plan-recovery/, on disk or in etcd: snapshots
 
+# == images.sh
+# The hosts may have no registry, or Docker may have been told never to pull. See no-registry.md.
+
+has_image() {
+  local image="$1"
+  is_successful '^1 .*(no such (image|object)|invalid reference)' retry_once docker_once image inspect "${image}"
+}
+
+# Prints the image of this host's latest Control Plane container, or nothing if there is no container. This also works
+# on a Swarm worker.
+probe_own_image() {
+  local id
+  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
+  if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
+}
+
+# Gives the Control Plane's image its tag. Swarm pulls NAME:TAG@DIGEST, and Docker then knows the image only by its
+# digest. A service that is deployed without a registry asks for NAME:TAG, and would not start here. A failure is only a
+# warning, because most hosts have a registry.
+tag_own_image() {
+  local image
+  if image=$(retry_once probe_own_image); then
+    tag_image "${image}"
+  else
+    warn "could not check that the image of ${SERVICE} has its tag, which it needs without a registry: see no-registry.md"
+  fi
+}
+
+# A tag that names another image is left alone, because the operator may have pulled it for an upgrade.
+tag_image() {
+  local image="$1" tag="${1%@*}"
+  local pinned_id tagged_id
+  if [[ "${image}" != *@* ]] || ! has_tag "${image}" || ! has_image "${image}"; then return 0; fi
+  if ! has_image "${tag}"; then
+    # When: the image here has a digest, but no tag
+    # Change: docker tag <image> <its tag>
+    if run docker_once tag "${image}" "${tag}"; then
+      info "Tagged the image of ${SERVICE} as ${tag}, so that it also starts without a registry"
+    else
+      warn "could not tag the image of ${SERVICE}. Run: docker tag ${image} ${tag}"
+    fi
+    return
+  fi
+  pinned_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${image}")
+  tagged_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${tag}")
+  if [[ "${pinned_id}" != "${tagged_id}" ]]; then
+    warn "${tag} on this machine is not the image that ${SERVICE} runs, so a deploy could change its version. Unless you are upgrading, run: docker tag ${image} ${tag}"
+  fi
+}
+
 # == membership.sh
 
 # Requires that this machine is in the recovery host's Swarm, or has a token to join it.
-# Sets SWARM_MEMBERSHIP to member, foreign or none. If it has to join, this reads the token for the given role.
+# Sets SWARM_MEMBERSHIP to member, foreign (in another Swarm, or at an outdated address) or none. If the machine has to
+# join, this also reads the join token for the given role.
 assess_swarm_membership() {
   local role="$1"
   poll_until "${DEADLINE_SWARM}" "Docker to reconnect to ${RECOVERY_HOST}" 'member .*|foreign|none|locked|error' \
@@ -2452,8 +2898,9 @@ assess_swarm_membership() {
   esac
 }
 
-# Compares node IDs rather than addresses, because the Swarm may use another network than etcd. While Docker
-# reconnects, its list of managers is incomplete, so a missing recovery host does not prove that it is another Swarm.
+# Prints this machine's relation to the recovery host's Swarm. It compares node IDs rather than addresses, because the
+# Swarm may use another network than etcd. While Docker reconnects, its list of managers is incomplete, so a list
+# without the recovery host does not prove that this machine is in another Swarm.
 probe_swarm_membership() {
   local fields node_state node manager known_managers
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return
@@ -2474,7 +2921,8 @@ probe_swarm_membership() {
   fi
 }
 
-# A second revival, made here, forks the Swarm and keeps its certificates. Docker counts managers only under a leader.
+# Succeeds if this machine is the only manager of its Swarm. That detects a second revival on this machine, which splits
+# off a separate Swarm with the same certificates. Docker reports the number of managers only if it has a leader.
 is_only_manager() {
   is_true '.Swarm | .ControlAvailable and .Managers == 1 and [.RemoteManagers[]?.NodeID] == [.NodeID]' \
     <<<"${DOCKER_INFO}"
@@ -2493,7 +2941,8 @@ has_foreign_swarm_certificate() {
 get_swarm_id() { openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
 
 # Sets SWARM_TOKEN from --swarm-token-file, or asks for it. A dry run does not read a pipe or a terminal.
-# Given Docker's whole join command, it also takes SWARM_MANAGER from it: the Swarm may use another network or port.
+# If the input is Docker's whole join command, this also sets SWARM_MANAGER to the address in that command, because the
+# Swarm may use another network or port than the script assumes.
 require_swarm_token() {
   local role="$1"
   local file="${OPTIONS['--swarm-token-file']:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token ${role}"
@@ -2529,7 +2978,7 @@ announce_node_replacement() {
   add_irreversible "removing the former node of ${host} from the Swarm"
 }
 
-# This calls Docker's socket, because its CLI takes the token only as an argument, which any user can read.
+# Joins through Docker's socket, because the CLI takes the token only as an argument, which any user can read.
 join_swarm() {
   local error
   DOCKER_INFO=$(<"${SCRATCH}/docker-info")
@@ -2538,6 +2987,7 @@ join_swarm() {
     SWARM_MANAGER="${RECOVERY_MANAGER%:*}:$(get_swarm_setting '.managerPort // 2377')"
   fi
   build_join_request >"${SCRATCH}/swarm-join"
+  tag_own_image # leaving a Swarm removes the container that names the image
   # Rarely: this machine is in another Swarm, or has moved
   if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
     resign_as_manager
@@ -2548,15 +2998,16 @@ join_swarm() {
     --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
   error=$(<"${SCRATCH}/output")
   if [[ -z "${error}" ]]; then return; fi
-  # Docker reports an error after 20 s, but keeps trying. After a refusal, it is in no Swarm.
+  # Docker reports a timeout after 20 s, but keeps trying, so the join may still succeed. If the manager has refused the
+  # join, the state is "none" and the wait ends at once.
   poll_until "${DEADLINE_SWARM}" 'Docker to join the Swarm' 'member .*|none|error' probe_swarm_membership || true
   if [[ "${LAST_STATE}" != member* ]]; then
-    die 75 "could not join the Swarm at ${SWARM_MANAGER}: ${error}" \
+    die_timed_out "could not join the Swarm at ${SWARM_MANAGER}: ${error}" \
       "give the whole line with the token and the manager's address, and check ports ${SWARM_MANAGER##*:} and 7946; or run docker swarm join yourself. Then run this script again. If the join has timed out, the manager may be busy: wait a minute, and if it happens again, restart Docker here"
   fi
 }
 
-# A new machine listens on the same port as the manager.
+# Prints the body of the join request. Unless a listen port is recorded, this machine uses the manager's port.
 build_join_request() {
   local address='' listen_address port data_path_address
   # Without an address, Docker advertises the one from which it reaches the manager.
@@ -2570,7 +3021,8 @@ build_join_request() {
       RemoteAddrs: [$remote], JoinToken: .}' <<<"${SWARM_TOKEN}"
 }
 
-# A machine that has moved may have become a manager next to the recovery host again, and its quorum would miss it.
+# Demotes this machine before it leaves the Swarm because of a new address. It may have become a manager of the recovery
+# host's Swarm again, and a manager that leaves without being demoted still counts towards the quorum.
 resign_as_manager() {
   local node state
   is_relocating || return 0
@@ -2589,7 +3041,7 @@ probe_manager_role() {
   docker_once info --format '{{json .}}' | jq -ner 'if input.Swarm.ControlAvailable then "manager" else "other" end'
 } 2>/dev/null
 
-# Succeeds if this machine is, or is about to become, another Swarm node than the cluster has on record.
+# Succeeds if this machine's Swarm node ID differs from the one that the cluster has recorded, or will after the join.
 is_new_node() {
   local recorded
   recorded=$(get_recorded_node "${HOST}") || abort
@@ -2609,7 +3061,8 @@ pin_service_here() {
   pin_service "${SERVICE}" "${node}"
 }
 
-# Old managers may have elected a leader of their own. In their Swarm, the recovery host is down.
+# Prints the state of the recovery host's Swarm node. Having a leader is not enough: the old managers may have elected
+# their own, and their Swarm shows the recovery host as down.
 probe_recovery_node() {
   local node
   node=$(get_recorded_node "${RECOVERY_HOST}") || return
@@ -2618,8 +3071,8 @@ probe_recovery_node() {
 
 # == revival.sh
 
-# Docker advertises only IP addresses. Debian resolves a machine's own name to loopback, so fall back to the
-# address from which it reaches a server.
+# Prints the IP address for Docker to advertise, because Docker accepts no host name. Debian resolves a machine's own
+# name to loopback, so the fallback is the source address of this machine's route to a server.
 get_advertise_address() {
   local address ip_addresses ip_address
   for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
@@ -2656,8 +3109,8 @@ get_swarm_settings() {
   jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
 }
 
-# Sets SWARM_SETTINGS. From the least to the most trusted, they come from this host's newest archive, the backup that is
-# being restored, the Swarm that this recovery has left, and Docker.
+# Sets SWARM_SETTINGS by merging four sources, of which a later one overrides an earlier one: this host's newest
+# archive, the backup that is being restored, the Swarm that this recovery has left, and Docker.
 load_swarm_settings() {
   SWARM_SETTINGS=$(
     {
@@ -2682,7 +3135,8 @@ get_swarm_setting() {
   jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
 }
 
-# Prints one of the addresses in the settings, unless it belongs to a lost machine or a former network.
+# Prints the named address from the settings, but only if this machine still has that address. The settings may come
+# from a lost machine or a former network.
 get_kept_address() {
   local name="$1"
   local address
@@ -2738,7 +3192,7 @@ jq_swarm_settings() {
 # == api.sh
 # Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
 
-# Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
+# Prints the databases as a JSON array, or fails. Control Plane 0.6 responds with {} if there are none.
 get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
 
 list_databases() { get_databases | jq -r '.[].id'; }
@@ -2781,7 +3235,8 @@ die_unreadable() {
 }
 
 # == drift.sh
-# After a restore from a backup, finds the databases that were created or deleted since. Deletes nothing.
+# A backup of the Control Plane does not reflect databases that were created or deleted after it was taken. Once such a
+# backup has been restored, these functions find and report those databases. They delete nothing.
 
 # Prints the databases that are deployed but unknown to the Control Plane.
 list_unknown_databases() {
@@ -2791,7 +3246,7 @@ list_unknown_databases() {
   jq -Rsr --rawfile known /dev/fd/4 '. / "\n" - $known / "\n" - [""] | unique[]' 4<<<"${known}" <<<"${deployed}"
 }
 
-# Prints the database of each instance on this host. A scope is DATABASE:NODE.
+# Prints the database of each instance on this host. A Patroni scope (cluster name) has the form DATABASE:NODE.
 list_patroni_databases() { list_local_instances | sed 's/:.*//'; }
 
 # Prints SCOPE NAME for each instance that has a patroni.yaml on this host.
@@ -2804,7 +3259,9 @@ list_local_instances() {
   done
 }
 
-# A replica that was added after the backup cannot log in to etcd, so its node goes on without asking it.
+# Records and prints a warning for each instance on this host that was added to its node after the backup. The restored
+# etcd has no login for such an instance, so the node picks a primary without considering it, even though it may have
+# the newest commits.
 note_unknown_instances() {
   local instances unknown scope instance note
   instances=$(read_records | jq -c .instances)
@@ -2829,7 +3286,8 @@ describe_created_database() {
 its original id and spec to ${RECOVERY_API}/v1/databases"
 }
 
-# Only warns, because the recovery must continue either way. Verification looks again when all hosts are back.
+# Warns about differences between the restored backup and the databases that are really deployed. A difference is not an
+# error, because the recovery must continue either way. Verification compares them again when all hosts are back.
 report_database_drift() {
   local unknown known database lost advice
   set_marker from-backup
@@ -2843,7 +3301,9 @@ report_database_drift() {
     warn "database ${database} was ${advice}"
   done
   for database in ${known}; do
-    if lost=$(list_lost_instances "${database}") && [[ -n "${lost}" ]]; then
+    if ! lost=$(list_lost_instances "${database}"); then
+      warn "could not check that database ${database} has its data on ${HOST}. Verification will try again"
+    elif [[ -n "${lost}" ]]; then
       warn "database ${database} has no data on ${HOST}: it was deleted after the backup, or this disk is new. \
 Verification will show the remedy"
     fi
@@ -2854,15 +3314,17 @@ Verification will show the remedy"
 }
 
 # == records.sh
-# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, or scope.
+# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
 
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
-die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints one revision of these scripts' keys, Patroni's keys and the instances, or exits: see jq_decode_records. The
-# arguments are further prefixes. The key root is usually empty, and looking it up would take another login.
+# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
+# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
+# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
+# login, so it is looked up only if the first read fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_records() {
   local records root
@@ -2886,7 +3348,7 @@ read_records_below() {
 }
 
 # == relocation.sh
-# What a host needs when it, or the recovery host, has a new address.
+# Updates a host's certificates and configuration when that host, or the recovery host, has moved to a new address.
 
 # Requires that a host that has moved does not have the address of another. Another host may have moved to this address,
 # or have been added at it.
@@ -2900,11 +3362,13 @@ require_free_address() {
   fi
 }
 
-# Patroni cannot find etcd if the recovery host has moved, nor its own node if this host has.
+# Succeeds if the instances on this host need new addresses. If the recovery host has moved, Patroni cannot reach etcd.
+# If this host has moved, Patroni advertises an address at which its instance cannot be reached.
 must_repoint_instances() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
 
-# The Control Plane corrects an instance's files only in an update, which needs a primary, which needs etcd. Patroni
-# reads the etcd members only when it starts.
+# Writes the new addresses into each patroni.yaml on this host. The Control Plane would correct those files only in a
+# database update, but an update needs a primary, and there is no primary until Patroni can reach etcd. Running
+# instances are restarted, because Patroni reads the etcd endpoints only at startup.
 repoint_instances() {
   local files file
   files=$(list_patroni_configs)
@@ -2977,7 +3441,8 @@ restore_database_services() {
   repin_database_services "${nodes}"
 }
 
-# A host that left the Swarm and joined it again has a new node id, while its services still name the old one.
+# Updates the placement constraints of the databases' services. A host that has left the Swarm and joined it again has a
+# new Swarm node id, but its services are still pinned to the old id and cannot start.
 repin_database_services() {
   local nodes="$1"
   local changes service old_constraint new_constraint
@@ -3026,8 +3491,11 @@ create_swarm_object() {
 
 # == decode-records.jq
 
-# Reads etcd's response, and the contents of its compressed values. Prints nothing if $root is wrong, or else an object
-# with each folder of plan-recovery/. An instance that was added again has its old id, but is not in quarantine.
+# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
+# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
+# Control Plane's key prefix.
+# An instance that was removed and added again has the same id as before. A quarantine record therefore applies only if
+# its creation time matches the instance's.
 jq_decode_records() {
   jq '
     [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
@@ -3046,8 +3514,9 @@ jq_decode_records() {
 
 # == list-stopped-instances.jq
 
-# Reads a database's tasks, oldest first, and prints the instances that were stopped and not started again. A crashed
-# instance has the same state, so only this history tells them apart. An update or an upgrade starts every instance.
+# Reads a database's tasks, oldest first, and prints the instances that an operator has stopped and not started again.
+# The API also reports a crashed instance as stopped, so only the task history tells the two apart. An update or an
+# upgrade starts every instance.
 jq_list_stopped_instances() {
   jq '
     reduce (input[] | select(.status == "completed")) as $task ([];
@@ -3060,9 +3529,10 @@ jq_list_stopped_instances() {
 
 # == swarm/build-swarm-requests.jq
 
-# Reads a database's resources, and prints KIND NAME BODY for each network and service that is not in the lines of
-# $networks and $services. A network keeps its subnet, which pg_hba.conf depends on. A service gets its host's new
-# node id from $nodes and the network's name, and no replica if its instance is in the lines of $stopped.
+# Reads a database's resources, and prints a Docker API request, as KIND NAME BODY, for each network and service that is
+# missing from $networks and $services (one name per line). A network keeps its old subnet, because pg_hba.conf depends
+# on the subnet. A service is pinned to its host's new Swarm node id from $nodes, and refers to networks by name instead
+# of by their old ids. The service of an instance listed in $stopped is created with 0 replicas.
 jq_build_swarm_requests() {
   jq '
     def listed($lines): IN($lines / "\n" | .[]);
@@ -3083,14 +3553,15 @@ jq_build_swarm_requests() {
 }
 
 # ==== 12. Promotion ===================================================================================================
-# A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
-# itself has shown which one has the most commits.
+# A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
+# held: none of its instances is promoted until queries on Postgres itself have shown which one has the most commits.
 #
 # Sets: EXIT_HOOKS
-# State in plan-recovery/, on disk or in etcd: holds, promotions
+# State in plan-recovery/, on disk or in etcd: holds, promotions, stopped
 
 # == consequences.sh
-# What the promote script may do, for its own screen and for those of the scripts that start it.
+# Describes what the promote script may do. These lines appear in the confirmation prompt of that script, and of every
+# script that starts it.
 
 announce_held_nodes() {
   local holds="$1"
@@ -3114,7 +3585,7 @@ announce_unfinished_promotions() {
 announce_promotion_work() {
   local records="$1"
   local holds rejoining
-  holds=$(list_recorded_holds "${records}")
+  holds=$(list_active_holds "${records}")
   announce_held_nodes "${holds}"
   announce_unfinished_promotions
   rejoining=$(jq -r --arg host "${HOST}" '.quarantine[] | select(.host == $host) | .scope
@@ -3123,9 +3594,10 @@ announce_promotion_work() {
 }
 
 # == promote-script.sh
-# Promotion is a script of its own. The scripts that restore quorum only start it, and only if it may have work.
+# Only the promote script promotes replicas. Other scripts start it through these functions, if it may have work to do.
 
-# A held node accepts no writes while etcd is asked, so this host's files come first.
+# Starts the promote script if a hold, a quarantine or an unfinished promotion is on record. This host's files are
+# checked before etcd, because that is faster, and a held node accepts no writes in the meantime.
 start_promotions() {
   local records
   if has_any_file plan-recovery/{holds,stopped}/*; then records='local'; else records=$(list_promotion_keys); fi
@@ -3136,30 +3608,46 @@ list_promotion_keys() {
   read_etcd get --prefix --keys-only plan-recovery/ | sed -nE '/^plan-recovery\/(holds|quarantine|promotions)\//p'
 }
 
-# Runs it with this script's options, and exits if it fails.
+# Runs the promote script with the given arguments and this script's common options, and exits if it fails.
 run_promote_script() {
   local arguments=("$@")
   local script="${SELF%/*}/${PROMOTE_SCRIPT}" status=0
   local given
   local -a options=()
   if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
-  given=$(list_given_options --address --moved --incident --verbose --also)
+  given=$(list_given_options --address --moved --incident --verbose --wait-factor --also)
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script promote "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`
+  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # the child has printed its error: see `die`
 }
 
 # == promotion-hold.sh
-# Keeps Patroni from promoting an instance on the word of an etcd that may predate a failover.
+# Blocks promotions that would be based on stale etcd data.
 #
-# A node is held while its leader key names a member that does not exist. Every instance then runs as a replica and
-# serves reads, and none is promoted or rewound. The key has no lease, so a hold outlasts reboots.
+# Problem: the restored etcd may predate a failover. Patroni would then promote the old primary and rewind the newer
+# one, which discards commits.
+# Rule: a node with replicas is "held" unless its restored leader key is known to be right. A hold sets Patroni's leader
+# key to a member that does not exist.
+# Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
+# promoted or rewound. The key has no lease, so a hold outlasts reboots.
 
-# Prints the scopes that etcd or this host's disk lists as held.
+# Prints each node, as DATABASE:NODE, that is recorded as held either in etcd or in this host's files.
 list_recorded_holds() {
   local records="$1"
   { list_local_holds && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u
+}
+
+# Prints the held nodes that still have no primary. Normally only etcd is consulted, because the recovery host's files
+# can still list a hold that another host has ended. If a rollback has stopped instances, the files count too, because
+# the nodes of those instances are about to be held again.
+list_active_holds() {
+  local records="$1"
+  if has_any_file plan-recovery/stopped/*; then
+    list_recorded_holds "${records}"
+  else
+    jq -r '.holds | keys[]' <<<"${records}"
+  fi
 }
 
 list_local_holds() {
@@ -3170,15 +3658,20 @@ list_local_holds() {
 }
 
 # ==== 13. Hosts =======================================================================================================
-# Lets a new or emptied machine join the cluster as a host, with what was left of its old instances set aside. That also works in a
-# cluster that has kept its quorum.
+# Lets a new or emptied machine join the cluster as a host, after any data of its dropped instances has been moved
+# aside. This also works in a cluster that has kept its quorum.
 #
 # Sets: CLEARING_WORK
 # State in plan-recovery/, on disk or in etcd: cleared
 
 # == cleared-hosts.sh
-# The recovery host cannot see another host's disk. So a host that has lost instances gets none back until it has
-# recorded, under plan-recovery/cleared/, that their data is out of the way. Each removal deletes that record.
+# Keeps a new instance from starting on the data of a dropped one.
+#
+# Problem: the Control Plane reuses any data that it finds in an instance's directory, and the recovery host cannot see
+# whether another host still has such data.
+# Rule: a host whose instances were dropped gets no new ones until it is "cleared": it has moved their data aside, and
+# that is recorded in etcd under plan-recovery/cleared/. Each removal deletes that record.
+# Reason: a node that started on old data would lack every change made since it was dropped.
 
 record_cleared_host() {
   local host="$1"
@@ -3186,7 +3679,9 @@ record_cleared_host() {
   run etcdctl_timed put "plan-recovery/cleared/${host}" <<<yes
 }
 
-# The recovery host needs no record, because the re-add script looks at its disk.
+# Prints what this host still has to clear, or nothing. On other hosts, that is each database that is waiting for the
+# host to be recorded as cleared. On the recovery host, it is only the directories of dropped instances: that host needs
+# no record, because the re-add script runs there and inspects the disk itself.
 list_clearing_work() {
   local records="$1"
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
@@ -3196,7 +3691,8 @@ list_clearing_work() {
   fi
 }
 
-# A removal is recorded before it is sent, so only the current spec tells whether an instance was really dropped.
+# Prints the directories of this host's instances that have been dropped. Each is checked against the current spec,
+# because a removal is recorded before its request is sent, and so may never have happened.
 list_dropped_directories() {
   local records="$1"
   local databases database directories spec
@@ -3231,12 +3727,51 @@ clear_dropped_instances() {
   record_cleared_host "${HOST}"
 }
 
-# Sets CLEARING_WORK, which is empty unless this host has dropped instances to set aside.
+# Sets CLEARING_WORK, which is empty unless this host still has to set dropped instances aside, or to record that it
+# has.
 assess_dropped_instances() {
   local records
   records=$(read_records)
   CLEARING_WORK=$(list_clearing_work "${records}")
 }
+
+# == credentials.sh
+# The Control Plane does not fsync the credentials that it writes when a host joins or is reattached. Linux may keep
+# them in the page cache for 30 s, by which time the host is already a voting member of etcd. A power failure would then
+# leave a member that cannot start, and in a cluster of two members that loses quorum.
+
+# Sets the synchronous-write attribute on the credentials, so that they reach the disk as soon as the Control Plane
+# writes them, even if no script is running on this host then. New files in certificates/ inherit the attribute.
+# generated.config.json must exist to get the attribute, so an empty placeholder is created. The Control Plane treats
+# the placeholder like a missing file, and overwrites it in place, which keeps the attribute.
+make_credentials_synchronous() {
+  local owner="${OWNER/#reference/--reference=.}"
+  if [[ ! -e certificates ]]; then
+    run mkdir -- certificates
+    # Change: chown ... certificates (an empty directory, for the Control Plane to fill)
+    run chown "${owner}" -- certificates
+  fi
+  if [[ ! -e generated.config.json ]]; then
+    # Change: write ./generated.config.json (a placeholder, for the Control Plane to fill)
+    run write_file ./generated.config.json <<<'{}'
+    # Change: chown ... generated.config.json
+    run chown "${owner}" -- generated.config.json
+  fi
+  # Change: chattr -R +S certificates generated.config.json (so that a power cut cannot leave them empty)
+  if ! type -P 'chattr' >/dev/null || ! run chattr -R +S certificates generated.config.json; then
+    advise_flushing_credentials
+  fi
+}
+
+# Tells the operator of a client host to run sync after the join. A server needs no such advice, because its own script
+# flushes its credentials. A client host is joined by a script on the recovery host, which cannot do that.
+advise_flushing_credentials() {
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then return 0; fi
+  warn "chattr +S does not work in ${DATA_DIR}. As soon as ${HOST} has joined, run sync here, or a power cut may empty its credentials"
+}
+
+# Flushes the credentials to disk, because not every file system supports the synchronous-write attribute.
+flush_credentials() { run sync -- generated.config.json certificates/* certificates .; }
 
 # == join.sh
 
@@ -3251,6 +3786,7 @@ has_joined() {
 
 verify_rejoined_server() {
   local count
+  flush_credentials
   wait_for "${DEADLINE_JOIN}" "${HOST} to become a voting member" \
     "check the log of ${SERVICE}, and that every server can reach ${PEER_URL}" voter probe_membership "${HOST}"
   wait_for_healthy_hosts "${HOST}"
@@ -3265,14 +3801,15 @@ report_split_brain() {
 }
 
 # == old-instances.sh
-# A removed host's instances belong to nodes that have been dropped. The Control Plane would start a node that is added
-# again on whatever it finds in the same directory, instead of copying it.
+# Moves aside the data of instances that were dropped when their host was removed. If a node is added again and its old
+# directory is still there, the Control Plane starts the node on that stale data instead of copying it from another
+# node.
 
 exit_at_mount_point() {
   local status="$1" directories="$2"
   local directory
   while IFS= read -r directory; do
-    if [[ -n "${directory}" ]] && is_successful mountpoint -- "${directory}"; then
+    if [[ -n "${directory}" ]] && is_mount_point "${directory}"; then
       die "${status}" "${directory} holds a dropped database instance, and is a mount point" \
         'unmount it and remove the empty directory, then run this script again'
     fi
@@ -3287,7 +3824,8 @@ announce_old_instances() {
   done <<<"${directories}"
 }
 
-# They stay next to where they were, because databases often have a file system of their own.
+# Stops the instances in these directories, and moves each directory into a subdirectory of its parent. Databases often
+# have a file system of their own, so moving them anywhere else could mean copying all their data.
 set_instances_aside() {
   local listing="$1"
   local directory target
@@ -3332,11 +3870,12 @@ list_instance_directories() {
   done
 }
 
-# The removal has deleted its service. One that still runs belongs to a database that the cluster does not know.
+# Waits for the container of a dropped instance to stop. The removal has deleted the instance's service, so a container
+# that keeps running belongs to a service that the cluster does not know about, and is left to the operator.
 stop_old_instance() {
   local instance="$1"
   if ! poll_until "${DEADLINE_STOP}" "instance ${instance} to stop" stopped probe_instance_container "${instance}"; then
-    die 75 "instance ${instance} is ${LAST_STATE} here, although it has been dropped" \
+    die_timed_out "instance ${instance} is ${LAST_STATE} here, although it has been dropped" \
       "save its data if you need it. On a manager: docker service ls -qf label=pgedge.instance.id=${instance} | xargs -r docker service rm; then run this script again"
   fi
 }
@@ -3348,13 +3887,13 @@ probe_instance_container() {
   if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
 }
 
-# Nothing on a Swarm host would start an instance by itself.
+# Nothing to do on Swarm: once its service is deleted, nothing on the host would start an instance again.
 forget_old_instance() { :; }
 
 # == list-dropped-directories.jq
 
-# Reads the stored spec of database $id, and prints those of its $directories on $host that the spec has no instance for.
-# An instance is named DATABASE-NODE-HASH.
+# Reads the stored spec of database $id. Prints those of $directories that belong to this database, and to a node that
+# the spec no longer places on $host. Each directory is named after its instance, as DATABASE-NODE-HASH.
 jq_list_dropped_directories() {
   jq '
     [.nodes[]? | select(IN(.host_ids[]; $host)).name] as $kept
@@ -3365,7 +3904,8 @@ jq_list_dropped_directories() {
 
 # == list-waiting-databases.jq
 
-# Reads the result of read_records, and prints the databases that have lost an instance on $host, unless it is cleared.
+# Reads the result of read_records, and prints the databases from which an instance on $host has been dropped. Prints
+# nothing if $host has already recorded that it has moved the data of those instances aside.
 jq_list_waiting_databases() {
   jq '
     select(.cleared[$host] == null and .removed != {})
@@ -3375,8 +3915,8 @@ jq_list_waiting_databases() {
 
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it, with the changes that it may make. If the title has
-# further lines, they are the step's plan, which is shown instead.
+# Prints a step's title and calls its function. A dry run only prints the title and the changes that the step may make.
+# Any further lines of the title are the step's detailed plan, which a dry run prints instead of those changes.
 step() {
   local title line
   local -a plan
@@ -3384,14 +3924,15 @@ step() {
   shift
   announce_part # the last step may have started another script
   log "== ${title}"
-  # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
+  # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
+  # screen it could be confused with the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_detail "  ${title}"
     for line in "${plan[@]}"; do print_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
-    # Under recover.sh, what a step does only if needed is reported when it happens.
+    # Under recover.sh, omit the title's conditional part ("If ..."). The step reports that action if it happens.
     if is_guided; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
@@ -3400,7 +3941,7 @@ step() {
   fi
 }
 
-# Under recover.sh, names the part of the review that this script belongs to, unless it was the last to be named.
+# Under recover.sh, prints which part of the review document covers this script, unless that part was printed last.
 announce_part() {
   local last
   if ! is_guided; then return 0; fi
@@ -3429,6 +3970,7 @@ report_failure() {
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output") || output=''
     if [[ -n "${output}" ]]; then info "${output}"; fi
+    if ((status == 124)); then retry+=". It timed out: to wait longer, add --wait-factor $((4 * WAIT_FACTOR))"; fi
     die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
   fi
   report_failed_read "${status}" "${line}"
@@ -3440,12 +3982,12 @@ report_interrupt() {
   exit "${status}"
 }
 
-# Leaves no process and no secret behind, however the script exits.
+# Stops this script's background jobs and deletes its temporary files, which may contain secrets, on every exit.
 clean_up() {
   local status="$1"
   local hook
   trap - ERR
-  trap '' TERM # a second one would cut this short
+  trap '' TERM # a second signal would interrupt the cleanup
   set +e
   if ((status == 70)); then status=1; fi # see `die`
   stop_jobs
@@ -3459,8 +4001,8 @@ clean_up() {
   exit "${status}"
 } 2>/dev/null
 
-# Locks the data directory and makes it the working directory. Child processes inherit the lock, so a tool that
-# outlives a killed script keeps the next run out.
+# Locks the data directory and makes it the working directory. Child processes inherit the lock, so if the script is
+# killed while a tool that it started keeps running, no new run can start until that tool has exited.
 enter_data_dir() {
   local directory
   directory=$(get_existing_parent "${DATA_DIR}")
@@ -3471,13 +4013,13 @@ enter_data_dir() {
       "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
   fi
   if [[ ! -d "${DATA_DIR}" ]]; then
-    directory="${SCRATCH}/empty" # a new machine: no relative path may find anything
+    directory="${SCRATCH}/empty" # on a new machine, relative paths must not match any file
     mkdir -- "${directory}"
   fi
   cd -P -- "${directory}"
 }
 
-# Nothing is written to disk until the preflight checks have passed.
+# Moves the log from memory to the data directory. Nothing is written to disk until the preflight checks have passed.
 start_log() {
   local given_options="$1"
   if [[ ! -d "${DATA_DIR}" ]]; then
@@ -3490,7 +4032,8 @@ start_log() {
   cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
 }
 
-# The header says what a script may be unable to undo. One that recover.sh asks about says what is true of this run.
+# Works out the consequences of this particular run, for the operator to confirm. They replace the header's general
+# statement of what cannot be undone. This applies only to scripts that describe their consequences.
 assess_consequences() {
   if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || is_held_to_confirmation; then

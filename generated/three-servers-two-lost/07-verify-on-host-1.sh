@@ -24,6 +24,7 @@
 #   --address ADDRESS   this machine's IP address, if the inventory has another
 #   --moved HOST=ADDRESS,...   the new IP addresses of other hosts
 #   --incident N   act only on recovery number N; the backup scripts ignore it
+#   --wait-factor FACTOR   multiply every time limit, for a slow disk or network
 #   --verbose   also print every command; plan-recovery/log always has them
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
@@ -33,24 +34,26 @@
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
 # @function:line is its place. Not listed: new directories, and working files in plan-recovery/, such as $RUN_DIR.
 #   preflight:
-#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @ask_round:14
-#       psql SELECT pg_switch_wal()  (even in a dry run)  @ask_round:18
-#       psql SELECT pg_log_standby_snapshot()  (a record in the WAL, even in a dry run)  [if a replica is still copying a slot]  @ask_round:23
+#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @ask_round:15
+#       psql SELECT pg_switch_wal()  (even in a dry run)  @ask_round:19
+#       psql SELECT pg_log_standby_snapshot()  (a record in the WAL, even in a dry run)  [if a replica is still copying a slot]  @ask_round:24
 #       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @disconnect_database:6
-#       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_client_service:16
+#       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_client_service:17
 #       docker exec --interactive <container> sh -c ...  (puts the superuser's certificates into that service's memory)  [if the database has no instance on this host]  @install_certificates:6
 #   restart_hosts:
 #       docker service update --force ... ${SERVICE_OF[$host]}  (restarts it, and removes its gate)  @restart_hosts:13
 #   finish_recovery:
 #       docker node update --label-rm plan.recovery <node>  @clear_recovery_mark:5
+#   record_incident:
+#       etcdctl put plan-recovery/incident ...  @record_incident:3
 #   verify_databases:
-#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @ask_round:14
-#       psql SELECT pg_switch_wal()  (even in a dry run)  @ask_round:18
-#       psql SELECT pg_log_standby_snapshot()  (a record in the WAL, even in a dry run)  [if a replica is still copying a slot]  @ask_round:23
+#       psql SELECT spock.sync_event()  (a message to the subscribers, without user data, even in a dry run)  @ask_round:15
+#       psql SELECT pg_switch_wal()  (even in a dry run)  @ask_round:19
+#       psql SELECT pg_log_standby_snapshot()  (a record in the WAL, even in a dry run)  [if a replica is still copying a slot]  @ask_round:24
 #       docker service rm plan-recovery-query-<id>  [if the database has no instance on this host]  @disconnect_database:6
-#       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_client_service:16
+#       docker service create --name plan-recovery-query-<id> ...  (for psql, until this script exits; even in a dry run)  [if the database has no instance on this host]  @create_client_service:17
 #       docker exec --interactive <container> sh -c ...  (puts the superuser's certificates into that service's memory)  [if the database has no instance on this host]  @install_certificates:6
-#   close_incident:
+#   record_verdict:
 #       etcdctl put plan-recovery/incident ...  @record_incident:3
 #   ONLY ON RARER PATHS
 #   preflight:
@@ -58,12 +61,13 @@
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:15
 #   finish_recovery:
 #       POST http://localhost/{networks,services}/create  (on Docker's socket, for each one that a database lacks)  [rarely, if phase 1 has created a new Swarm]  @create_swarm_object:6
-#       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]  @repin_database_services:10
+#       docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>  [rarely, if phase 1 has created a new Swarm]  @repin_database_services:11
 #   verify_databases:
 #       docker service rm plan-recovery-query-<database>  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:13
 #       docker service create --name plan-recovery-query-<database> ...  (runs one query, even in a dry run)  [rarely, if this host has neither an instance of the database nor its image]  @run_beside_instance:15
 #       etcdctl del plan-recovery/repairs/<instance>  [rarely, if rows may be missing]  @act_on_reports:10
-#       etcdctl put plan-recovery/schemas/<database>  [rarely, if --approve is given]  @act_on_reports:15
+#       etcdctl put plan-recovery/schemas/<database>  [rarely, if --approve is given]  @accept_schema_differences:6
+#       etcdctl put plan-recovery/approvals/<database>  [rarely, if --approve is given]  [rarely, if an approved choice has been applied]  @use_up_approvals:10
 #       psql SELECT pg_terminate_backend(...)  (a Spock worker whose connection is dead; Spock starts a new one)  [rarely, if a subscription has not noticed that its provider was lost]  @restart_worker:9
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
@@ -83,13 +87,15 @@ readonly HOST='host-1'
 declare ADDRESS='192.168.104.1'
 readonly MACHINE_ID=''
 readonly DATA_DIR='/data/pgedge/control-plane'
+readonly SERVICE='control-plane_host-1'
 declare API_URL='http://192.168.104.1:3000'
 readonly -a OTHER_SERVERS=('host-2' 'host-3')
 readonly PROMOTE_SCRIPT='if-needed/promote-on-host-1.sh'
 readonly REPAIR_SCRIPT='if-needed/repair-on-host-1.sh'
 declare NEXT='take a backup now (see before/), and keep plan-recovery/ until you no longer need the old data'
 readonly REJOIN_ADVICE='restore the credentials of host-1 from a backup archive'
-readonly PLAN='acme-host-1-06c4b23ddce6'
+declare PLAN='acme-host-1-06c4b23ddce6'
+readonly PLAN_FAMILY='4e87e8d7'
 readonly RECOVERY_HOST='host-1'
 declare RECOVERY_API='http://192.168.104.1:3000'
 declare RECOVERY_ETCD='https://192.168.104.1:2379'
@@ -131,6 +137,7 @@ readonly -A OPTION_SYNTAX=(
   ['--address']='ADDRESS'
   ['--moved']='HOST=ADDRESS,...'
   ['--incident']='N'
+  ['--wait-factor']='FACTOR'
   ['--verbose']=''
   ['--approve']='ID,ID'
   ['--source-of-truth']='DB=NODE,...'
@@ -161,6 +168,7 @@ preflight() {
   require_overlay_networking
   select_restarts 'rolling'
   assess_stack_file
+  INCIDENT=$(get_incident)
   if has_finished_cluster_steps; then
     require_healthy_hosts
     exit_if_verified
@@ -174,7 +182,7 @@ apply() {
   local host
   for host in "${RESTARTS[@]}"; do step "8.1 Restart ${host}" restart_hosts "${host}"; done
   step '8.2, 8.4 Verify every host and every etcd member' verify_cluster
-  # Before the databases, so that a broken one never leaves the recovery unfinished.
+  # Finish the recovery before verifying the databases, so that a broken database cannot leave it unfinished.
   step '8.4 Clear the mark that a recovery is in progress' finish_recovery
   # Rarely: the stack file has replaced nodes or former addresses
   if is_corrected_stack_pending; then step '8.4 Write a corrected copy of the stack file' write_corrected_stack; fi
@@ -183,13 +191,15 @@ apply() {
     step '8.4 Write the inventory with the new addresses' write_corrected_inventory
   fi
   step '8.4 Check the fault tolerance' report_cluster
+  step '8.4 Tell the other hosts that every host has passed, so that no database keeps a server from joining' \
+    record_incident checked
   step "8.3 If a promotion is unfinished, start ${PROMOTE_SCRIPT} to finish it" resume_promotions
   step "8.3 Verify every database. If a node may have missed commits, start ${REPAIR_SCRIPT}" verify_databases
   # Rarely: phase 1 has created a new Swarm
   if [[ -e plan-recovery/new-swarm ]]; then
     step '8.3 Mark the new Swarm as complete' run rm -- plan-recovery/new-swarm
   fi
-  step '8.4 Tell the other hosts that the cluster is verified' close_incident
+  step '8.4 Tell the other hosts the verdict' record_verdict
 }
 
 describe_consequences() {
@@ -201,19 +211,32 @@ describe_consequences() {
   announce_consequence databases 'are verified. No row changes unless you confirm a plan for it'
 }
 
+record_verdict() {
+  local verdict
+  verdict=$(format_verdict)
+  record_incident "${verdict}"
+}
+
+# Prints the record that verification saves in etcd: the verified hosts, and the databases in REPORTS that need repair.
+format_verdict() {
+  jq -sr --arg hosts "${REGISTERED_HOSTS//$'\n'/ }" \
+    '["verified", $hosts, (sort_by(.id)[] | select(any(.findings[]; .status == "repair")) | "repair:\(.id)")] | join(" ")' \
+    <<<"${REPORTS}"
+}
+
 has_finished_cluster_steps() {
-  local incident
   if ((${#RESTARTS[@]} > 0)) || is_corrected_stack_pending; then return 1; fi
   if ! has_marker "${SELF##*/}.done" || is_corrected_inventory_pending; then return 1; fi
-  incident=$(get_incident) || abort
-  [[ -z "${incident}" ]] || is_verified "${incident}" # earlier releases kept no record
+  [[ -z "${INCIDENT}" ]] || is_verified "${INCIDENT}" # earlier releases kept no record
 }
 
 # Requires that verifying again finds something to record, to restart or to compare.
 exit_if_verified() {
+  local verdict
   REPORTS=$(assess_databases)
   if is_dry_run && may_read_rows; then compare_doubtful_rows preview; fi
-  if has_action '' "${REPORTS}"; then
+  verdict=$(format_verdict)
+  if has_action '' "${REPORTS}" || ! has_same_items "${INCIDENT:-${verdict}}" "${verdict}"; then
     if is_dry_run; then report_databases "${REPORTS}"; fi
     return
   fi
@@ -286,13 +309,13 @@ report_cluster() {
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
 # Sets: BUNDLED_TOOLS_DIR, HEARTBEAT_PID, IRREVERSIBLE, LAST_STATE, OPTIONS, PATH, PLAN_HEARTBEAT_FD,
-#   PLAN_VERIFIED_TOOLS
+#   PLAN_VERIFIED_TOOLS, WAIT_FACTOR
 
 # == child-scripts.sh
 # Promotion and row repair are scripts of their own, which other scripts start as one of their steps.
 
-# Runs a script with this one's lock, and returns its exit status. It runs in the background because bash handles a
-# signal at once only during `wait`. The name tells apart the children of parallel jobs.
+# Runs a script that shares this script's lock, and returns its exit status. The child runs in the background, because
+# bash handles a signal immediately only during `wait`. The name distinguishes the children of parallel jobs.
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SCRATCH%%/databases/*}/child-script.${name}" status=0
@@ -304,7 +327,7 @@ run_child_script() {
   return "${status}"
 }
 
-# An exit hook. Nothing may be written after this script has exited, so it waits for them to stop their work.
+# An exit hook that stops the child scripts and waits for them, so that none makes a change after this script exits.
 stop_child_scripts() {
   local pid_file pid
   for pid_file in "${SCRATCH}"/child-script.*; do
@@ -313,7 +336,7 @@ stop_child_scripts() {
   done
 }
 
-# Like EXIT_HOOKS, for a subshell, whose variables the script never sees.
+# Registers an exit hook from a subshell. A subshell cannot change the script's EXIT_HOOKS, so this creates a file.
 add_exit_hook() {
   local hook="$1"
   : >"${SCRATCH%%/databases/*}/exit-hook.${hook}"
@@ -323,7 +346,8 @@ add_exit_hook() {
 # On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
 # script observes and announces them again, and stops at the first one that the operator has not confirmed.
 
-# The subject is a host, a database or DATABASE:NODE. Subjects with the same outcome share a line on the screen.
+# Announces a consequence in a dry run, or checks that the operator has confirmed it. The subject is a host, a database
+# or DATABASE:NODE. Subjects with the same outcome share a line in the confirmation prompt.
 announce_consequence() {
   local subject="$1" outcome="$2"
   if is_dry_run; then
@@ -339,19 +363,20 @@ announce_consequence() {
   fi
 }
 
-# Succeeds if the operator has confirmed this script's own screen. That of phase 1 also covers phases 2 to 4, and every
-# screen covers the scripts that its script starts.
+# Succeeds if the operator has confirmed the consequences of this very script. Phases 2 to 4 are covered by the
+# confirmation of phase 1 instead, and a child script by that of the script that starts it.
 is_held_to_confirmation() {
   is_interviewing && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }
 
-# Adds to what this run cannot undo.
+# Adds an effect to IRREVERSIBLE, the description of what this run cannot undo.
 add_irreversible() {
   local effect="$1"
   IRREVERSIBLE="${IRREVERSIBLE:+${IRREVERSIBLE%.}; }${effect}."
 }
 
-# Prints a step or a command of a dry run. recover.sh keeps it until the operator types `show`, or out of --status.
+# Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
+# `show`, and --status omits them.
 print_detail() {
   local text="$1"
   if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
@@ -383,11 +408,20 @@ write_file() {
   sync -- "${path%/*}"
 }
 
-# == failures.sh
-# "Could not tell" has one spelling: a failed status. A function that reads prints its answer or fails, and a predicate
-# that cannot answer aborts. Bash turns `set -e` off for all that a condition calls, so each read there has its own guard.
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. A host that has been cleared for
+# a join has only the placeholder {}.
+has_generated_config() {
+  local directory="$1"
+  local file="${directory}/generated.config.json"
+  [[ -e "${file}" ]] && ! has_match -axF '{}' -- "${file}"
+}
 
-# Does what `set -e` would have done. A subshell leaves the report to the shell that waits for its answer.
+# == failures.sh
+# A read that failed must never be mistaken for the answer "no". So a function that reads either prints its answer or
+# returns a failed status, and a predicate that cannot answer aborts the script. Bash disables `set -e` in every
+# function that a condition calls, so each read in such a function has to check its own status.
+
+# Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
 abort() {
   local status="$?"
   if ((status == 0)); then status=1; fi
@@ -404,7 +438,7 @@ is_reported() {
 # Exits, and says what could not be read and what is left undone.
 report_failed_read() {
   local status="$1" line="$2"
-  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}"
+  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
   local -a code etcd_failure=()
   if is_reported "${status}"; then exit "${status}"; fi
   if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
@@ -412,66 +446,101 @@ report_failed_read() {
     mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"
   fi
   if is_listed "${line}" "${etcd_failure[0]:-}"; then
-    die 75 "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
+    die_timed_out "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
   fi
   mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
   if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
   if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
+  if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
   add_to_summary "Unread: ${subject}"
   die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
-    "run this script again, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
 }
 
-# Takes the arguments of jq, and succeeds unless its result is false or null.
+# Runs jq with these arguments, and succeeds unless the result is false or null. Aborts if jq fails or prints nothing.
 is_true() {
   local answer
   answer=$(jq -c "$@") && [[ -n "${answer}" ]] || abort
   [[ "${answer}" != 'false' && "${answer}" != 'null' ]]
 }
 
-# Takes the arguments of grep.
+# Runs grep with these arguments, and succeeds if a line matches. Aborts if grep itself fails.
 has_match() {
   grep -q "$@" && return 0
   has_status 1 || abort
   return 1
 }
 
-# Succeeds if the last command had this status, and otherwise fails with the one that it had.
+# Succeeds if the last command exited with the given status. Otherwise returns that command's status.
 has_status() {
   local actual="$?" expected="$1"
   ((actual == expected)) || return "${actual}"
 }
 
-# A program that fails has answered only if it says why, and was not killed.
+# Succeeds if a program has given an answer: either it succeeded, or it failed in the way that means "no". The first
+# argument describes that failure, as a regular expression for the exit status, a space, and the output in lower case.
+# An operating system error, such as a full disk, is never an answer, even if the output also matches: after such an
+# error, programs often go on to blame their input.
 has_answered() {
-  local status="$1" output="$2"
-  ((status == 0)) || { ((status < 128 && status != 124)) && [[ -n "${output}" ]]; }
+  local no="$1" status="$2" output="$3"
+  if ((status == 0)); then return 0; fi
+  if ((status > 128)) || is_fault_of_machine "${output}" || is_access_failure "${output}"; then return 1; fi
+  [[ "${status} ${output,,}" =~ ${no} ]]
 }
 
-# For a program whose failure is an answer, such as that a certificate is invalid.
+is_fault_of_machine() {
+  local output="$1"
+  local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
+  local others='no space left|disk quota exceeded|read-only file system|too many open files'
+  [[ "${output,,}" =~ ${memory}|${others} ]]
+}
+
+is_access_failure() {
+  local output="$1"
+  local pattern='permission denied|operation not permitted|input/output error|stale file handle'
+  [[ "${output,,}" =~ ${pattern} ]]
+}
+
+# Exits with the error message of a program that failed without answering. If the program was killed, timed out or
+# printed nothing, this only returns its status: any output is then a partial answer, and may contain secrets.
+report_program_failure() {
+  local command="$1" status="$2" output="$3"
+  if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
+  if is_fault_of_machine "${output}"; then
+    die 75 "this machine lacks memory or another resource, so ${command} failed: ${output:0:500}" \
+      'check free -m, df and ulimit -a, then run this script again'
+  fi
+  die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
+}
+
+# Succeeds if a program has answered, and otherwise reports its failure.
+check_answer() {
+  local no="$1" command="$2" status="$3" output="$4"
+  has_answered "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+}
+
+# Runs a command, and returns whether it succeeded. The first argument is the pattern of the failure that means "no"
+# (see has_answered). Any other failure ends the script.
 is_successful() {
+  local no="$1" command=("${@:2}")
   local output status=0
-  output=$("$@" 2>&1) || status=$?
-  has_answered "${status}" "${output}" || fail_with "${status}" || abort
+  output=$("${command[@]}" 2>&1) || status=$?
+  check_answer "${no}" "${command[*]}" "${status}" "${output}" || abort
   ((status == 0))
 }
 
-# Prints all that such a program says, whether it succeeds or not.
+# Like is_successful, but prints the program's output, and succeeds whether the answer is yes or no.
 get_response() {
+  local no="$1" command=("${@:2}")
   local output status=0
-  output=$("$@" 2>&1) || status=$?
-  has_answered "${status}" "${output}" || return "${status}"
+  output=$("${command[@]}" 2>&1) || status=$?
+  check_answer "${no}" "${command[*]}" "${status}" "${output}" || return
   printf '%s\n' "${output}"
 }
 
-fail_with() {
-  local status="$1"
-  return "${status}"
-}
-
-# Fails if another process has held the lock of a descriptor for that many seconds.
+# Locks a file descriptor, or fails if another process still has the lock after that many seconds.
 take_lock() {
-  local seconds="$1" descriptor="$2"
+  local seconds=$(($1 * ${WAIT_FACTOR:-1})) descriptor="$2"
   flock --timeout "${seconds}" --conflict-exit-code 3 "${descriptor}" && return 0
   has_status 3 || abort
   return 1
@@ -480,8 +549,8 @@ take_lock() {
 # == heartbeat.sh
 # Says that a script is still working when it has been silent for a while, whatever it is waiting for.
 
-# The listener also serves the scripts that this one starts. It must not be a child, even a disowned one:
-# bash can miss the end of a job, and then waits for as long as it has any child.
+# Starts the process that reports silence, which child scripts share. A subshell starts it, so that it is not a child of
+# this shell, even a disowned one: bash can miss the end of a job, and then waits for as long as it has any child.
 start_heartbeat() {
   if [[ -n "${PLAN_HEARTBEAT_FD:-}" ]]; then return 0; fi
   mkfifo -- "${SCRATCH}/heartbeat"
@@ -494,7 +563,8 @@ start_heartbeat() {
   export PLAN_HEARTBEAT_FD
 }
 
-# init may take seconds to reap it, but a process that has exited has no working directory.
+# Kills the heartbeat process and waits for it to exit. init may take seconds to reap the process, so this watches its
+# working directory in /proc, which disappears as soon as it exits.
 stop_heartbeat() {
   local deadline=$((SECONDS + 3))
   if [[ -z "${HEARTBEAT_PID:-}" ]]; then return 0; fi
@@ -502,7 +572,8 @@ stop_heartbeat() {
   while [[ -e "/proc/${HEARTBEAT_PID}/cwd" ]] && ((SECONDS < deadline)); do :; done
 }
 
-# Reads `output` for each line that is printed, and `question` while it is the operator's turn.
+# Prints "Still working" after every 15 s of silence. Reads events from standard input: `output` resets the timer, and
+# `question` suspends the reports during a prompt.
 report_silence() {
   local event last='output' silent=0 status
   while kill -0 "$$"; do
@@ -571,7 +642,8 @@ ask_each() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address. A name has none while the name server is down, as it may be.
+# Prints the IP addresses of a host name or address. If the name is unknown or the lookup times out, this prints nothing
+# and succeeds, because the outage may include the name server.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -600,10 +672,24 @@ has_address() {
   local ip_addresses ip_address route
   ip_addresses=$(get_ip_addresses "${address}") || abort
   for ip_address in ${ip_addresses}; do
-    route=$(get_response ip -o route get "${ip_address}") || abort
+    route=$(get_route "${ip_address}") || abort
     if [[ "${route}" == 'local '* ]]; then return 0; fi
   done
   return 1
+}
+
+# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" as an error, whose text
+# differs for a missing route, for the route types unreachable, blackhole and prohibit, and without IPv6.
+get_route() {
+  local ip_address="$1"
+  local route status=0
+  local none='Network is unreachable|No route to host|Invalid argument|Permission denied|not supported|prefix is expected'
+  route=$(ip -o route get "${ip_address}" 2>&1) || status=$?
+  if ((status == 0)); then
+    printf '%s\n' "${route}"
+  elif ((status > 2)) || [[ ! "${route}" =~ ${none} ]]; then
+    report_program_failure "ip route get ${ip_address}" "${status}" "${route}"
+  fi
 }
 
 # Prints a URL with another address in it.
@@ -613,7 +699,8 @@ get_url_at() {
   printf '%s\n' "${url%%://*}://${address}:${url##*:}"
 }
 
-# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. bash has no exit status for a refusal.
+# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. This reads the error message,
+# because bash has no distinct exit status for a refused connection.
 probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   local error status=0
@@ -623,8 +710,8 @@ probe_port() {
   case "${status} ${error}" in
     '0 '*) echo open ;;
     '1 '*'Connection refused'*) echo refused ;;
-    '1 '?* | '124 '*) echo silent ;;
-    *) return "${status}" ;;
+    '1 '*': connect: '* | '1 '*'Invalid argument' | '1 '*'not supported'* | '124 '*) echo silent ;; # a bad name is invalid
+    *) printf '%s\n' "${error}" >&2 && return "${status}" ;;
   esac
 }
 
@@ -635,7 +722,7 @@ is_listening() {
   [[ "${port}" == 'open' ]]
 }
 
-# A machine that is off neither accepts a connection nor refuses it.
+# Succeeds if a machine accepts or refuses a connection. Even a refusal shows that the machine is up.
 is_machine_answering() {
   local endpoint="$1"
   local port
@@ -655,7 +742,7 @@ name_if_listening() {
 http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
-    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "$((seconds * ${WAIT_FACTOR:-1}))" "${@:2}"
 }
 
 # Succeeds if the last request has failed because of the other side, and not because curl could not run or was killed.
@@ -685,6 +772,7 @@ parse_options() {
       shift 2
     fi
   done
+  WAIT_FACTOR="${OPTIONS['--wait-factor']:-1}"
 }
 
 set_option() {
@@ -702,6 +790,7 @@ set_option() {
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -721,7 +810,7 @@ list_given_options() {
   done
 }
 
-# Succeeds if another script has started this one as one of its steps, and has lent it its lock.
+# Succeeds if another script has started this one as one of its steps, and shares its lock with it.
 is_step_of_another_script() { [[ -n "${PLAN_LOCK_FD:-}" ]]; }
 
 # == output.sh
@@ -752,7 +841,7 @@ debug() {
   log "${text}"
 }
 
-# Under recover.sh, this is shown once, however many dry runs and scripts come across it.
+# Prints a message. Under recover.sh, the message appears only once, even if several dry runs and scripts report it.
 inform_once() {
   local text="$1"
   if is_guided && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
@@ -768,13 +857,13 @@ warn() {
   inform_once "WARNING: ${text}"
 }
 
-# A warning about work for later, which recover.sh keeps for the end.
+# Warns about something that the operator has to do later. Under recover.sh, it is deferred to the final summary.
 remind() {
   local text="$1"
   if is_guided; then add_to_summary "Reminder: ${text}"; else warn "${text}"; fi
 }
 
-# Succeeds under recover.sh, which ends the whole run with one summary. It collects that on descriptor 8.
+# Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
 is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
@@ -782,23 +871,23 @@ add_to_summary() {
   if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
 
-# Succeeds if recover.sh has an operator whom it can ask.
+# Succeeds if recover.sh is running interactively, and so can prompt the operator.
 is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 
-# Has recover.sh ask for an option once this script has exited.
+# Tells recover.sh to prompt the operator for an option after this script has exited.
 request_option() {
   local flag="$1" suggestion="$2"
   add_to_summary "Request: ${flag} ${suggestion}"
 }
 
-# Shows what recover.sh would say in its summary, unless it is there to say it.
+# Prints advice, except under recover.sh, whose final summary gives the advice instead.
 advise() {
   local text="$1"
   if is_guided; then debug "${text}"; else info "${text}"; fi
 }
 
-# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
-# tell a reported error from a command that failed silently.
+# Reports an error with its fix, and exits. Status 1 is replaced by 70 until the script itself exits, so that a parent
+# shell can tell an error that has been reported from a command that failed silently.
 die() {
   local status="$1" problem="$2" fix="$3"
   report_error "${problem}" "${fix}"
@@ -814,7 +903,8 @@ report_error() {
 # == processes.sh
 # Ends the background jobs when a script exits. A job does not pass a signal on, so its subshells would keep working.
 
-# All are frozen first, so that none starts another, or reports the end of another as a failure.
+# Suspends every process of every job before terminating them, so that no process can start a new one, or report the
+# termination of another as a failure.
 stop_jobs() {
   local running pid frozen
   local -a pids
@@ -826,7 +916,8 @@ stop_jobs() {
   kill -CONT "${pids[@]}"
 }
 
-# Prints the ID of each process. A script that this one has started cleans up after itself.
+# Suspends a process and its descendants, and prints their IDs. The descendants of a child script are skipped, because
+# that script stops them itself.
 freeze_process_tree() {
   local pid="$1"
   local child children=''
@@ -853,8 +944,8 @@ fill_sql() {
 
 # == sudo.sh
 
-# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
-# that advice can be pasted. Errors and progress reports only name commands.
+# Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
+# can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_commands)" || return
@@ -874,6 +965,8 @@ get_service_commands() {
 }
 
 # == time.sh
+# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce a
+# limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
 
 # Prints the seconds since boot. Unlike the wall clock, they never jump.
 get_uptime() {
@@ -884,7 +977,7 @@ get_uptime() {
 
 # Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
 with_timeout() {
-  local seconds="$1"
+  local seconds=$(($1 * ${WAIT_FACTOR:-1}))
   local status=0
   timeout -k 3 "${seconds}" "${@:2}" <&0 &
   # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
@@ -894,7 +987,7 @@ with_timeout() {
   return "${status}"
 }
 
-# Prints the output of a query. One timeout on a busy host is no reason to stop.
+# Runs a query, retries it once if it fails, and prints its output. A single timeout on a busy host is not fatal.
 retry_once() {
   local output
   output=$("$@" 2>/dev/null) || output=$("$@") || return
@@ -902,9 +995,9 @@ retry_once() {
 }
 
 # Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
-# Leaves the last state in LAST_STATE. A probe that fails has none.
+# Leaves the last state in LAST_STATE, which is "no answer" if the probe failed or printed nothing.
 poll_until() {
-  local limit="$1" subject="$2" expected="$3"
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" expected="$3"
   local started elapsed next_report=5
   local -A in_words=([false]='not yet' [no]='not yet' [silent]='no answer')
   started=$(get_uptime) || abort
@@ -921,11 +1014,32 @@ poll_until() {
   done
 }
 
-# Like poll_until, but exits when the time is up. The way out is for a wait that would never end.
+# Like poll_until, but exits when the time is up. The third argument tells the operator what to do if a longer wait does
+# not help.
 wait_for() {
   local limit="$1" subject="$2" way_out="$3"
-  poll_until "${limit}" "${subject}" "${@:4}" || die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
-    "run this script again to keep waiting. If it times out again, ${way_out}"
+  poll_until "${limit}" "${subject}" "${@:4}" || die_waiting "${limit}" "${subject}" "${way_out}"
+}
+
+# Exits after a timeout, and first suggests waiting longer.
+die_waiting() {
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" way_out="$3"
+  die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
+    "run this script again with --wait-factor $((4 * ${WAIT_FACTOR:-1})), to wait longer. If it times out again, ${way_out}"
+}
+
+# Reports a timeout that has a likelier cause than a slow machine, so the fix for that cause comes first.
+die_timed_out() {
+  local problem="$1" fix="$2"
+  die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
+}
+
+# Prints the uptime at which a wait of that many seconds ends.
+get_deadline() {
+  local seconds="$1"
+  local now
+  now=$(get_uptime) || return
+  echo "$((now + seconds * ${WAIT_FACTOR:-1}))"
 }
 
 # Succeeds until the uptime has reached a deadline.
@@ -953,7 +1067,6 @@ use_bundled_tools() {
     fi
     BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
     require_reviewed_tools "${folder}/tools" "${architecture}" "${expected}"
-    require_executable_tools "${BUNDLED_TOOLS_DIR}"
     PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
     debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
     return
@@ -961,8 +1074,8 @@ use_bundled_tools() {
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Hashing takes about a second, and databases are down during phases 2 to 4. So the scripts that recover.sh runs inherit
-# its result, which holds for as long as every file keeps its inode and change time.
+# Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
+# 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
 require_reviewed_tools() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
@@ -971,22 +1084,38 @@ require_reviewed_tools() {
     return
   fi
   debug 'Verifying the bundled tools'
-  found=$(cd -- "${folder}" && get_response sha256sum -- "${architecture}"/*)
+  found=$(cd -- "${folder}" && get_response '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
   if [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
       "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
   fi
+  require_executable_tools "${BUNDLED_TOOLS_DIR}"
   export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
 
 require_executable_tools() {
   local directory="$1"
-  local unusable
+  local unusable name error status
   unusable=$(find "${directory}" ! -executable)
   if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
     die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
       'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
   fi
+  # A policy such as fapolicyd's can forbid execution although the file modes and the mount allow it, so try each tool.
+  for name in 'age' 'etcd' 'etcdctl' 'etcdutl' 'jq'; do
+    if [[ ! -e "${directory}/${name}" ]]; then continue; fi
+    status=0
+    error=$(print_version "${directory}/${name}" 2>&1) || status=$?
+    if ((status == 126)); then
+      die 69 "cannot execute ${directory}/${name}: ${error}" \
+        "allow the bundled tools in this host's execution policy (fapolicyd, SELinux), or remove the bundle's tools/ to use this host's tools"
+    fi
+  done
+}
+
+print_version() {
+  local program="$1"
+  if [[ "${program}" == *etcd[cu]tl ]]; then command "${program}" version; else command "${program}" --version; fi
 }
 
 # Requires that the programs that the script calls are installed.
@@ -997,12 +1126,12 @@ require_commands() {
   done
 }
 
-# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. One that prints none passes.
+# Requires at least version MAJOR.MINOR of a tool, given the arguments that print it. An unknown version passes.
 require_version() {
   local minimum="$1" name="$2"
   local version
   version=$(get_tool_version "${@:2}")
-  if [[ -n "${version}" ]] && ! is_successful sort -V -c <<<"${minimum}"$'\n'"${version}"; then
+  if [[ -n "${version}" ]] && ! is_successful '^1 .*disorder' sort -V -c <<<"${minimum}"$'\n'"${version}"; then
     die 69 "${name} ${minimum} or later is required, found: ${version}" "install it in one of ${PATH}"
   fi
 }
@@ -1017,13 +1146,15 @@ get_tool_version() {
 require_base_tools() {
   require_version 1.6 jq --version
   require_version 1.1 openssl version
-  if ! is_successful df --output=avail / || ! is_successful find / -maxdepth 0 -printf ''; then
+  if ! has_options df --output=avail / || ! has_options find / -maxdepth 0 -printf ''; then
     die 69 'df or find lacks options that this script needs' 'install coreutils (GNU or uutils) and findutils'
   fi
 }
 
-# BusyBox's versions of these lack options that the scripts use. They would fail in ways that look like a held lock or
-# a damaged file, so this comes before any other check.
+has_options() { is_successful '^[12] .*(unrecognized|unknown|invalid option|bad arg|usage)' "$@"; }
+
+# Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
+# like a lock conflict or a damaged file, so this check comes first.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -1038,15 +1169,16 @@ require_no_busybox() {
 }
 
 # ==== 2. Addresses ====================================================================================================
-# A host may come back at another address than the inventory gives it. The variables that hold addresses are rewritten
-# when a script starts, so every later subject sees the current one, and so does the dry run's list of changes.
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
 #
 # Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
 # State in plan-recovery/, on disk or in etcd: addresses, inventory.json
 
 # == changes.sh
 
-# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+# Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
+# in. If the command of a step is given, prints only the changes of that step.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
   local listing change
@@ -1060,7 +1192,9 @@ show_changes() {
   done <<<"${listing}"
 }
 
-# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
+# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
+# conditions are already met.
 get_listed_changes() {
   local script="$1" step_command="$2"
   STEP_COMMAND="${step_command}" awk '
@@ -1073,7 +1207,8 @@ get_listed_changes() {
     selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
-# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+# Replaces each $name in a text, and then each ${TABLE[key]}, with the variable's value. A variable that has no value
+# yet is left as it is. The text is never run as shell code.
 fill_in_variables() {
   local filled="$1"
   local pattern unread reference
@@ -1093,7 +1228,8 @@ fill_in_variables() {
 # == corrected-inventory.sh
 # Writes a copy of the inventory with the new addresses.
 
-# Prints the bundle's inventory with the new addresses, or nothing if no host has moved or the script was copied alone.
+# Prints the bundle's inventory with the new addresses. Prints nothing if no host has moved, or if this script was
+# copied without the rest of its bundle.
 get_corrected_inventory() {
   local file
   if ! has_moves; then return 0; fi
@@ -1121,7 +1257,8 @@ write_corrected_inventory() {
 # Finds what still uses the address that a host had before it moved.
 
 # Requires that no etcd listens at the former address of a server that has moved.
-# Every other check looks for a server at its new address, and would miss its old machine in the old cluster.
+# Every other check probes a server at its new address, and so would miss the old machine if that were still running in
+# the old cluster.
 require_silent_former_addresses() {
   local seconds="${1:-1.3}" # allows for one lost packet
   local host former url listening fix
@@ -1145,13 +1282,14 @@ require_silent_former_addresses() {
 }
 
 # == new-addresses.sh
-# A host may have another IP address than the inventory gives it. The variables that hold its address are then
-# rewritten when a script starts, so that no other function needs to know.
+# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
+# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
 #
-# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
-# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
+# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
-# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
+# options. The arguments are data directories, and the first one that has a file of saved moves is used.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -1185,7 +1323,8 @@ require_valid_move() {
   elif ! is_same_family "${address}" "${known%% *}"; then
     die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
   fi
-  # Hosts that shared an address may move together.
+  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
+  # may move to the same new address.
   machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
   for other in "${!ADDRESSES_OF[@]}"; do
     other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
@@ -1195,7 +1334,8 @@ require_valid_move() {
   done
 }
 
-# Rewrites those of the host's address variables that this script has.
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
 move_host() {
   local host="$1" address="$2"
   local current="${ADDRESSES_OF["${host}"]%% *}" name
@@ -1213,7 +1353,8 @@ move_host() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Takes the other servers' addresses from the API's host entries. The entry of one that is down may predate its move.
+# Detects other servers that have moved, from the addresses in the API's list of hosts. If a server is already known to
+# have moved and is not healthy, its entry is ignored, because the entry may still have the former address.
 learn_new_addresses() {
   local host_states="$1"
   local host state addresses known
@@ -1225,7 +1366,9 @@ learn_new_addresses() {
   done <<<"${host_states}"
 }
 
-# A client host may always have reported another address than the inventory's, so its API must have moved too.
+# Detects client hosts that have moved. A different address in the API's list of hosts is not enough, because a client
+# may always have reported another address than the inventory has. Its API must also be unreachable at the known
+# address, and listening at the reported one.
 learn_client_addresses() {
   local host_states="$1"
   local host addresses known url
@@ -1237,7 +1380,8 @@ learn_client_addresses() {
   done
 }
 
-# A host name follows its host by itself.
+# Succeeds if the reported addresses are IP addresses that all differ from the known ones. A host that uses a host name
+# never counts as moved, because name resolution takes care of its new address.
 are_new_addresses() {
   local addresses="$1" known="$2"
   local address
@@ -1261,7 +1405,8 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's files may hold another address than it has. --address may also name the inventory's.
+# Succeeds if this host's certificates and configuration may contain an outdated address. That includes the case where
+# --address gives the address that is in the inventory, which may be newer than those files.
 is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
 # Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
@@ -1272,7 +1417,8 @@ list_moves() {
   done | sort
 }
 
-# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
+# host with its new one.
 replace_former_addresses() {
   local line_pattern="$1"
   local host former boundary program=''
@@ -1285,8 +1431,9 @@ replace_former_addresses() {
 }
 
 # == translation.sh
-# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
-# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
+# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
+# /etc/plan-nat-addresses.
 
 list_translated_addresses() {
   local address
@@ -1315,8 +1462,9 @@ describe_declaring_translation() {
   echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
 }
 
-# The scripts reach this host's own API and etcd at its address, and not every router sends such connections back.
-# While the Control Plane is stopped, a refused connection is the sign that this one does.
+# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
+# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
+# listening on loopback either, because the Control Plane is then simply stopped.
 require_hairpin() {
   local port
   port=$(probe_port "${API_URL}")
@@ -1334,7 +1482,7 @@ require_hairpin() {
 
 # == api.sh
 
-# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
 api_request() {
   local seconds="$1"
   http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
@@ -1346,13 +1494,18 @@ api_get() {
   api_request 15 -f "${RECOVERY_API}${path}"
 }
 
-# Prints the result of a jq program on the body of a GET. If there is none, it logs why, and fails as for an HTTP error.
+# Prints the result of a jq program on the response to a GET. If the program fails or prints nothing, logs the reason
+# and returns 22, which is curl's status for an HTTP error.
 api_query() {
   local path="$1" jq_arguments=("${@:2}")
   local body result status=0
   body=$(api_get "${path}") || return
   result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
-  has_answered "${status}" "${result}" || return "${status}"
+  if ! has_answered '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
+    if ((status > 128)); then return "${status}"; fi
+    printf '%s\n' "${result}" >&2
+    return 1
+  fi
   if ((status != 0)) || [[ -z "${result}" ]]; then
     debug "Unexpected response to GET ${path}${result:+: ${result}}"
     return 22
@@ -1360,7 +1513,8 @@ api_query() {
   printf '%s\n' "${result}"
 }
 
-# Prints serving, uninitialized or silent. /v1/version would not do: it also answers without data or quorum.
+# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
+# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
 probe_api() {
   local url="$1" seconds="${2:-5}"
   local http_status
@@ -1373,7 +1527,8 @@ probe_api() {
   esac
 }
 
-# Sets HOST_ENTRIES to a JSON array, HOST_STATES to lines of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS, or fails.
+# Reads the list of hosts from the API, or fails. Sets HOST_ENTRIES to that list as a JSON array, HOST_STATES to lines
+# of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
 read_host_entries() {
   local answer
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
@@ -1387,7 +1542,7 @@ read_host_entries() {
 
 load_host_entries() {
   if ! read_host_entries; then
-    die 75 "could not read the hosts from the API at ${RECOVERY_API}" \
+    die_timed_out "could not read the hosts from the API at ${RECOVERY_API}" \
       "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
   fi
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
@@ -1402,13 +1557,14 @@ wait_for_healthy_hosts() {
   local now
   now=$(date +%s)
   if ! poll_until "${DEADLINE_FRESH}" 'healthy hosts' healthy probe_hosts "${now}" "$@"; then
-    die 75 "timed out after ${DEADLINE_FRESH} s waiting for healthy hosts: ${LAST_STATE}" \
+    die_timed_out "timed out after $((DEADLINE_FRESH * WAIT_FACTOR)) s waiting for healthy hosts: ${LAST_STATE}" \
       'check that the host is up and its clock is right, run bash recover.sh there, then run this script again'
   fi
 }
 
-# Prints `healthy`, or the first of the hosts that is not. A dead host is still listed as healthy for 30 s, so each
-# must also answer itself, or have reported since the given Unix time.
+# Prints `healthy` if all the given hosts are, and otherwise what is wrong with the first that is not. The API lists a
+# dead host as healthy for another 30 s. So each host must also have sent a heartbeat since the given Unix time, or
+# answer on its own API.
 probe_hosts() {
   local since="$1"
   local statuses
@@ -1438,20 +1594,20 @@ find_unhealthy() { awk '$0 != "healthy" && first == "" { first = $0 } END { prin
 
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
-# Leaves a failed request, after the lines that have led to it, for report_failed_read.
+# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
+# report_failed_read can say which request has failed.
 etcdctl_within() {
   local seconds="$1"
-  local status=0
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}" \
-    || status=$?
+  local status=0 limit="$((seconds * ${WAIT_FACTOR:-1}))s"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
   if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
     printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
   fi
   return "${status}"
 }
 
-# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each member. One that never started has no name.
-# This reads the text format, because jq rounds 64-bit IDs.
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
+# and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
 get_members() {
   etcdctl_timed member list \
     | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
@@ -1473,7 +1629,8 @@ probe_member_health() {
   fi
 }
 
-# A server that was added after the recovery is not in the inventory.
+# Prints the etcd client URL of a server. A server that was added after the recovery is not in the inventory, so its URL
+# is read from the member list.
 get_client_url() {
   local host="$1"
   if [[ -n "${CLIENT_URL_OF["${host}"]:-}" ]]; then
@@ -1491,13 +1648,15 @@ report_fault_tolerance() {
   state+="; the cluster tolerates the loss of $(((count - 1) / 2))"
   advise "${state}"
   add_to_summary "Cluster: ${state}"
-  # recover.sh asks for the servers that are still to come, and then verifies.
+  # Two voting members are a normal intermediate state under recover.sh, which goes on to the remaining servers. So
+  # under recover.sh, only the final verification warns about it.
   if ((count == 2)) && { ! is_guided || [[ "${SELF##*/}" == *-verify-on-* ]]; }; then
     warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
   fi
 }
 
-# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
+# by looking for the key of this host's own entry.
 get_key_root() {
   local suffix="/hosts/${HOST}"
   local key
@@ -1518,7 +1677,8 @@ get_stored_value() {
 
 # == etcd-server.sh
 
-# etcdctl has no exit status for this.
+# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
+# separate exit status for that.
 is_login_denied() {
   local error="$1"
   [[ "${error}" == *'authentication failed'* ]]
@@ -1526,7 +1686,8 @@ is_login_denied() {
 
 # == members.sh
 
-# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
+# cannot accept a login.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
@@ -1544,7 +1705,8 @@ probe_leader() {
   esac
 }
 
-# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
+# even without a leader.
 get_known_voters() {
   local peer_url="$1"
   etcd_http_request 5 --http1.1 "${peer_url}/members" \
@@ -1558,7 +1720,8 @@ get_revision_from_metrics() {
     | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
 }
 
-# A member that has had no leader since it started serves no clients, but answers its peers' consistency check.
+# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
+# even for a member that has had no leader since it started, and so does not serve its client port yet.
 get_revision_from_peer() {
   local peer_url="$1"
   etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
@@ -1571,11 +1734,11 @@ get_revision_from_peer() {
 #   uninitialized             it has no data
 #   unreachable               no port accepts a connection, which does not prove that it is off
 #   unknown                   a port is open, but there is no usable answer
-# The usual time for a connection allows for one lost packet.
+# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
 probe_server() {
   local host="$1" seconds="${2:-1.3}"
   local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # Its certificate may not cover its new address yet.
+  # If this host has moved, its certificate may not cover the new address yet, so it is probed on loopback.
   if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
   for address in ${addresses}; do
     api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
@@ -1629,7 +1792,7 @@ describe_server() {
   probe_server "${host}" "${seconds}"
 }
 
-# Prints the surveyed servers that are in a state, apart from this host.
+# Prints the other servers that were in the given state when they were last probed.
 get_other_servers_in() {
   local state="$1"
   local host
@@ -1638,7 +1801,8 @@ get_other_servers_in() {
   done | paste -sd ' '
 }
 
-# Surveys the servers that are not members of the restored cluster. One that has a leader is part of the old cluster.
+# Probes the servers that are not members of the restored cluster. If one of them has a leader, the old cluster is still
+# running.
 survey_non_members() {
   local names host
   local -a outsiders=()
@@ -1651,7 +1815,8 @@ survey_non_members() {
 
 # == voters.sh
 
-# Prints NAME CLIENT_URLS for each voting member. The peer port needs no login, but a client host may not reach it.
+# Prints NAME CLIENT_URLS for each voting member. The peer port is tried first, because it needs no login. etcdctl is
+# the fallback, because a client host may be unable to reach the peer port.
 list_voting_members() {
   local voters
   voters=$(etcd_http_request 5 --http1.1 "${PEER_URL_OF["${RECOVERY_HOST}"]}/members" \
@@ -1670,7 +1835,7 @@ load_voters() {
 # Requires that every voting member is healthy.
 require_healthy_voters() {
   if ! poll_until "${DEADLINE_API}" 'every voting member' healthy probe_etcd_health "${VOTERS[@]}"; then
-    die 75 "${LAST_STATE}" \
+    die_timed_out "${LAST_STATE}" \
       'if that host is down, start it, or see one-server-down.md. If it is up, run triage.sh there. Then run this script again'
   fi
 }
@@ -1695,13 +1860,40 @@ require_own_host() {
 # with them.
 require_credentials() {
   local directory="$1" fix="$2"
-  if ! load_credentials "${directory}"; then
+  local damage
+  damage=$(describe_damaged_credentials "${directory}")
+  if [[ -n "${damage}" ]]; then
+    die 78 "${damage}" "${fix}"
+  elif ! load_credentials "${directory}"; then
     die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
   fi
   if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
     die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
       "run this script on ${HOST}, with its own data directory"
   fi
+}
+
+# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
+# fsync these files, so a power cut soon after a join can damage them.
+describe_damaged_credentials() {
+  local directory="$1"
+  local file damaged=''
+  if ! has_generated_config "${directory}"; then return 0; fi
+  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
+    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+  done
+  if [[ -z "${damaged}" ]]; then return 0; fi
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+}
+
+# Succeeds if a file can be read, but lacks the text with which it should end.
+is_cut_off() {
+  local file="$1" ending="$2"
+  local text
+  [[ -r "${file}" ]] || return
+  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
+  [[ ! "${text}" =~ ${ending} ]]
 }
 
 # The password goes into the environment, because any user can read a command line.
@@ -1739,10 +1931,11 @@ require_host_address() {
   require_hairpin
 }
 
-# A replacement machine has another ID. It is accepted while it has no credentials, and then by record_machine_id.
+# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
+# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
 require_machine_id() {
   local actual='missing' recorded='none'
-  if [[ -z "${MACHINE_ID}" || ! -e generated.config.json ]]; then return; fi
+  if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
   if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
   if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
   if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
@@ -1757,7 +1950,8 @@ offer_removal() {
   if ! is_old_machine_up "${host}"; then printf '%s\n' "${advice}"; fi
 }
 
-# A new machine may answer at the same address, but it has no etcd or credentials yet, and is another node to the orchestrator.
+# Succeeds if a host's original machine is known to be up. An answer at its address is not enough, because a replacement
+# may have that address. But a replacement has no etcd or credentials yet, and the orchestrator sees it as another node.
 is_old_machine_up() {
   local host="$1"
   local api_url="${API_URL_OF["${host}"]:-}" state
@@ -1776,19 +1970,22 @@ is_old_machine_up() {
 docker_retry() {
   local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
   local output error deadline now spec_before LAST_STATE reported=''
-  # A service is pinned to a manager that has just joined. From another region, that can block changes for minutes.
+  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
+  # can block changes to the Swarm for minutes, so allow more time.
   if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
   spec_before=$(get_spec_before_update "$@") || return
-  deadline=$(($(get_uptime) + limit)) || return
+  deadline=$(get_deadline "${limit}") || return
   until { output=$(docker_once "$@"); } 2>"${error_file}"; do
     error=$(tail -n 1 -- "${error_file}") || return
     now=$(get_uptime) || return
-    if ((now >= deadline)) || grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error:-no answer}" \
+    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
+    elif ((now >= deadline)); then
+      die_timed_out "docker $* failed: ${error:-no answer}" \
         'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
     fi
     if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to ${limit} s: ${error:-no answer}"
+      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
     fi
     reported='yes'
     sleep 3
@@ -1799,7 +1996,7 @@ docker_retry() {
   if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
 }
 
-# For probes. Docker itself takes 20 s to give up on finding a leader.
+# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
 get_docker_info() {
@@ -1817,23 +2014,28 @@ get_service_spec() {
 
 # Prints elected or none. Without a leader, Docker says so or hangs.
 probe_swarm_leader() {
-  local error status=0 timed_out=124
+  local error status=0
+  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
+  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
   error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  ((status == timed_out)) || has_answered "${status}" "${error}" || return "${status}"
+  if ! has_answered "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
   if ((status == 0)); then echo elected; else echo none; fi
 }
 
 # Requires that the Swarm has a leader.
 require_swarm_leader() {
   if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
-    die 75 'the Swarm has no leader, or Docker does not answer' \
+    die_timed_out 'the Swarm has no leader, or Docker does not answer' \
       'start its other managers or, if they are lost, run: docker swarm init --force-new-cluster; then run this script again'
   fi
 }
 
 # == swarm/gate.sh
 
-# Prints nothing unless the service is gated.
+# Prints the restart delay that a service had before it was gated, or nothing if the service is not gated.
 get_saved_restart_delay() {
   local service="$1"
   get_service_spec "${service}" '.Labels["plan.recovery.env"]'
@@ -1861,7 +2063,7 @@ ungate_service() {
   run docker_retry service update "${changes[@]}" --detach "${service}"
 }
 
-# Prints those of the hosts that have a service. That of a removed host may have been deleted.
+# Prints those of the given hosts that have a Swarm service. The service of a removed host may have been deleted.
 get_deployed_hosts() {
   local existing host
   existing=$(get_service_names)
@@ -1890,12 +2092,20 @@ probe_node() {
   docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
 } 2>/dev/null
 
-# Fails unless the Swarm hears from the old machine of a host.
+# Prints evidence that a host's old machine is up, or fails unless the Swarm node of its service is ready.
 describe_ready_node() {
   local host="$1"
   local state
   state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # only a manager with a leader can ask
   [[ "${state}" == 'ready' ]] && echo 'its old node is ready in the Swarm'
+}
+
+# == swarm/registry.sh
+
+# Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
+has_tag() {
+  local name="${1%@*}"
+  [[ "${name##*/}" == *:* ]]
 }
 
 # == swarm/repetition.sh
@@ -1962,7 +2172,7 @@ require_no_service_error() {
   fi
 }
 
-# This includes the mark of a recovery host that was itself lost.
+# Removes the recovery label from every node, including an earlier recovery host that was itself lost.
 clear_recovery_mark() {
   local nodes node
   nodes=$(docker_retry node ls --quiet --filter node.label=plan.recovery)
@@ -1978,8 +2188,7 @@ wait_for_service() {
   local service="$1" limit="$2" subject="$3"
   if ! poll_until "${@:2}"; then
     require_no_service_error "${service}"
-    die 75 "timed out after ${limit} s waiting for ${subject}: ${LAST_STATE}" \
-      "run this script again to keep waiting. If it times out again, the log of ${service} says why"
+    die_waiting "${limit}" "${subject}" "the log of ${service} says why"
   fi
 }
 
@@ -1991,10 +2200,12 @@ wait_for_service() {
 # State in plan-recovery/, on disk or in etcd: incident
 
 # == incident.sh
-# The key plan-recovery/incident tells every host what it cannot observe. It authorizes nothing.
-#   open HOST=FATE...   the recovery is unfinished, and the operator has confirmed `replace` or `retire` for these hosts
-#   verified HOST...    the cluster has passed verification with these hosts
-# Until phase 4, the fates are in RUN_DIR/fates.
+# The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
+#   open HOST=FATE...                 the hosts have not been verified since the restore or the last removal. FATE is
+#                                     the operator's decision to replace or retire that host: see decisions.sh
+#   checked                           the hosts have passed verification, but the databases have not yet
+#   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
+#                                     listed with `repair:` still needs a decision from the operator
 
 get_incident() { etcdctl_timed get --print-value-only plan-recovery/incident; }
 
@@ -2004,21 +2215,21 @@ record_incident() {
   run etcdctl_timed put plan-recovery/incident "${record}"
 }
 
-close_incident() { record_incident "verified ${REGISTERED_HOSTS//$'\n'/ }"; }
-
-# Succeeds if nothing has been restored, removed or added since the last verification.
+# Succeeds if no host has been restored, removed or added since the last verification.
 is_verified() {
   local record="$1"
-  has_same_items "${record}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
+  has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
 # == progress.sh
-# Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
-# so a file that someone has deleted does not turn the recovery back. The files of earlier releases count too.
+# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
+# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
+# stage. The file names of earlier releases are recognized too.
 
-# Prints the furthest stage that the recovery in a directory has reached, even if it was given up later.
-#   on the recovery host   none, begun, restored, started (it may have accepted writes), finished
-#   on any other host      none, begun, cleared (it has given up its old membership), rejoined
+# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
+# superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
 get_recovery_stage() {
   local directory="$1"
   if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
@@ -2038,7 +2249,8 @@ get_recovery_stage() {
   fi
 }
 
-# Only the recovery host has the file `source`.
+# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
+# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
 has_opened_own_gate() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -2056,7 +2268,8 @@ has_started() { has_stage started finished; }
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
-# A marker is an entry of RUN_DIR that records one fact. To learn how far a recovery has come, use get_recovery_state.
+# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
+# get_recovery_state instead of testing markers.
 has_marker() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
@@ -2073,10 +2286,17 @@ exit_already_done() {
   exit 0
 }
 
+# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
+# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
+is_own_recovery() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
 get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
 # Requires that etcd answers, accepts this host's certificate and password, and was restored by this plan. Sets
-# RECOVERY_ID and RUN_DIR from what phase 4 published.
+# RECOVERY_ID and RUN_DIR from the ID that phase 4 has written to etcd.
 require_restored_cluster() {
   local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
@@ -2085,7 +2305,7 @@ require_restored_cluster() {
     require_accepted_login "$(<"${SCRATCH}/error")"
     die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
   fi
-  if [[ ! "${RECOVERY_ID}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ ]]; then
+  if ! is_own_recovery "${RECOVERY_ID}"; then
     die 78 "the cluster at ${RECOVERY_ETCD} was not restored by this plan" \
       "${finish}. If quorum was never lost, just start the hosts that are down"
   fi
@@ -2125,9 +2345,10 @@ get_running_task() {
   docker_retry service ps --filter desired-state=running --quiet --no-trunc "${service}" | sed -n 1p
 }
 
-# Sets RESTARTS to the hosts that the verify script still has to restart under a policy, this host last. A gated server is
-# restarted under every policy, because Swarm cannot remove a gate in any other way. A server that has joined as a new
-# one has never seen the old cluster, so a rolling restart leaves it out, and also this host if all others are new.
+# Sets RESTARTS to the hosts that the verify script still has to restart under the given policy, with this host last. A
+# gated server is restarted under any policy, because Swarm cannot remove the gate's mount without a restart. A server
+# that joined as a new host has never seen the old cluster, so a rolling restart skips it. If all other servers are new,
+# a rolling restart skips this host too.
 select_restarts() {
   local policy="$1"
   local host saved_delay
@@ -2178,12 +2399,13 @@ restart_hosts() {
   done
 }
 
-# If Docker has given up on the Swarm, the container keeps running, but nothing would start it again.
+# Refuses to restart a host whose Swarm node is not ready. If Docker there has stopped trying to reconnect, the
+# container keeps running, but Swarm could not start a replacement.
 require_ready_node() {
   local host="$1"
   if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" \
     ready probe_service_node "${SERVICE_OF["${host}"]}"; then
-    die 75 "the Swarm node of ${host} is ${LAST_STATE}" \
+    die_timed_out "the Swarm node of ${host} is ${LAST_STATE}" \
       "on ${host}: systemctl restart docker; then run this script again"
   fi
 }
@@ -2201,7 +2423,7 @@ probe_new_task() {
 
 # == revival.sh
 
-# Succeeds if this machine is a manager, and most of the others do not answer.
+# Succeeds if this machine is a Swarm manager, and the reachable managers, including this one, are not a majority.
 has_too_few_managers() {
   local DOCKER_INFO counts
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
@@ -2219,8 +2441,8 @@ require_working_swarm() {
   require_swarm_leader
 }
 
-# Prints how many of the other managers are reachable, and how many there are. Docker cannot be asked instead: for
-# half a minute after losing quorum, it answers as if it had a leader.
+# Prints how many of the other managers are reachable, and how many there are. This tests their ports, because for half
+# a minute after losing quorum, Docker still answers as if it had a leader.
 count_other_managers() {
   local listing reachable
   local -a other_managers
@@ -2242,7 +2464,7 @@ is_manager_majority() {
 # host's network and works, but the databases on this host are cut off from all others.
 require_overlay_networking() {
   if ! poll_until "${DEADLINE_ETCD}" "Docker's overlay networking" 'up|unsupported' probe_overlay_networking; then
-    die 75 "Docker's overlay networking is down, and the databases need it: nothing listens on port 7946" \
+    die_timed_out "Docker's overlay networking is down, and the databases need it: nothing listens on port 7946" \
       'systemctl restart docker, wait a minute, then run this script again'
   elif [[ "${LAST_STATE}" == 'unsupported' ]]; then
     warn "could not check Docker's overlay networking. If nothing listens on port 7946, restart Docker"
@@ -2251,8 +2473,8 @@ require_overlay_networking() {
 
 probe_overlay_networking() {
   local sockets status=0
-  sockets=$(ss --no-header --listening --tcp --numeric 'sport = :7946' 2>&1) || status=$?
-  has_answered "${status}" "${sockets}" || return
+  sockets=$(ss --no-header --listening --tcp --numeric 'sport = :7946') || status=$?
+  if ((status > 128)); then return "${status}"; fi
   if ((status != 0)); then
     echo unsupported
   elif [[ -n "${sockets}" ]]; then
@@ -2260,6 +2482,99 @@ probe_overlay_networking() {
   else
     echo down
   fi
+}
+
+# == stack-reader.sh
+# Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". The checks refuse
+# a file only for what this parser finds in it, so YAML that the parser does not understand never blocks a recovery.
+
+# Prints PATH, a tab and VALUE for each scalar of a stack file, such as /services/host-1/image. The items of a list
+# share its path. Aliases are resolved, and variables have their defaults, as in an empty environment.
+read_stack_file() {
+  local file="$1"
+  awk '
+    function get_path(   level, path) {
+      for (level = 1; level <= depth; level++) if (keys[level] != "<<") path = path "/" keys[level]
+      return path
+    }
+    function take(size,   token) { token = substr(rest, 1, size); rest = substr(rest, size + 1); return token }
+    function add(path, value, merged_key) { paths[++count] = path; values[count] = value; merged[count] = merged_key }
+    function is_overridden(entry) { return merged[entry] in explicit }
+    function add_alias(anchor,   last, entry, tail, parts) {
+      last = count
+      for (entry = 1; entry <= last; entry++) {
+        if (index(paths[entry] "/", anchor "/") != 1 || is_overridden(entry)) continue
+        tail = substr(paths[entry], length(anchor) + 1)
+        split(tail, parts, "/")
+        add(get_path() tail, values[entry], keys[depth] == "<<" ? get_path() "/" parts[2] : "-")
+      }
+    }
+    function add_key(key) {
+      while (!flow && depth && columns[depth] >= column) depth--
+      keys[++depth] = key; columns[depth] = column; explicit[get_path()]
+    }
+    function take_scalar(   text) {
+      if (match(rest, /^"([^"\\]|\\.)*"/)) { text = take(RLENGTH); gsub(/\\"/, "\"", text) }
+      else if (match(rest, /^\047([^\047]|\047\047)*\047/)) { text = take(RLENGTH); gsub(/\047\047/, "\047", text) }
+      else {
+        match(rest " ", flow ? "[],}]|:[ \t]|[ \t]#| $" : ":[ \t]|[ \t]#| $")
+        text = take(RSTART > 1 ? RSTART - 1 : 1)
+        sub(/[ \t]+$/, "", text)
+        return text
+      }
+      return substr(text, 2, length(text) - 2)
+    }
+    function interpolate(text,   result, found) {
+      while (match(text, /\$\$|\$\{[A-Za-z0-9_]+:?[-+][^}]*\}/)) {
+        found = substr(text, RSTART + 1, RLENGTH - 1)
+        result = result substr(text, 1, RSTART - 1)
+        text = substr(text, RSTART + RLENGTH)
+        if (found == "$") result = result found
+        else if (sub(/^\{[A-Za-z0-9_]+:?-/, "", found)) result = result substr(found, 1, length(found) - 1)
+      }
+      return result text
+    }
+
+    { sub(/\r$/, ""); rest = $0 }
+    /^(---|[ \t]*$)/ || (text_column && match($0, /[^ ]/) > text_column) { next }
+    {
+      text_column = 0
+      while (match(rest, /[^ \t]/)) {
+        take(RSTART - 1)
+        column = length($0) - length(rest) + 1
+        if (rest ~ /^#/) next
+        if (!flow && rest ~ /^[|>]/) { text_column = columns[depth]; next }
+        if (!flow && rest ~ /^-( |$)/) { take(1); while (depth && columns[depth] > column) depth-- }
+        else if (rest ~ /^[[{]/) { take(1); flow_depths[++flow] = depth }
+        else if (flow && rest ~ /^[]},]/) { depth = flow_depths[flow]; if (take(1) != ",") flow-- }
+        else if (match(rest, /^&[^ \t]+/)) anchors[substr(take(RLENGTH), 2)] = get_path()
+        else if (match(rest, /^\*[^] \t,}]+/)) add_alias(anchors[substr(take(RLENGTH), 2)])
+        else {
+          scalar = take_scalar()
+          if (sub(/^ *:/, "", rest)) add_key(scalar); else add(get_path(), interpolate(scalar), "-")
+        }
+      }
+    }
+    END { for (entry = 1; entry <= count; entry++) if (!is_overridden(entry)) print paths[entry] "\t" values[entry] }
+  ' "${file}"
+}
+
+# Succeeds if a stack file uses an environment variable that has no default.
+has_stack_variables() {
+  local file="$1"
+  has_match -E '^([^#$]|[$][$]|[$]\{\w+:?[-+])*[$](\{\w+(\}|:?[?])|[A-Za-z_])' -- "${file}"
+}
+
+# Prints the values at the paths that match an extended regular expression.
+get_stack_values() {
+  local stack="$1" pattern="$2"
+  awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
+}
+
+# Prints the image of a service, by default this host's.
+get_stack_image() {
+  local stack="$1" service="${2:-${SERVICE}}"
+  get_stack_values "${stack}" "/services/${service#"${STACK}_"}/image" | tail -n 1
 }
 
 # == stack.sh
@@ -2299,8 +2614,8 @@ get_corrected_stack() {
     { print }' "${file}" | replace_former_addresses 'PGEDGE_.*ADDRESS'
 }
 
-# Deploying a stack file that pins replaced nodes would stop those servers, and can lose quorum again. Sets PINS, and
-# CORRECTED_STACK to the text of a corrected copy if one is needed.
+# Sets PINS to each service's current node, and CORRECTED_STACK to a corrected text of the stack file if one is needed.
+# Deploying a file that pins services to replaced nodes would stop those servers, and can lose quorum again.
 assess_stack_file() {
   local file
   file=$(get_stack_file)
@@ -2325,24 +2640,66 @@ write_corrected_stack() {
 }
 
 report_stack_file() {
-  local file name node host removed=''
+  local file name node host is_outdated='no' removed=''
+  local -a pin_files=("${RUN_DIR}/pins")
   file=$(get_stack_file)
   if [[ -n "${CORRECTED_STACK}" ]]; then
     remind "${file} has replaced nodes or former addresses, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
-    file+='.corrected'
+    file+='.corrected' is_outdated='yes'
   fi
-  if [[ ! -f "${file}" ]]; then file='/dev/null'; fi
+  if [[ -f "${file}" ]]; then pin_files+=("${file}"); fi
   while read -r name node; do
-    if has_marker pins && ! has_match -F -- "${node}" "${RUN_DIR}/pins" "${file}"; then
-      remind "before the next docker stack deploy, pin service ${name} to node.id==${node} in your stack file, or it will stop"
+    if has_marker pins && ! has_match -F -- "${node}" "${pin_files[@]}"; then
+      remind "before the next deploy, pin service ${name} to node.id==${node} in your stack file, or it will stop"
+      is_outdated='yes'
     fi
   done <<<"${PINS}"
+  if [[ "${is_outdated}" == 'yes' ]]; then report_deploy_command "${file}"; fi
   for host in "${HOSTS[@]}"; do
     if ! is_registered "${host}"; then removed+="${removed:+ or }${host}"; fi
   done
   if [[ -n "${removed}" ]]; then
     warn "if ${removed} does not join again, delete its service from your stack file: a deploy would let it start with its old data"
   fi
+}
+
+# Prints a deploy command with "--resolve-image never", with which each service keeps the image that it is running. By
+# default, a deploy asks the registry for each image again. If no registry answers, the services lose their digests, and
+# a substitute registry gives them other digests. Either way, the old hosts have no image of that name, and their
+# Control Planes stop.
+report_deploy_command() {
+  local file="$1"
+  local command place="on ${HOST}"
+  if [[ -f "${file}" ]]; then
+    report_image_changes "${file}"
+    if has_stack_variables "${file}"; then place+=', with the variables that the file uses exported'; fi
+  else
+    file='YOUR_STACK_FILE' place='on a Swarm manager'
+  fi
+  printf -v command 'docker stack deploy --resolve-image never --compose-file %q %q' "${file}" "${STACK}"
+  remind "to deploy the stack, keep the option that leaves each host its image. Run ${place}: ${command}"
+}
+
+# A deploy keeps a service's image only if the file names the same image as at the last deploy, which a label records.
+report_image_changes() {
+  local file="$1"
+  local stack deployed host images running previous next
+  stack=$(read_stack_file "${file}")
+  deployed=$(get_deployed_hosts "${HOSTS[@]}")
+  for host in ${deployed}; do
+    next=$(get_stack_image "${stack}" "${SERVICE_OF["${host}"]}")
+    if [[ -z "${next}" || "${next}" == *'$'* ]]; then continue; fi # only the operator's shell has the variable
+    images=$(get_service_spec "${SERVICE_OF["${host}"]}" \
+      '"\(.TaskTemplate.ContainerSpec.Image) \(.Labels["com.docker.stack.image"])"')
+    read -r running previous <<<"${images}"
+    if is_one_of "${next}" "${running}" "${previous}"; then
+      continue
+    elif is_one_of "${running%@*}" "${next}" "${next}:latest" && has_tag "${running}"; then
+      remind "before the next deploy, give the image on ${host} the name that the stack file uses. Run there: docker tag ${running} ${next}"
+    else
+      remind "before the next deploy, check the image of ${host}: it runs ${running}, but ${file} has ${next}. Correct the file, or pull or load that image there"
+    fi
+  done
 }
 
 # ==== 10. Databases ===================================================================================================
@@ -2354,17 +2711,18 @@ report_stack_file() {
 # == api.sh
 # Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
 
-# Prints the databases as a JSON array, or fails. Control Plane 0.6 omits an empty list.
+# Prints the databases as a JSON array, or fails. Control Plane 0.6 responds with {} if there are none.
 get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
 
 list_databases() { get_databases | jq -r '.[].id'; }
 
-# Prints the databases that --restore-database has named. The API does not list them until they are created again.
+# Prints the databases that --restore-database has named. The API does not list such a database until its restore has
+# created it again.
 list_requested_restorations() {
   etcdctl_timed get --prefix --keys-only plan-recovery/restore/ | sed -n 's|^plan-recovery/restore/||p'
 }
 
-# Requires a database that an option names to exist, or to await its restore.
+# Requires that a database named in an option exists, or is waiting to be restored from its backups.
 require_known_database() {
   local database="$1" option="$2"
   local known requested
@@ -2389,8 +2747,9 @@ get_database_resources() {
     | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
 }
 
-# Prints how to reach an instance, or fails: ID HOST PORT, the superuser's CA, certificate and key in base64, and their
-# paths. That stays in memory until a task may have changed it, because logging in to etcd takes as long as a query.
+# Prints the connection details of an instance, or fails: ID HOST PORT, then the superuser's CA, certificate and key in
+# base64, then the paths of those three files. The details are cached in memory until a Control Plane task may have
+# changed them, because logging in to etcd takes as long as the query itself.
 get_instance_access() (
   local database="$1" instance="$2"
   local lock records access
@@ -2439,7 +2798,8 @@ die_unreadable() {
 }
 
 # == drift.sh
-# After a restore from a backup, finds the databases that were created or deleted since. Deletes nothing.
+# A backup of the Control Plane does not reflect databases that were created or deleted after it was taken. Once such a
+# backup has been restored, these functions find and report those databases. They delete nothing.
 
 # Prints the databases that are deployed but unknown to the Control Plane.
 list_unknown_databases() {
@@ -2449,7 +2809,7 @@ list_unknown_databases() {
   jq -Rsr --rawfile known /dev/fd/4 '. / "\n" - $known / "\n" - [""] | unique[]' 4<<<"${known}" <<<"${deployed}"
 }
 
-# Prints the database of each instance on this host. A scope is DATABASE:NODE.
+# Prints the database of each instance on this host. A Patroni scope (cluster name) has the form DATABASE:NODE.
 list_patroni_databases() { list_local_instances | sed 's/:.*//'; }
 
 # Prints SCOPE NAME for each instance that has a patroni.yaml on this host.
@@ -2471,14 +2831,16 @@ its original id and spec to ${RECOVERY_API}/v1/databases"
 }
 
 # == postgres.sh
-# Asks a Postgres instance what it holds.
+# Runs SQL on the Postgres instances of a database.
 
-# Runs statements on an instance, and prints their results. A change goes through `run`.
+# Runs statements on an instance, and prints their results. If the statements change anything, the caller logs the call
+# through `run`.
 query_instance() { query_within 30 "$@"; }
 
-# Takes a time limit, a database, its name in Postgres, and INSTANCES SUBJECT SQL for each question. Prints
-# {INSTANCE: {SUBJECT: ANSWER}}, without the questions that have failed. A connection costs more than a query, so each
-# instance gets its questions in one session, side by side with the others.
+# Runs several queries on several instances. The arguments are a time limit, a database id, the database's name in
+# Postgres, and then three for each query: INSTANCES, a SUBJECT that labels the result, and the SQL. Prints {INSTANCE:
+# {SUBJECT: ANSWER}}, leaving out the queries that have failed. Connecting takes longer than a query, so each instance
+# gets a single session, and the sessions run in parallel.
 ask_instances() {
   local index instances answers
   instances=$(for ((index = 4; index <= $#; index += 3)); do echo "${!index}"; done | tr ' ' '\n' | sort -u) || return
@@ -2486,7 +2848,9 @@ ask_instances() {
   echo "{${answers}}"
 }
 
-# In psql's output, "answer SUBJECT HAS_FAILED" follows each result. As raw input, jq would garble long lines.
+# Runs one instance's queries in a single psql session, and prints their results as a member of a JSON object. psql
+# prints "answer SUBJECT HAS_FAILED" after each result. awk parses that output, because jq garbles long lines of raw
+# input.
 ask_in_session() {
   local seconds="$1" database="$2" database_name="$3" instance="${*: -1}"
   local error_file="${SCRATCH}/error.${BASHPID}" output
@@ -2504,15 +2868,17 @@ ask_in_session() {
 }
 
 # == records.sh
-# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, or scope.
+# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
 
 # Prints the output of an etcdctl query, or exits.
 read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
 
-die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints one revision of these scripts' keys, Patroni's keys and the instances, or exits: see jq_decode_records. The
-# arguments are further prefixes. The key root is usually empty, and looking it up would take another login.
+# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
+# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
+# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
+# login, so it is looked up only if the first read fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_records() {
   local records root
@@ -2542,7 +2908,7 @@ get_record() {
 }
 
 # == relocation.sh
-# What a host needs when it, or the recovery host, has a new address.
+# Updates a host's certificates and configuration when that host, or the recovery host, has moved to a new address.
 
 report_moves() {
   local moves corrected task='correct these addresses in your inventory, compile it'
@@ -2555,10 +2921,11 @@ finished, ${task}, and set up every server with the new bundle"
 }
 
 # == swarm/client-containers.sh
-# Where psql runs. Postgres admits its superuser only from the database's own network, to which only services can attach.
+# Finds or starts a container in which to run psql. Postgres admits its superuser only from the database's own overlay
+# network, and only Swarm services can attach to that network.
 
-# Prints a container on this host that is in the database's network, or nothing if there can be none. Swarm may replace it,
-# so it is remembered only for a few seconds, and until a query fails.
+# Prints a container on this host that is attached to the database's network, or nothing if none can be started. Swarm
+# may replace the container at any time, so the result is cached for only a few seconds, or until a query fails.
 get_client_container() (
   local database="$1" instance="$2"
   local file="${SCRATCH}/client.${database}" lock expiry container
@@ -2575,7 +2942,9 @@ get_client_container() (
   echo "${container}"
 )
 
-# Prints the container of an idle service, which lasts until this script exits. After one failure, it prints nothing.
+# Prints the container of the client service, and starts that service if necessary. The client service only sleeps, so
+# that psql can run in its container, and is removed when this script exits. If it has failed to start once, later calls
+# print nothing instead of trying again.
 open_client_service() {
   local database="$1" instance="$2"
   local client_file="${SCRATCH%%/databases/*}/client-service.${database}" service container
@@ -2590,7 +2959,8 @@ open_client_service() {
   echo "${container}"
 }
 
-# A name has at most 63 characters.
+# Prints the name of the client service. The name uses a hash of the host and the database, because Docker limits it to
+# 63 characters.
 get_client_service_name() {
   local database="$1"
   local digest
@@ -2603,7 +2973,8 @@ find_service_container() {
   docker_retry ps --quiet --latest --filter status=running --filter "label=com.docker.swarm.service.name=${service}"
 }
 
-# Prints the container once it has the superuser's certificates. A calling or a killed script may have started it.
+# Prints the client service's container after installing the superuser's certificates in it. The container may already
+# exist, if the script that called this one, or an earlier run that was killed, has started it.
 start_client_container() {
   local database="$1" instance="$2" service="$3" container="$4"
   if [[ -z "${container}" ]] || ! is_step_of_another_script; then
@@ -2636,7 +3007,8 @@ install_certificates() {
     mkdir -p "${to%/*}" && echo "$data" | base64 -d >"$to" || exit; done' <<<"${files}"
 }
 
-# Applications may be waiting, so it names the image by its ID. Swarm would ask the registry about a tag.
+# Creates the client service. The service names its image by ID, because Swarm would contact the registry to resolve a
+# tag, and an unreachable registry would delay the recovery while applications are waiting.
 create_client_service() {
   local database="$1" service="$2"
   local option_lines image node
@@ -2657,7 +3029,7 @@ create_client_service() {
     --mount type=tmpfs,target=/opt/pgedge/certificates,tmpfs-mode=1777 --entrypoint sleep "${options[@]}" 2d >/dev/null
 }
 
-# Prints the first one with a label, or fails.
+# Prints Docker's description of the first Postgres service that has the given label, or fails.
 inspect_postgres_service() {
   local label="$1"
   local services
@@ -2666,7 +3038,7 @@ inspect_postgres_service() {
   [[ -n "${services}" ]] && docker_retry service inspect "${services%%$'\n'*}"
 }
 
-# Docker cannot remove the database's network while this service is attached to it.
+# Removes the client service. Docker cannot remove the database's network while that service is attached to it.
 disconnect_database() {
   local database="$1"
   local service
@@ -2680,8 +3052,8 @@ close_client_services() {
   for file in "${SCRATCH}"/own-client-service.*; do disconnect_database "${file##*.}" || return; done
 }
 
-# Prints the output of a command that runs in a temporary service on an instance's host, with its image, networks
-# and certificates but not its data.
+# Runs a command in a temporary service on an instance's host, and prints the output. The service has the instance's
+# image, networks and certificates, but not its data.
 run_beside_instance() (
   local seconds="$1" database="$2" instance="$3" program="$4" arguments=("${@:5}")
   local service="plan-recovery-query-${database}" ended='Complete|Failed|Rejected'
@@ -2768,6 +3140,22 @@ get_connection() {
   echo "host=${host} port=${port} sslcert=${certificate} sslkey=${key} sslrootcert=${ca} user=pgedge connect_timeout=10"
 }
 
+# Prints those of the given instances that Swarm is running, but whose DNS names do not resolve in the database's
+# network. Swarm can fail to publish the name of a container that starts while the Swarm has no leader. psql has no
+# distinct exit status for that failure, so its error message is checked.
+list_unresolved_instances() {
+  local database="$1" instances="$2"
+  local instance error service state
+  for instance in ${instances}; do
+    if error=$(query_within 30 "${database}" "${instance}" postgres 2>&1 </dev/null); then continue; fi
+    if [[ "${error}" != *'could not translate host name'* ]]; then continue; fi
+    service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
+    if [[ -z "${service}" ]]; then continue; fi
+    state=$(probe_service_task "${service}") || return
+    if [[ "${state}" == 'Running' ]]; then echo "${instance}"; fi
+  done
+}
+
 # == swarm/database-services.sh
 # Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs,
 # but cannot deploy them again by itself: every update needs a running primary.
@@ -2790,7 +3178,8 @@ restore_database_services() {
   repin_database_services "${nodes}"
 }
 
-# A host that left the Swarm and joined it again has a new node id, while its services still name the old one.
+# Updates the placement constraints of the databases' services. A host that has left the Swarm and joined it again has a
+# new Swarm node id, but its services are still pinned to the old id and cannot start.
 repin_database_services() {
   local nodes="$1"
   local changes service old_constraint new_constraint
@@ -2848,9 +3237,11 @@ describe_restarting_instance() {
 
 # == configure-session.sql
 
-# Begins every session of these scripts, so that no setting of the user's applies to it. With the user's search path, a
-# function of theirs could also take the place of a built-in one, and run as the superuser.
-# Its own commits wait for no synchronous standby, which may be lost. Those of applications and of a row repair still do.
+# Runs at the start of every Postgres session of these scripts, and overrides the user's settings that could disturb
+# them. In particular, the user's search path could let a user-defined function shadow a built-in one and run as the
+# superuser.
+# Commits in this session do not wait for a synchronous standby, because that standby may be lost. The commits of
+# applications and of a row repair still wait.
 sql_configure_session() {
   cat <<'SQL'
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
@@ -2870,8 +3261,11 @@ SQL
 
 # == decode-records.jq
 
-# Reads etcd's response, and the contents of its compressed values. Prints nothing if $root is wrong, or else an object
-# with each folder of plan-recovery/. An instance that was added again has its old id, but is not in quarantine.
+# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
+# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
+# Control Plane's key prefix.
+# An instance that was removed and added again has the same id as before. A quarantine record therefore applies only if
+# its creation time matches the instance's.
 jq_decode_records() {
   jq '
     [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
@@ -2890,34 +3284,42 @@ jq_decode_records() {
 
 # == find-gaps.jq
 
-# Reads profiles (see add_baseline), and prints what the nodes lack, as an array in the order to fix it:
-#   node, kind, text   where and what it is
+# Reads the nodes' current profiles and their baseline (see add_baseline). Prints an array of gaps, in the order in
+# which to fix them. A gap is a replication set, table, subscription, sequence, view or extension that is not as
+# expected. Each has these fields:
+#   node, kind, text   the node that has the gap, the kind of object, and a description
 #   sql                the statement that closes the gap, on that node
-#   is_certain         the statement needs no decision
+#   is_certain         the statement is known to be right, so no operator has to decide about it
 #   is_of_rebuilt      the gap comes from rebuilding a node
-#   repair             which rows may be missing because of it
+#   repair             a description of the rows that may be missing because of the gap
 jq_find_gaps() {
   jq '
-    # What each node should be like. The input is {profiles, baseline, rebuilt}: see add_baseline.
+    # Decides which replication metadata each node is expected to have. The input is {profiles, baseline, rebuilt}: the
+    # nodes as they are now, the nodes as they were at the last backup, and a node known to be rebuilt. See add_baseline.
     def nodes: .profiles | keys[];
 
-    # A baseline that no node comes from is of an earlier database with the same id.
+    # If no node has the system identifier that the baseline recorded for it, the baseline is taken to belong to an
+    # earlier database with the same id, and is ignored.
     def drop_foreign_baseline: if any(nodes as $node | .profiles[$node].system == .baseline[$node].system; .) then .
       else .baseline = {} end;
 
-    # A node that kept its disk is what it was before the loss. A rebuilt one is only what the Control Plane made of it.
+    # A node that kept its disk (an original) still has its metadata, but a rebuilt node has only what the Control
+    # Plane gave it. A rebuilt node is recognized by a new system identifier or, without a baseline, by having been
+    # copied from another node.
     def is_rebuilt($node): .profiles[$node] as $now | .baseline[$node] as $before
       | $node == .rebuilt or if $before then $before.system != $now.system else $now.source != null end;
     def originals: nodes as $node | select(is_rebuilt($node) | not) | $node;
     def rebuilt_nodes: nodes as $node | select(is_rebuilt($node)) | $node;
 
-    # What the baseline has for a rebuilt node, unless the other nodes show that it has been changed on purpose since.
+    # Returns one part of the baseline of a rebuilt node. Returns nothing if that part has changed on an original
+    # node since the backup, because the change was then deliberate and the baseline is out of date.
     def recorded($node; part):
       select(all(originals as $other | (.baseline[$other] | part) as $before
         | $before == null or $before == (.profiles[$other] | part); .))
       | .baseline[$node] | part | values;
 
-    # The nodes that a rebuilt node is modelled on where the baseline does not tell, its source first.
+    # Returns the original nodes, which serve as examples for a rebuilt node where the baseline has no answer. The
+    # node that it was copied from comes first.
     def models($node): .profiles[$node].source as $source | [originals] | sort_by(. != $source)[];
 
     def is_behind($before): ((.next | tonumber) - ($before.next | tonumber)) * (.increment | tonumber) < 0;
@@ -2929,15 +3331,16 @@ jq_find_gaps() {
     def literal: if . == null then "NULL" else "\u0027\(gsub("\u0027"; "\u0027\u0027"))\u0027" end;
     def locally: "SET spock.enable_ddl_replication = off; \(.)";
 
-    # Spock chooses either default set for a partitioned table, depending on how it was created. What is replicated
-    # depends only on the sets of its partitions, but they are copied only if the parent is in some set.
+    # Spock puts a partitioned table into either of the two default sets, depending on how the table was created, so
+    # both count as the same set here. Replication depends only on the sets of the partitions. The parent must still
+    # be in some set, or Spock does not copy the partitions to a new node.
     def membership($table): . as $profile | .tables[$table] | values
       | if $profile.parents[$table] then map(.set |= sub("^default_insert_only$"; "default")) | unique else . end;
 
     def expect_table($node; $table): .profiles as $profiles | ($profiles[$node] | membership($table)) as $now
       | if is_rebuilt($node) then
           first((recorded($node; .tables[$table]) | {sets: ., is_certain: true}),
-            # A row filter often names the node that it is on.
+            # A row filter is often specific to its node, so a filter taken from another node is only a suggestion.
             ($profiles[models($node)].tables[$table] | values | {sets: ., is_certain: all(.filter == null)}))
         else
           [$profiles[originals] | membership($table)] as $all
@@ -2973,7 +3376,8 @@ jq_find_gaps() {
       | {$node, kind: "set", is_certain: true, text: "the replication set \($set) on \($node) is missing or differs",
         sql: "SELECT spock.repset_\(if $now[$set] then "alter" else "create" end)(\($set | literal), \($actions | map(tostring) | join(", ")));"};
 
-    # The Control Plane subscribes only to the default sets, both on a new node and to it.
+    # The Control Plane subscribes only to the default sets when it adds a node, in both directions. Whether another
+    # set is needed follows from the baseline, or else from the subscriptions between the original nodes.
     def should_subscribe($node; $provider; $set):
       if .baseline[$node].subscriptions[$provider] and .baseline[$provider].sets[$set] then
         any(.baseline[$node].subscriptions[$provider].sets[]; . == $set)
@@ -2990,7 +3394,9 @@ jq_find_gaps() {
         sql: "SELECT spock.sub_add_repset(\($value.name | literal), \($set | literal));",
         repair: "\($node) may be missing rows of \($provider), because it did not subscribe to the set \($set)"};
 
-    # Without a baseline, the range of a lost node is unknown. The statement gives it one far above all others.
+    # Nodes usually draw from separate ranges of a sequence, and the copy on a rebuilt node starts from the
+    # beginning. Without a baseline the range of the lost node is unknown, so the suggested statement starts a new
+    # range far above all values in use.
     def sequence_gaps: rebuilt_nodes as $node | (.profiles[$node].sequences | to_entries[]) as {key: $name, value: $now}
       | [expected_sequence($node; $name)][0] as $before
       | [.profiles[].sequences[$name] | select(.is_called).next] as $used
@@ -3027,8 +3433,10 @@ jq_find_gaps() {
 
 # == has-commits.sql
 
-# Whether this instance has all the commits of another, given as {XID: TIME}. Some of Spock's own commits lose their time
-# when they are replayed, so those only need to be committed. Ids wrap around, so each is counted back from the next.
+# Returns whether this instance has all of the given commits, {XID: TIME}, which were read from another instance of the
+# same node. A commit matches if its timestamp is the same. Some of Spock's own commits lose their timestamp in WAL
+# replay, so a transaction without one only has to be committed. That check needs a 64-bit transaction id, which is
+# found by counting back from the next id, because the given 32-bit ids wrap around.
 sql_has_commits() {
   fill_sql "$@" <<'SQL'
     SELECT to_jsonb(bool_and(CASE
@@ -3044,10 +3452,13 @@ SQL
 # == instance-state.sql
 
 # The state of an instance:
-#   is_primary, timeline, position   where it is in its WAL
-#   history      a checksum of its timeline's history, because two instances can give one number to different timelines
-#   is_replaying it has WAL left to apply, so it may hold more than it shows. `replay_wait` is what that waits for
-#   commits      {XID: TIME} of its latest commits. Spock keeps the origin's commit time, so both orders are needed
+#   is_primary, timeline, position   its role, and its timeline and position in the WAL
+#   history      a checksum of its timeline history file. Two instances that were promoted separately can have the
+#                same timeline number, but different WAL
+#   is_replaying it still has WAL to replay, so it may have more commits than it shows. `replay_wait` is the wait
+#                event of its startup process
+#   commits      {XID: TIME} of its latest commits, both by transaction id and by time. The two orders differ, because
+#                a transaction that Spock applies keeps the commit time of the node where it originated
 #   replicas     the instances that stream from it
 #   slots        the number of its logical replication slots
 #   is_read_only refuse-writes.sql is in force
@@ -3065,7 +3476,8 @@ sql_instance_state() {
         (SELECT * FROM commits ORDER BY n DESC LIMIT 20) UNION (SELECT * FROM commits ORDER BY time DESC LIMIT 20)),
       place AS (
         SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0' AS lsn),
-      -- The control file keeps the old timeline for minutes after a switchover. The last segment has the new one.
+      -- The control file keeps the old timeline for minutes after a switchover, but the name of the current WAL
+      -- segment already has the new timeline.
       segment AS (
         SELECT max(('x' || left(name, 8))::bit(32)::int) AS segment_timeline
         FROM place, CAST(lsn - 1 AS bigint) AS byte, pg_control_init(), pg_ls_dir('pg_wal') AS name
@@ -3099,8 +3511,9 @@ SQL
 
 # == list-instance-access.jq
 
-# Reads the result of read_records, and prints a line for each instance: see get_instance_access. Only Patroni knows those
-# that a running update has created. Any instance's certificate admits the superuser there.
+# Reads the result of read_records, and prints the connection details of each instance: see get_instance_access.
+# An instance that a running update has just created is not in the Control Plane's records yet. Its address comes from
+# its Patroni member key, and the superuser certificate of any other instance of the database is valid for it.
 jq_list_instance_access() {
   jq '
     .patroni as $keys | .resources | to_entries[] | .key as $database | .value.state.resources
@@ -3116,13 +3529,13 @@ jq_list_instance_access() {
 
 # == list-open-transactions.sql
 
-# Names the transactions that keep a replication slot from being created or from moving on, oldest first.
+# Describes up to three open transactions that prevent a replication slot from being created or advanced, oldest first.
 sql_list_open_transactions() {
   cat <<'SQL'
     SELECT to_jsonb(ARRAY(SELECT format('%s, open since %s', name, date_trunc('second', began)) FROM (
       SELECT format('the transaction of session %s (user %s, application "%s")', pid, usename, application_name), xact_start
       FROM pg_stat_activity WHERE backend_xid IS NOT NULL AND backend_type = 'client backend'
-        AND application_name NOT LIKE '%\_copy' -- Spock's own
+        AND application_name NOT LIKE '%\_copy' -- leaves out the sessions in which Spock copies tables
         AND (xact_start < now() - interval '30 s'
           OR pid IN (SELECT unnest(pg_blocking_pids(active_pid)) FROM pg_replication_slots))
       UNION ALL SELECT format('the prepared transaction %L', gid), prepared FROM pg_prepared_xacts) AS open (name, began)
@@ -3132,8 +3545,9 @@ SQL
 
 # == list-stopped-instances.jq
 
-# Reads a database's tasks, oldest first, and prints the instances that were stopped and not started again. A crashed
-# instance has the same state, so only this history tells them apart. An update or an upgrade starts every instance.
+# Reads a database's tasks, oldest first, and prints the instances that an operator has stopped and not started again.
+# The API also reports a crashed instance as stopped, so only the task history tells the two apart. An update or an
+# upgrade starts every instance.
 jq_list_stopped_instances() {
   jq '
     reduce (input[] | select(.status == "completed")) as $task ([];
@@ -3146,15 +3560,18 @@ jq_list_stopped_instances() {
 
 # == node-profile.sql
 
-# What a Spock node keeps for itself, so that no other node can be relied on to have the same. A replica returns nothing.
-#   system          identifies its Postgres cluster. A copied node has a new one, and a restored node keeps it
-#   source          the node that it was copied from, if that is still subscribed to
+# Returns a node's profile: the replication metadata that is local to each Spock node, and may therefore differ on
+# every other node. A replica returns nothing.
+#   system          its system identifier. A copied node gets a new one, but a restore from a backup keeps the old one
+#   source          the node that it was copied from, if it still subscribes to that node
 #   sets            {SET: [insert, update, delete, truncate]}
-#   tables          {TABLE: [{set, columns, filter}]}; `parents` and `partitions` are {TABLE: true} for those of these kinds
+#   tables          {TABLE: [{set, columns, filter}]}. `parents` has {TABLE: true} for each partitioned table, and
+#                   `partitions` the same for each partition
 #   subscriptions   {PROVIDER: {name, slot, sets, is_enabled}}; `syncing` lists the tables that are still being copied
-#   copied_mb       what the running copies have received, or null
+#   copied_mb       the megabytes that running table copies have received, or null
 #   slots           its valid replication slots; `idle_slots` are those of Spock that no subscriber is using
-#   sequences       {SEQUENCE: {...}} with the next value and the column that takes it. Numbers are text, which jq cannot round
+#   sequences       {SEQUENCE: {...}} with the next value and the column that the sequence feeds. The numbers are
+#                   strings, because jq would round 64-bit integers
 #   views           [{name, is_populated}] of the materialized views, in the order of their creation
 sql_node_profile() {
   cat <<'SQL'
@@ -3179,7 +3596,8 @@ sql_node_profile() {
           'columns', CASE WHEN set_att_list[1] = set_att_list[2] THEN NULL ELSE set_att_list END, -- see set-column-lists.sql
           'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
         FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
-        -- Baselines spell a filter for the user's search path. This query has been parsed by the time that it is set.
+        -- Saved baselines have row filters as printed under the search path of the user, so the same path is set
+        -- here. That is safe, because this query has already been parsed when the setting takes effect.
         WHERE (SELECT set_config(name, reset_val, true) FROM pg_settings WHERE name = 'search_path') IS NOT NULL
         GROUP BY 1),
       consumers AS (
@@ -3234,16 +3652,17 @@ SQL
 
 # == progress.sql
 
-# What a node has received from each provider, as {PROVIDER: {...}}:
-#   slot           its slot on the provider
-#   is_listening   its worker has been running for a while, and is waiting for data
-#   lsn            the position in the provider's WAL at which its subscription would resume. WAL replay does not move
-#                  it, so on a replica and after a crash it is too low until the next change arrives
-#   replayed_lsn   the highest position that WAL replay has seen, even of a node that has since been replaced
-#   recorded_lsn   the position according to spock.progress, which keeps that of a node that has since been replaced
-#   committed_at   the last commit according to spock.progress, which can miss the final second
-#   last_applied   the exact time of the last commit, or null if it is not among the node's recent transactions
-#   received_until, received_at_least   the same, or else an upper and a lower bound for it
+# Returns how far this node has applied the commits of each provider, as {PROVIDER: {...}}:
+#   slot           the name of the subscription's slot on the provider
+#   is_listening   the apply worker has been running for at least 30 s, and is waiting for data
+#   is_down        Spock reports the subscription as down
+#   lsn            the position in the provider's WAL at which the subscription would resume. WAL replay does not
+#                  advance this position, so on a replica or after a crash it is too low until the next change arrives
+#   replayed_lsn   the highest position that WAL replay has seen. It may refer to an earlier provider of the same name
+#   recorded_lsn   the position according to spock.progress. It too may refer to an earlier provider of that name
+#   committed_at   the time of the last applied commit according to spock.progress, which can miss the final second
+#   last_applied   the exact time of that commit, or null if the commit is not among the node's recent transactions
+#   received_until, received_at_least   last_applied if that is known, or else an upper and a lower bound for it
 sql_progress() {
   cat <<'SQL'
     WITH applied AS (
@@ -3256,6 +3675,8 @@ sql_progress() {
       'slot', s.sub_slot_name, 'lsn', coalesce(o.remote_lsn, '0/0') - '0/0',
       'is_listening', EXISTS (SELECT FROM pg_stat_activity WHERE backend_type = format('spock apply %s:%s', datid, s.sub_id)
         AND wait_event_type = 'Extension' AND backend_start < now() - interval '30 s'),
+      'is_down', CASE WHEN NOT pg_is_in_recovery() THEN
+        EXISTS (SELECT FROM spock.sub_show_status() WHERE subscription_name = s.sub_name AND status = 'down') END,
       'is_stopped_by_exception', NOT s.sub_enabled AND current_setting('spock.exception_behaviour', true) = 'sub_disable'
         AND EXISTS (SELECT FROM spock.exception_log WHERE operation = 'SUB_DISABLE' AND strpos(error_message, s.sub_name) > 0),
       'replayed_lsn', (SELECT remote_lsn - '0/0' FROM pg_replication_origin_status WHERE local_id = n.node_id),
@@ -3275,9 +3696,10 @@ SQL
 
 # == swarm/build-swarm-requests.jq
 
-# Reads a database's resources, and prints KIND NAME BODY for each network and service that is not in the lines of
-# $networks and $services. A network keeps its subnet, which pg_hba.conf depends on. A service gets its host's new
-# node id from $nodes and the network's name, and no replica if its instance is in the lines of $stopped.
+# Reads a database's resources, and prints a Docker API request, as KIND NAME BODY, for each network and service that is
+# missing from $networks and $services (one name per line). A network keeps its old subnet, because pg_hba.conf depends
+# on the subnet. A service is pinned to its host's new Swarm node id from $nodes, and refers to networks by name instead
+# of by their old ids. The service of an instance listed in $stopped is created with 0 replicas.
 jq_build_swarm_requests() {
   jq '
     def listed($lines): IN($lines / "\n" | .[]);
@@ -3299,8 +3721,8 @@ jq_build_swarm_requests() {
 
 # == swarm/list-query-options.jq
 
-# Reads an instance's service, and prints the arguments for another one on the same node, with its networks, its
-# certificates and its image.
+# Reads an instance's service, and prints the Docker arguments for a temporary service on the same Swarm node, with the
+# instance's networks, certificates and image.
 jq_list_query_options() {
   jq '
     .[0].Spec.TaskTemplate
@@ -3312,7 +3734,7 @@ jq_list_query_options() {
 
 # == sync-event.sql
 
-# Sends a message to every subscriber, and returns its position. It holds no user data.
+# Writes a Spock sync event, a marker without user data that is sent to every subscriber, and returns its WAL position.
 # Writes: a message in the WAL
 sql_sync_event() {
   cat <<'SQL'
@@ -3321,16 +3743,53 @@ SQL
 }
 
 # ==== 11. Rows ========================================================================================================
-# Finds out from positions and logs whether a node has missed anything, and compares the nodes' schemas. Only the repair script
-# reads or writes an application's rows. It changes none without approval, except on a new copy that is still closed.
+# Finds out from replication positions and Spock's logs whether a node has missed any commits, and compares the nodes'
+# schemas. Only the repair script reads or writes an application's rows. It changes no row without the operator's
+# approval, except on a new copy of a node that is still closed to clients.
 #
 # State in $RUN_DIR: id
-# State in plan-recovery/, on disk or in etcd: began, repairs, verdicts
+# State in plan-recovery/, on disk or in etcd: approvals, began, repairs, verdicts
+
+# == approvals.sh
+# The operator approves a repair by passing its ID to --approve. That command stays in shell histories and automated
+# jobs, and must not approve a similar difference that appears later. So an ID is a hash of what the operator was shown,
+# and it can be applied only once. etcd keeps the used IDs of each database. If a later choice would get a used ID, the
+# hash is hashed again to give a new ID, so that the old command matches no choice.
+
+# Prints the used IDs as a JSON array, or fails.
+get_used_approvals() {
+  local database="$1"
+  retry_once get_record "plan-recovery/approvals/${database}" | jq -sc 'add // []'
+}
+
+# Records these IDs, given as a JSON array, as used.
+use_up_approvals() {
+  local database="$1" ids="$2"
+  local used updated
+  if [[ "${ids}" == '[]' ]]; then return 0; fi
+  used=$(get_used_approvals "${database}") || die_etcd_unreadable
+  updated=$(jq -nc 'input + input | unique' <<<"${used} ${ids}")
+  if [[ "${updated}" == "${used}" ]]; then return 0; fi
+  # Rarely: an approved choice has been applied
+  # Change: etcdctl put plan-recovery/approvals/${database}
+  run etcdctl_timed put "plan-recovery/approvals/${database}" <<<"${updated}"
+}
+
+# Prints the approval ID of the choice that this text describes, or fails. The IDs for row repairs are computed in the
+# same way by make_id in offer-choices.sql, because the descriptions of those choices never leave Postgres.
+get_approval_id() {
+  local database="$1" description="$2"
+  local used hash
+  used=$(get_used_approvals "${database}") && hash=$(sha256sum <<<"${database} ${description}") || return
+  while [[ "${used}" == *"\"${hash:0:8}\""* ]]; do hash=$(sha256sum <<<"${hash}") || return; done
+  echo "${hash:0:8}"
+}
 
 # == incident.sh
-# A crash matters for the rows only if it belongs to this incident. The recovery host knows when that began.
+# After a crash, a node may apply some commits twice. The search for such commits is limited to the current incident, so
+# it needs to know when the incident began. The recovery host knows that time, and other hosts read it from etcd.
 
-# Prints how many seconds ago that was, or fails.
+# Prints how many seconds ago the incident began, or fails.
 get_incident_age() {
   local began now
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
@@ -3343,12 +3802,13 @@ get_incident_age() {
   echo "$((now > began ? now - began : 0))"
 }
 
-# Prints when the recovery in RUN_DIR began. Attempts in the preceding 24 hours count as the same incident.
+# Prints when the incident began: the start of the recovery in RUN_DIR, or of the earliest recovery attempt in the 24
+# hours before it.
 get_incident_start() {
   local current first file began
   if has_marker id; then current=$(stat -c %Y -- "${RUN_DIR}/id") || return; else current=$(date +%s) || return; fi
   first="${current}"
-  for file in plan-recovery/*-[0-9]*/id; do # not snapshots/, which may hang
+  for file in plan-recovery/*-[0-9]*/id; do # skips snapshots/, whose file system may hang
     if [[ ! -e "${file}" ]]; then continue; fi
     began=$(stat -c %Y -- "${file}") || return
     if ((began < first && began > current - 86400)); then first="${began}"; fi
@@ -3361,12 +3821,14 @@ get_published_incident_start() {
 }
 
 # == losses.sh
-# A loss says which commits a node has missed. Its times are those of the origin's clock, in seconds:
-#   {node, origin, after, before}    those of the origin between two times
-#   {node, origin, after, reached}   those after a time, up to the furthest that any node has reached
+# A loss records which commits a node has missed from another node, the origin. Its times are commit times on the
+# origin's clock, in seconds. There are two forms:
+#   {node, origin, after, before}    the origin's commits between these two times
+#   {node, origin, after, reached}   the origin's commits after this time, up to the latest that any node has reached
 
-# For what no comparison can show. Verification repeats the note until the operator deletes its file. Its time tells it from
-# an earlier note with the same words, which a comparison has covered.
+# Records a possible loss that no comparison of the nodes can reveal. Verification repeats this repair note until the
+# operator deletes its file. The timestamp distinguishes the note from an identical earlier one, which a comparison has
+# already covered.
 add_repair_note() {
   local database="$1" note="$2"
   local time
@@ -3376,10 +3838,11 @@ add_repair_note() {
 }
 
 # == repair-script.sh
-# Rows are read and written by a script of their own, which the removal, the addition and verification start.
+# Only the repair script reads or writes application rows. The scripts that remove a host, add a node or verify the
+# databases start it through these functions.
 
 # Requires that the options for row repair name only databases that exist.
-# A misspelled database would leave its rows as they are, without a word.
+# Otherwise a misspelled database name would silently leave that database's rows unrepaired.
 require_valid_repair_options() {
   local flag choices choice
   for flag in --source-of-truth --compare --rebuild; do
@@ -3397,14 +3860,15 @@ run_repair_script() {
   local given
   local -a options=()
   if [[ ! -f "${script}" ]]; then die 78 "${script} is missing" 'copy the reviewed bundle again'; fi
-  given=$(list_given_options --address --moved --incident --verbose --approve --source-of-truth \
+  given=$(list_given_options --address --moved --incident --verbose --wait-factor --approve --source-of-truth \
     --compare --compare-for --no-repair --rebuild --ask) || abort
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   run_child_script "repair.${database}" "${script}" --database "${database}" "${arguments[@]}" "${options[@]}"
 }
 
 # == verdicts.sh
-# The repair script leaves its verdict on a database in etcd, so that verification need not read any row.
+# The repair script saves the result of comparing a database's rows, its verdict, in etcd. Verification can then report
+# that result without reading any rows.
 
 # Prints the latest verdict, or {}. See jq_build_verdict.
 get_verdict() {
@@ -3414,8 +3878,8 @@ get_verdict() {
 
 # == compare-schemas.jq
 
-# Reads `schemas`, each {node, schema, local}, and prints a sentence for each difference. A table that is local on some node
-# is a matter of replication sets, which find-gaps.jq judges.
+# Reads `schemas`, with one {node, schema, local} for each node, and prints a sentence for each difference. Skips the
+# tables that some node does not replicate: that is a difference in replication sets, which find-gaps.jq checks.
 jq_compare_schemas() {
   jq '
     def describe($subject): group_by(.value) | select(length > 1)
@@ -3433,12 +3897,14 @@ jq_compare_schemas() {
 
 # == describe-schema.sql
 
-# This node's `schema`, as {OBJECT: {PART: DEFINITION}}, and the `local` tables that it does not replicate. It reads only
-# the catalogs. Materialized views and sequences belong to each node, and are left out. So are the objects of extensions.
-# `digests` has both in the short form that a baseline keeps, as {OBJECT: {definition}}.
+# Returns this node's `schema`, as {OBJECT: {PART: DEFINITION}}, and the `local` tables that it does not replicate.
+# Reads only the catalogs. Materialized views and sequences are left out, because each node has its own, and so are the
+# objects of extensions. `digests` has the same information as one hash for each object, {OBJECT: {definition}}, which
+# is the form that is saved with a backup for later comparison.
 #
-# A copied node has parsed its expressions twice, which moves casts and parentheses, and nodes may generate different
-# names for constraints and indexes. So those go by their text, without the casts and parentheses.
+# Equal schemas can look different. A node that was copied from another has parsed its expressions twice, which moves
+# casts and parentheses, and nodes may generate different names for constraints and indexes. So constraints and indexes
+# are identified by their definitions, without casts and parentheses.
 sql_describe_schema() {
   cat <<'SQL'
     SET TimeZone = UTC;
@@ -3507,7 +3973,8 @@ sql_describe_schema() {
           FROM pg_enum WHERE enumtypid = types.oid), format_type(typbasetype, typtypmod)) FROM types
         UNION ALL SELECT name, 'grant to ' || CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END,
           string_agg(DISTINCT privilege_type, ', ')
-        -- Each update of the database grants the Control Plane's own roles whatever has been created since the last.
+        -- Ignore grants to the Control Plane's own roles. Each update of the database adds such grants for newly
+        -- created objects, so they may differ between nodes.
         FROM lists, aclexplode(nullif(acl, '{}'))
         WHERE privilege_type <> 'MAINTAIN' AND grantee::regrole::text !~ '^pgedge_' GROUP BY 1, 2),
       parts AS (
@@ -3528,21 +3995,26 @@ SQL
 
 # == find-irregularities.sql
 
-# What has gone wrong with this node's replication since its rows were last compared. It reads no application table.
+# Reports what has gone wrong with this node's replication since its rows were last compared. Reads no application
+# table.
 #   has_discards   Spock has discarded transactions
 #   recent_from    the start of the incident by this node's clock, or the last comparison if that is later
-#   replayed       after a crash or a promotion, the range of transactions in which commits may have been applied
-#                  twice, or null. It is empty if the crash belongs to this incident, but is too far back to tell
+#   replayed       after a crash or a promotion, the range of transaction IDs in which commits may have been applied
+#                  twice, or null. It is empty if the crash belongs to this incident, but is too far back to search
 #
-# A commit's time then appears again after later ones. Spock also repeats the latest time whenever it saves its progress,
-# so for the last commit before a crash, only the WAL can tell. Postgres remembers only its latest crash, so every repeat
-# since the incident began is suspect. The node's own commits say when that was: the others carry another clock's time.
-# With delta-apply columns, a time also comes back after any conflict, so it counts only if the crash lies in between.
+# A replicated commit keeps the commit time that it had on its origin, so a commit that was applied twice shows up as a
+# repeated commit time, typically after later times. That is only a suspicion, for these reasons:
+# - Spock also repeats the latest time whenever it saves its progress. So only the WAL can tell whether the last commit
+#   before a crash was applied twice.
+# - Postgres remembers only its latest crash, so every repeat since the start of the incident is suspect. That start is
+#   located by the node's own commits, because replicated commits carry the time of another node's clock.
+# - With delta-apply columns, an old time also reappears after any conflict. There, a repeat counts only if the crash
+#   lies between the two commits.
 sql_find_irregularities() {
   fill_sql "$@" <<'SQL'
     WITH since AS (SELECT coalesce(nullif(:'checked', '')::timestamptz, '-infinity') AS at),
       incident AS (SELECT now() - :'incident_age'::bigint * interval '1 s' AS began),
-      crash AS ( -- it resets the statistics
+      crash AS ( -- a crash resets the statistics
         SELECT ended AS at, least(ended, greatest(began, since.at)) AS earliest,
           ended > began - interval '1 day' AS is_recent
         FROM pg_stat_bgwriter, greatest(stats_reset, pg_last_xact_replay_timestamp()) AS ended, since, incident
@@ -3575,14 +4047,15 @@ SQL
 }
 
 # ==== 12. Promotion ===================================================================================================
-# A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
-# itself has shown which one has the most commits.
+# A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
+# held: none of its instances is promoted until queries on Postgres itself have shown which one has the most commits.
 #
 # Sets: EXIT_HOOKS
 # State in plan-recovery/, on disk or in etcd: promotions
 
 # == consequences.sh
-# What the promote script may do, for its own screen and for those of the scripts that start it.
+# Describes what the promote script may do. These lines appear in the confirmation prompt of that script, and of every
+# script that starts it.
 
 announce_unfinished_promotions() {
   local keys key scope
@@ -3595,7 +4068,7 @@ announce_unfinished_promotions() {
 }
 
 # == promote-script.sh
-# Promotion is a script of its own. The scripts that restore quorum only start it, and only if it may have work.
+# Only the promote script promotes replicas. Other scripts start it through these functions, if it may have work to do.
 
 resume_promotions() {
   local records
@@ -3603,33 +4076,36 @@ resume_promotions() {
   if [[ -n "${records}" ]]; then run_promote_script --apply --finish-only; fi
 }
 
-# Runs it with this script's options, and exits if it fails.
+# Runs the promote script with the given arguments and this script's common options, and exits if it fails.
 run_promote_script() {
   local arguments=("$@")
   local script="${SELF%/*}/${PROMOTE_SCRIPT}" status=0
   local given
   local -a options=()
   if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
-  given=$(list_given_options --address --moved --incident --verbose --also)
+  given=$(list_given_options --address --moved --incident --verbose --wait-factor --also)
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script promote "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # it has reported its error: see `die`
+  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # the child has printed its error: see `die`
 }
 
 # ==== 16. Verification ================================================================================================
-# Asks every instance for evidence that its database is whole, and prints the final table.
+# Queries every instance to check that each database is healthy, replicates, and is ready for the next failure. Prints the
+# result as a table with one status for each database.
 #
 # Sets: REPORTS
 # State in $RUN_DIR: failed-before, from-backup, started
 # State in plan-recovery/, on disk or in etcd: baselines, log, repairs, schemas
 
 # == leases.sh
-# Postgres looks healthy for a while after its Patroni has lost etcd, and in failsafe mode for good. The sign is that
-# Patroni's member key expires with its lease.
+# Checks that every Patroni is still connected to etcd. Postgres alone cannot show that: it looks healthy for a while
+# after its Patroni has lost etcd, and indefinitely in failsafe mode. The reliable sign is that Patroni's member key
+# disappears from etcd when its lease expires.
 
-# A Patroni can lose etcd when that restarts, and a new etcd leader extends every lease. So a member key proves nothing
-# until one TTL after the last restart. Prints the seconds until then.
+# Prints the seconds to wait before member keys can be trusted. A Patroni can lose its connection when etcd restarts,
+# but a new etcd leader renews every lease, so even the key of a disconnected Patroni survives for one TTL after the
+# last restart.
 get_lease_wait() {
   local records="$1"
   local ttl marker modified now age restarted=0 margin=2
@@ -3659,7 +4135,8 @@ list_patroni_members() {
     <<<"${records}"
 }
 
-# The databases are checked during the wait. A report that has found no fault stands if no member or leader has changed.
+# To save time, the databases are checked while the script waits for the leases. This function prints those early
+# reports that are still valid: no Patroni member or leader has changed since, and the report is settled and not BROKEN.
 keep_valid_reports() {
   local reports="$1" members_before="$2" records="$3"
   local members
@@ -3668,13 +4145,14 @@ keep_valid_reports() {
 }
 
 # == observation.sh
-# Gathers the facts about a database, and judges nothing. The API only says which instances there should be.
+# Gathers the facts about a database, without judging them. The API provides the list of instances that should exist,
+# but the evidence of their health comes from querying Postgres.
 
-# Prints the facts as several objects, which jq_assess_database adds up. `context` is what all databases share: see
-# inspect_databases.
+# Prints the facts as several JSON objects, which jq_assess_database merges. `context` has the facts that all databases
+# share: see inspect_databases.
 observe_database() {
   local database="$1" context="$2"
-  local description selection name baseline facts round answers='' bulk notes=''
+  local description selection name baseline facts round answers='' bulk notes='' silent
   if ! description=$(get_database "${database}"); then
     echo "{\"id\": \"${database}\", \"obstacle\": \"unreadable\"}"
     return
@@ -3700,10 +4178,12 @@ observe_database() {
   { read -r facts && read -r bulk; } <<<"${selection}"
   echo "${facts}"
   compare_nodes "${database}" "${bulk}" || return
-  if is_true 'any(.instances[]; .state | not)' <<<"${facts}"; then observe_silence "${database}"; fi
+  silent=$(jq -r '.instances[] | select(.state | not).id' <<<"${facts}") || return
+  if [[ -n "${silent}" ]]; then observe_silence "${database}" "${silent}"; fi
 }
 
-# Prints the answers to the questions that follow from the facts and the answers so far.
+# Runs one round of queries, and prints their results. Which queries are needed depends on `known`, which has the facts
+# and the results of the earlier rounds.
 ask_round() {
   local database="$1" database_name="$2" round="$3" known="$4"
   local listing instances subject argument age sql
@@ -3743,23 +4223,28 @@ ask_round() {
   ask_instances 60 "${database}" "${database_name}" "${questions[@]}"
 }
 
-# Profiles and schemas can take megabytes, so the facts have only how they differ. The ID is for --approve.
+# Prints how the nodes differ in their replication metadata and their schemas. Only the differences go into the facts,
+# because the complete data can take megabytes. The operator can accept the schema differences by giving their ID to
+# --approve.
 compare_nodes() {
   local database="$1" bulk="$2"
   local gaps differences id
   gaps=$(jq_find_gaps -c <<<"${bulk}") && differences=$(jq_compare_schemas -r <<<"${bulk}") || return
   echo "{\"gaps\": ${gaps}}"
   if [[ -z "${differences}" ]]; then return 0; fi
-  id=$(sha256sum <<<"${database} ${differences}") || return
-  jq -Rsc --arg id "${id:0:8}" '{schema_differences: (. / "\n")[:-1], schema_id: $id}' <<<"${differences}"
+  id=$(get_approval_id "${database}" "${differences}") || return
+  jq -Rsc --arg id "${id}" '{schema_differences: (. / "\n")[:-1], schema_id: $id}' <<<"${differences}"
 }
 
-# Prints what may explain why an instance has not answered.
+# Prints the possible reasons why these instances have not answered: an operator has stopped them, their data directory
+# is missing, or their names do not resolve.
 observe_silence() {
-  local database="$1"
-  local stopped lost
+  local database="$1" instances="$2"
+  local stopped lost unresolved
   stopped=$(list_stopped_instances "${database}") && lost=$(list_lost_instances "${database}") || return
-  jq -nc --arg stopped "${stopped}" --arg lost "${lost}" '{stopped: ($stopped / "\n"), without_data: ($lost / "\n")}'
+  unresolved=$(list_unresolved_instances "${database}" "${instances}") || return
+  jq -nc --arg stopped "${stopped}" --arg without_data "${lost}" --arg unresolved "${unresolved}" \
+    '{$stopped, $without_data, $unresolved} | map_values(. / "\n")'
 }
 
 # == report.sh
@@ -3801,11 +4286,11 @@ require_healthy_databases() {
 
 # == swarm/remote.sh
 
-# Every database can be queried from here.
+# There is nothing to report on Swarm, where every database can be queried from this host.
 report_remote_verifications() { :; }
 
 # == verification.sh
-# Observes the databases, judges them, and then acts on their reports.
+# Gathers the facts about each database, applies the verification rules to them, and acts on the resulting reports.
 
 # Verifies these databases, or else all of them.
 verify_databases() {
@@ -3821,7 +4306,8 @@ verify_databases() {
   require_healthy_databases "${REPORTS}"
 }
 
-# Prints the report of each database, including any that a restored backup does not know.
+# Prints a report for each database. After a restore from a backup, that includes databases that are deployed but
+# missing from the backup.
 assess_databases() {
   local chosen="${1:-}"
   local unknown database advice
@@ -3837,8 +4323,9 @@ assess_databases() {
   done
 }
 
-# Prints each report once it is settled or the time is up: instances may still be starting or catching up. The purpose is
-# the `verdict`, or the `opening` of a closed node.
+# Checks each database repeatedly, because its instances may still be starting or catching up. Prints a database's
+# report once waiting can no longer change it, or when the time limit is reached. The purpose is `verdict` for the final
+# verification, or `opening` for the check before a closed node is opened.
 settle_databases() {
   local pending="$1" purpose="$2" limit="$3"
   local records remaining deadline members early_reports reports=''
@@ -3858,7 +4345,7 @@ settle_databases() {
     if [[ -n "${early_reports}" ]]; then echo "${early_reports}"; fi
     if [[ -z "${pending}" ]]; then return 0; fi
   fi
-  deadline=$(($(get_uptime) + limit))
+  deadline=$(get_deadline "${limit}")
   while true; do
     reports=$(inspect_databases "${pending}" "${purpose}" "${records}" "${reports}")
     pending=$(jq -r 'select(.is_settled | not).id' <<<"${reports}")
@@ -3871,7 +4358,8 @@ settle_databases() {
   echo "${reports}"
 }
 
-# Prints a report for each database. They share a context: {etcd, run}, followed by their earlier reports.
+# Checks each database once, and prints its report. All of the checks receive the same context: {etcd, run}, which has
+# the etcd records and this run's options, followed by the reports of the previous attempt.
 inspect_databases() {
   local chosen="$1" purpose="$2" records="$3" earlier="$4"
   local voters restart context batch failed='' source=''
@@ -3916,15 +4404,14 @@ act_on_reports() {
   while read -r database action argument; do
     case "${action}" in
       note) add_repair_note "${database}" "${argument}" ;;
-      forget) # another host's note is now in the file, which the operator can delete
+      forget) # a note that another host left in etcd has been copied to the local file, so etcd's copy can go
         # Rarely: rows may be missing
         # Change: etcdctl del plan-recovery/repairs/<instance>
         run etcdctl_timed del "plan-recovery/repairs/${argument}"
         ;;
       approve)
         # Rarely: --approve is given
-        # Change: etcdctl put plan-recovery/schemas/<database>
-        base64 -d <<<"${argument}" | run etcdctl_timed put "plan-recovery/schemas/${database}"
+        accept_schema_differences "${database}" "${argument}"
         ;;
       restart)
         # Rarely: a subscription has not noticed that its provider was lost
@@ -3935,8 +4422,18 @@ act_on_reports() {
   done <<<"${actions}"
 }
 
-# A provider that loses power may come back at another address. Nothing then resets its old connections, and TCP takes a
-# quarter of an hour to give up.
+# Records that the schemas differ on purpose. The approval is the ID, followed by the differences in base64.
+accept_schema_differences() {
+  local database="$1" approval="$2"
+  local id differences
+  read -r id differences <<<"${approval}"
+  # Change: etcdctl put plan-recovery/schemas/<database>
+  base64 -d <<<"${differences}" | run etcdctl_timed put "plan-recovery/schemas/${database}"
+  use_up_approvals "${database}" "[\"${id}\"]"
+}
+
+# Restarts a Spock apply worker that is waiting on a dead connection. A provider that loses power may come back at
+# another address. Nothing then resets the subscriber's old connection, and TCP takes a quarter of an hour to time out.
 restart_worker() {
   local database="$1" worker="$2"
   local instance slot name sql
@@ -3947,7 +4444,8 @@ restart_worker() {
   run query_instance "${database}" "${instance}" "${name}" "${sql}"
 }
 
-# Has the repair script `apply` or `preview` each comparison that REPORTS asks for, and judges again with its verdict.
+# Runs the repair script, in the mode `apply` or `preview`, for each database whose report asks for a row comparison.
+# Then assesses that database again with the result, and updates REPORTS.
 compare_doubtful_rows() {
   local mode="$1"
   local doubtful database status outcome report others
@@ -3970,20 +4468,25 @@ compare_doubtful_rows() {
 
 # == assess-database.jq
 
-# Reads the facts about a database as an array of parts, and asks nothing. Prints its report: the facts with their
-# `findings`, the `status`, the `actions` for --apply, and whether it `is_settled`, or else worth another look.
+# Applies the verification rules to the facts about a database, which arrive as an array of objects to be merged. Runs
+# no queries. Prints the database's report, which is the facts plus the `findings`, the overall `status`, the `actions`
+# for --apply, and `is_settled`, which is false if waiting and checking again could change the result.
 jq_assess_database() {
   jq '
-    # The rules of the verdict. Each is a row: its name, its status, its condition, the cause, and the remedy. Within
-    # first(...), only the first row that applies counts. A row can add:
-    #   is_final   waiting could only hide it, so it is reported at once
-    #   settles    it may end by itself, so it is waited for. That also goes for any fault of its health
-    #   note       rows may be missing even after the remedy, so this becomes a repair note
-    #   action     what the script does about it with --apply
-    # Reads the etcd hosts of a patroni.yaml, and names the voters that it lacks. See list_voting_members.
+    # The rules that decide each database'\''s status in the final table. The arguments of a rule are its name, the status that
+    # it gives, its condition, the cause, and the remedy. Within first(...), only the first rule that applies is reported.
+    # A rule can add these fields to its finding:
+    #   is_final   waiting cannot fix the fault, and might hide it, so the finding is reported at once
+    #   settles    the finding may clear by itself, so the script waits and checks again. The script also does that for
+    #              every fault in the health of instances and replication, unless the fault is final
+    #   note       rows may be missing even after the remedy, so this text is saved as a repair note for the operator
+    #   action     what the script does about the finding with --apply
+    # Reads the etcd endpoints from a patroni.yaml, and returns the names of the voting members that are not among them.
+    # $voters is the output of list_voting_members.
     def list_unknown_servers($voters):
       [values as $hosts | ($voters / "\n")[] / " " | select(IN((.[1] / ",")[] | sub(".*//"; ""); $hosts[]) | not)[0]];
-    # Reads an observation (see observe_rows), and gives each reason why the rows of the nodes may differ.
+    # Reads the observed state of a database (see observe_rows), and lists each reason why its nodes may have different
+    # rows.
     def describe_loss:
       if .node == .origin then "\(.node) may have lost commits of its old primary"
       else "\(.node) may have missed commits of \(.origin)" end;
@@ -4029,6 +4532,9 @@ jq_assess_database() {
       rule("no-data"; "broken"; IN(.id; $db.without_data[]?); "\(.id) has no data on \(.host)";
         "mount its disk, or " + if any($db.instances[]; .state.is_primary)
           then "rebuild it with bash recover.sh --database \($db.id)" else "restore a database backup" end),
+      (.id as $id | rule("name-unresolved"; "broken"; IN($id; $db.unresolved[]?);
+        "Swarm runs \($id) on \(.host), but its name does not resolve, so no other node can replicate from it";
+        $db.run.restart | sub("INSTANCE"; $id))),
       rule("paused"; "broken"; $db.nodes[.node].is_paused;
         "\(.id) does not answer, and a paused Patroni does not start Postgres"; "run patronictl resume on \(.host)"),
       rule("no-answer"; "unknown"; .status | IN("available", "backing_up");
@@ -4081,7 +4587,7 @@ jq_assess_database() {
         rule("replica-unknown"; "unknown"; $is_contained and $has_caught_up | not;
           "could not compare the commits of \(.id) and \($primary.id)"; empty));
 
-    # A subscription can be tested once both of its ends have answered every question about it.
+    # Replication can be tested only if both the subscriber and the provider have answered all queries about it.
     def can_test_replication($provider):
       all(.spock, .progress, .received, $provider.spock, $provider.sync_event; . != null);
 
@@ -4124,11 +4630,22 @@ jq_assess_database() {
         rule("behind"; "broken"; $is_behind;
           "\($it) is down or behind"; "a test message has not arrived. Check the Postgres logs of \($to) and \($from)"));
 
-    # See jq_find_gaps. Waiting closes a gap only if a replicated statement was on its way.
+    # A provider that does not answer queries cannot be made to send a test message. Its subscribers can still
+    # report whether their subscriptions to it are down.
+    def silent_provider_rules($db; $primaries): .node as $to
+      | .progress // {} | to_entries[] | .key as $from
+      | select($db.nodes[$from] and (IN($from; $primaries[].node) | not))
+      | select(all($db.instances[] | select(.node == $from); IN(.id; $db.stopped[]?, $db.run.failed_before[])) | not)
+      | rule("provider-unreachable"; "broken"; .value.is_down;
+        "\($to) reports that replication from \($from) is down"; "check that \($from) runs, and that \($to) can reach it");
+
+    # Reports a gap in the replication metadata of a node: see jq_find_gaps. A gap may close by itself if a
+    # replicated DDL statement is still on its way. A gap that a rebuild has caused will not, except for a missing
+    # table.
     def gap_rules: rule("gap"; "broken"; true; .text; select(.sql) | run_on(.node; .sql))
       + {note: .repair, is_final: (.is_of_rebuilt and .kind != "missing table")};
 
-    # The next failure must lose nothing.
+    # These rules check that a database which is healthy now would also survive the next failure without loss.
     def readiness_rules($db): (.readiness.etcd_hosts | list_unknown_servers($db.run.voters)) as $unknown
       | rule("readiness-unknown"; "unknown"; .readiness.etcd_hosts == null;
           "could not read the Patroni configuration of \(.id)"; "plan-recovery/log says why") + {settles: true},
@@ -4153,13 +4670,14 @@ jq_assess_database() {
         rule("replica-slot-missing"; "at risk"; true;
           $cause; "look for spock_failover_slots in its Postgres log on \(.host)") + {settles: true});
 
-    # Only a subscriber reads a slot.
+    # Applies only to a database with several nodes, because only a Spock subscriber reads the logical slots.
     def snapshot_rules($db): rule("replica-without-snapshots"; "at risk";
       .readiness.lacks_snapshots and ($db.nodes | length) > 1;
       "a failover to \(.id) may skip the last commits of its primary, because spock.failover_slots_database is not set";
       "set it to \($db.name) in the postgresql_conf of the spec, and restart the instance");
 
-    # What the scripts have left unfinished. A node that somebody has closed again with an old spec needs --database.
+    # Reports work that these scripts have begun and not finished. A node is also closed if somebody has submitted
+    # an old spec with the closing rule. No record lists that node, so the remedy has to include --database.
     def unfinished_rules: . as $db
       | (.nodes[] | rule("closed"; "broken"; .is_closed; "\(.name) is closed to clients, because its rebuild is unfinished";
           "run bash recover.sh" + if $db.is_being_rebuilt then "" else " --database \($db.id)" end),
@@ -4179,20 +4697,21 @@ jq_assess_database() {
       rule("repair-note"; "repair"; $notes != []; "when you have dealt with that (see Repairing a node in databases.md), "
         + "delete \(.run.data_dir)/plan-recovery/repairs/\(.id)"; empty);
 
-    # A migration may be on its way, so a difference is looked at twice.
+    # A schema migration may still be replicating, so a difference is checked a second time before it is reported.
     def schema_rules($primaries):
       ([.schema_differences[]?] - .accepted_differences) as $new | .run.approved as $approved
       | if all($primaries[]; .has_schema) | not then
           rule("schema-unknown"; "unknown"; true; "the schemas of its nodes could not be read"; "plan-recovery/log says why")
         elif $new == [] then empty
-        elif IN(.schema_id; $approved[]) then {action: "approve \(.schema_differences | join("\n") | @base64)"}
+        elif IN(.schema_id; $approved[]) then {action: "approve \(.schema_id) \(.schema_differences | join("\n") | @base64)"}
         else ($new[:10][], ($new[10:] | select(. != []) | "and \(length) more differences"),
             "make the schemas equal (see Schemas differ in databases.md). If they differ on purpose, run bash recover.sh --approve \(.schema_id)")
           as $text | rule("schemas-differ"; "repair"; true; $text; empty)
           + {settles: (.earlier_differences == null)} end;
 
-    # `comparison` is the mode and the exit status of the repair script, once that has run. Status 78 is a decision
-    # that waits, or a refusal to begin. Only the first leaves a verdict of its own.
+    # Whether the rows have been compared in this run. `comparison` has the mode and the exit status of the repair
+    # script, once that script has run. Status 78 means either that it compared the rows and is waiting for a
+    # decision, or that it refused to start. Only in the first case has it stored a new verdict.
     def is_compared: .comparison.mode == "apply"
       and (.comparison.status == 0 or (.comparison.status == 78 and .verdict.run != .earlier_run));
 
@@ -4200,7 +4719,7 @@ jq_assess_database() {
       | [({verdict, losses, notes: ($notes | join("\n")), nodes: [$primaries[] | {node} + .irregularities]} | reasons),
         (.run.compared[] | select(. == $id) | "you have asked for a comparison")];
 
-    # Only the first row that applies counts, but with all of its findings.
+    # Only the first rule that applies is reported, but with all of its findings.
     def verdict_rules($primaries; $reasons): [.verdict.findings[]?] as $findings | first(
       [rule("losses-unknown"; "unknown"; any($primaries[]; .irregularities == null);
         "could not tell whether its nodes have missed anything"; empty)],
@@ -4232,10 +4751,11 @@ jq_assess_database() {
       | [subscription_rules($db; $provider)]] as $subscriptions
     | [obstacle_rules // (database_rules,
         (.instances[] | if .state then instance_rules($db) else silent_instance_rules($db) end),
-        (.nodes[] | node_rules($db)), $streams[][], $subscriptions[][], ($primaries[] | primary_rules($db)),
+        (.nodes[] | node_rules($db)), $streams[][], $subscriptions[][],
+        ($primaries[] | primary_rules($db), silent_provider_rules($db; $primaries)),
         (.gaps[] | gap_rules))] as $health
 
-    # A closed node only has to be healthy before it is opened.
+    # Before a closed node is opened, only the health rules above apply. The rest is for the final verdict.
     | (.run.purpose == "verdict") as $is_verdict
     | ($is_verdict and $nodes > 1 and ($primaries | length) == $nodes and all($primaries[]; .spock)) as $has_all_nodes
     | [(select($is_verdict) | rule("deleted"; "broken"; .run.is_from_backup and .instances != {}
@@ -4246,8 +4766,9 @@ jq_assess_database() {
       ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | takeover_rules($db; $primary)),
       ($replicas[] | snapshot_rules($db)),
       (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
-    # A fault that lasts is noted once. Rows are not compared while a basic one lasts, so one that follows a
-    # comparison is a new event, as is each note of another host.
+    # A finding adds a repair note only if the same note is not listed yet. For a basic fault, notes that a row
+    # comparison has already covered do not count: rows are not compared while such a fault lasts, so the fault must
+    # have occurred again since. Notes that other hosts have left in etcd are always added.
     | [.notes[]?] as $listed
     | ($listed - (.verdict.notes // "" | split("\n"))) as $uncompared
     | def unless_in($earlier): .note | values | select(IN($earlier[] | sub(" \\(noted [^)]*\\)$"; "")) | not);
@@ -4255,7 +4776,7 @@ jq_assess_database() {
         .remote_notes[]?] | unique) as $new_notes
     | ($listed + $new_notes | unique) as $notes
 
-    # Only nodes that replicate can be compared.
+    # Schemas and rows are compared only if all nodes answer and have no basic fault, such as broken replication.
     | ($has_all_nodes and (any($basics[]; is_fault) | not)) as $is_comparable
     | [select($is_comparable) | schema_rules($primaries)] as $schemas
     | [select($is_comparable and (any($schemas[]; is_fault) | not)) | row_rules($primaries; $notes)] as $rows
@@ -4274,7 +4795,8 @@ jq_assess_database() {
 
 # == build-context.jq
 
-# Reads the result of read_records, and adds what this run knows. The resources are left out, because of their keys.
+# Reads the result of read_records, and adds this run's options and state. The Control Plane's resources are left out,
+# because they contain private keys.
 jq_build_context() {
   jq '
     {etcd: del(.resources), run: {$purpose, $host, $data_dir, $voters, $restart,
@@ -4294,7 +4816,8 @@ SQL
 
 # == format-database-table.jq
 
-# Formats an array of reports, with one line for each finding. What `ok` does not say follows the table.
+# Formats an array of database reports as a table, with one line for each finding. Remarks below the table name the
+# databases whose rows were not compared, because `ok` alone would not reveal that.
 jq_format_database_table() {
   jq '
     sort_by(.id) | map(select(.has_uncompared_rows)) as $uncompared
@@ -4310,11 +4833,14 @@ jq_format_database_table() {
 
 # == instance-readiness.sql
 
-# What the next failure would depend on:
-#   etcd_hosts       those in its patroni.yaml. Nothing else of that file leaves the server
-#   ready_slots      the logical slots that would survive a promotion. An unfinished copy does not
-#   lacks_snapshots  Spock could give those copies a consistent snapshot, which it does only if it is told the database
-#   awaited_slots    the `setting` that holds changes back for `absent` standbys, and its value with only the `others`
+# Returns the facts that decide whether this instance is ready for the next failure:
+#   etcd_hosts       the etcd endpoints in its patroni.yaml. The rest of that file, which has secrets, is not returned
+#   ready_slots      the logical slots that would survive a promotion. A replica's copy of a slot does not survive
+#                    until its initial synchronization has finished
+#   lacks_snapshots  Spock could give the copied slots a consistent snapshot, but does not, because the setting that
+#                    names their database is empty
+#   awaited_slots    set if logical replication is waiting for standbys that are not connected. `setting` is the
+#                    parameter that requires them, `absent` lists their slots, and `others` is its value without them
 sql_instance_readiness() {
   cat <<'SQL'
     WITH slots AS (SELECT * FROM pg_replication_slots WHERE database = current_database()),
@@ -4324,7 +4850,7 @@ sql_instance_readiness() {
         FROM pg_settings, regexp_matches(lower(setting), '\w+', 'g') AS slot
         LEFT JOIN pg_replication_slots ON slot_name = slot[1]
         WHERE name IN ('spock.pg_standby_slot_names', 'synchronized_standby_slots') GROUP BY name
-        -- Spock may be content with some of its standbys.
+        -- Spock can be configured to wait for only some of the listed standbys.
         HAVING name = 'synchronized_standby_slots' OR count(*) FILTER (WHERE active)
           < coalesce(nullif(current_setting('spock.standby_slots_min_confirmed', true)::int, -1), count(*)))
     SELECT jsonb_build_object(
@@ -4346,7 +4872,7 @@ SQL
 
 # == is-archived.sql
 
-# Whether the archiver has finished a segment and all earlier ones. It gets 5 s for that.
+# Returns whether the archiver has finished a WAL segment and all earlier ones, waiting up to 5 s for it to do so.
 sql_is_archived() {
   fill_sql "$@" <<'SQL'
     DO $$ BEGIN
@@ -4362,16 +4888,19 @@ SQL
 
 # == list-questions.jq
 
-# Prints INSTANCE SUBJECT ARGUMENT for each question of a $round:
-#   states     where each instance is. This comes before any sync event, which a node that is ahead of its provider
-#              would get past without receiving anything
-#   probes     each primary sends a sync event and closes a WAL segment, because counters prove nothing while it is idle.
-#              A replica can stream from a primary whose history is not its own, so commits are compared both ways
-#   arrivals   whether those have arrived, and then whether the nodes have diverged
+# Prints INSTANCE SUBJECT ARGUMENT for each query in one $round of the verification. SUBJECT says which query to run.
+#   states     reads each instance's role and WAL positions. This must come before any sync event is sent: a subscriber
+#              that is ahead of its provider's WAL would otherwise seem to have received an event that it has skipped
+#   probes     each primary sends a sync event (a test message) and closes a WAL segment, because statistics prove
+#              nothing about an idle primary. A replica can be streaming although its history has diverged from its
+#              primary's, so each of the two is also checked for the latest commits of the other
+#   arrivals   checks that the sync events have arrived and the segments are archived, and then looks for signs that
+#              the nodes have diverged
 jq_list_questions() {
   jq '
-    # Reads the facts and the answers of each round. On a busy database nobody reaches a primary'\''s newest sync event,
-    # commits or segment, so the `first` ones remain the targets of later attempts.
+    # Reads the facts about a database, and merges in the query results of each round. Each primary'\''s sync event, latest
+    # commits and WAL segment from the first attempt are saved as `first`, and later attempts keep testing against those. On
+    # a busy database, subscribers, replicas and the archiver would never catch up with targets that move at each attempt.
     def read_answers: reduce (inputs | to_entries[]) as {$key, $value} (input; .instances[$key] += $value)
       | (.instances[] | select(.state.is_primary)) |=
         (.first.sync_event //= .sync_event | .first.commits //= .state.commits | .first.segment //= .segment);
@@ -4397,7 +4926,8 @@ jq_list_questions() {
 
 # == log-standby-snapshot.sql
 
-# A replica finishes its copy of a slot once the original has moved on, which on an idle primary takes this record.
+# Logs a standby snapshot on a primary. A replica's copy of a logical slot becomes usable only after the primary's slot
+# has advanced, and on an idle primary the slot cannot advance without this WAL record.
 # Writes: a record in the WAL
 sql_log_standby_snapshot() {
   cat <<'SQL'
@@ -4409,11 +4939,13 @@ SQL
 
 # == merge-answers.jq
 
-# Reads a baseline, the facts and the answers. Prints the facts with the answers, and then the input of compare_nodes.
+# Reads a baseline, the facts about a database, and the instances' query results. Prints two objects: the facts merged
+# with those results, and the bulky node profiles and schemas, which are the input of compare_nodes.
 jq_merge_answers() {
   jq '
-    # Reads the facts and the answers of each round. On a busy database nobody reaches a primary'\''s newest sync event,
-    # commits or segment, so the `first` ones remain the targets of later attempts.
+    # Reads the facts about a database, and merges in the query results of each round. Each primary'\''s sync event, latest
+    # commits and WAL segment from the first attempt are saved as `first`, and later attempts keep testing against those. On
+    # a busy database, subscribers, replicas and the archiver would never catch up with targets that move at each attempt.
     def read_answers: reduce (inputs | to_entries[]) as {$key, $value} (input; .instances[$key] += $value)
       | (.instances[] | select(.state.is_primary)) |=
         (.first.sync_event //= .sync_event | .first.commits //= .state.commits | .first.segment //= .segment);
@@ -4427,7 +4959,7 @@ jq_merge_answers() {
 
 # == restart-worker.sql
 
-# Ends the worker of a subscription if it is waiting for data. Spock starts a new one.
+# Terminates the apply worker of a subscription, but only if the worker is waiting for data. Spock starts a new one.
 # Writes: pg_terminate_backend
 sql_restart_worker() {
   fill_sql "$@" <<'SQL'
@@ -4439,16 +4971,19 @@ SQL
 
 # == select-facts.jq
 
-# Reads the API's description of a database, and the context: see inspect_databases. Prints its name in Postgres, its
-# encoded baseline, and the facts that need no query. They hold no secret and no row, so that they can be logged.
+# Reads the API's description of a database, and the context: see inspect_databases. Prints three lines: the database's
+# name in Postgres, its encoded baseline, and the facts that are known without querying Postgres. The facts contain no
+# secrets and no user rows, so they can be logged.
 jq_select_facts() {
   jq '
-    # The Control Plane puts the rules for its own users, which Spock and Patroni connect as, ahead of this one.
+    # A node is closed to clients by this pg_hba.conf rule. Spock and Patroni can still connect, because the Control Plane
+    # puts the rules for their users ahead of this one.
     def closing_rule: "host all all all reject # closed by plan-recovery until this node is verified";
     def has_closing_rule: any(.pg_hba_conf[]?; . == closing_rule);
 
-    # The API stores a spec before it applies it, so a node also counts as closed from the moment that its opening
-    # is sent until that has succeeded.
+    # Returns the closed nodes. The API stores a new spec before applying it, so a node can still reject clients
+    # although its spec no longer has the rule. The removal record therefore lists the node as closed until the
+    # update that opens it has succeeded.
     def list_closed_nodes($record): [.spec.nodes[] | select(has_closing_rule or IN(.name; $record.closed[]?)).name];
 
     input as $database | $database as {$id, $spec} | input as {$etcd, $run}
@@ -4485,14 +5020,13 @@ jq_summarize_databases() {
 
     "Databases: " + (group_by(.status) | map("\(if length > 3 then length else names end) \(.[0].status)") | join("; "))
       + if any(.findings[0]) then ". The table above says what is left" else "" end,
-    "Statuses: \(map({(.id): .status}) | add | tojson)",
-    (map(select(any(.findings[]; .status == "repair" or .status == "at risk"))) | select(. != []) | "Decision: \(names)")' "$@"
+    "Statuses: \(map({(.id): .status}) | add | tojson)"' "$@"
 }
 
 # ---- runtime: the same in every script
 
-# Announces a step and calls its function. A dry run only lists it, with the changes that it may make. If the title has
-# further lines, they are the step's plan, which is shown instead.
+# Prints a step's title and calls its function. A dry run only prints the title and the changes that the step may make.
+# Any further lines of the title are the step's detailed plan, which a dry run prints instead of those changes.
 step() {
   local title line
   local -a plan
@@ -4500,14 +5034,15 @@ step() {
   shift
   announce_part # the last step may have started another script
   log "== ${title}"
-  # A number such as 2.3 is for plan explain and plan record. The operator goes by the numbers of the scripts.
+  # Strip a leading step number such as 2.3. It stays in the log for the commands plan explain and plan record, but on
+  # screen it could be confused with the numbers of the scripts.
   if [[ "${title}" =~ ^([1-8]\.[1-4][a-f]?,?\ )+ ]]; then title="${title#"${BASH_REMATCH[0]}"}"; fi
   if is_dry_run; then
     print_detail "  ${title}"
     for line in "${plan[@]}"; do print_detail "    ${line}"; done
     if ((${#plan[@]} == 0)); then show_changes "${SELF}" "$*"; fi
   else
-    # Under recover.sh, what a step does only if needed is reported when it happens.
+    # Under recover.sh, omit the title's conditional part ("If ..."). The step reports that action if it happens.
     if is_guided; then line="${title%%If *}"; else line="${title}"; fi
     if [[ -n "${line}" ]]; then print_line "${line%. }"; fi
     for line in "${plan[@]}"; do info "  ${line}"; done
@@ -4516,7 +5051,7 @@ step() {
   fi
 }
 
-# Under recover.sh, names the part of the review that this script belongs to, unless it was the last to be named.
+# Under recover.sh, prints which part of the review document covers this script, unless that part was printed last.
 announce_part() {
   local last
   if ! is_guided; then return 0; fi
@@ -4545,6 +5080,7 @@ report_failure() {
   if [[ -n "${failed_command}" ]]; then
     output=$(tail -n 20 -- "${SCRATCH}/output") || output=''
     if [[ -n "${output}" ]]; then info "${output}"; fi
+    if ((status == 124)); then retry+=". It timed out: to wait longer, add --wait-factor $((4 * WAIT_FACTOR))"; fi
     die 1 "command failed with status ${status}: ${failed_command% }" "correct the cause, then ${retry}"
   fi
   report_failed_read "${status}" "${line}"
@@ -4556,12 +5092,12 @@ report_interrupt() {
   exit "${status}"
 }
 
-# Leaves no process and no secret behind, however the script exits.
+# Stops this script's background jobs and deletes its temporary files, which may contain secrets, on every exit.
 clean_up() {
   local status="$1"
   local hook
   trap - ERR
-  trap '' TERM # a second one would cut this short
+  trap '' TERM # a second signal would interrupt the cleanup
   set +e
   if ((status == 70)); then status=1; fi # see `die`
   stop_jobs
@@ -4575,8 +5111,8 @@ clean_up() {
   exit "${status}"
 } 2>/dev/null
 
-# Locks the data directory and makes it the working directory. Child processes inherit the lock, so a tool that
-# outlives a killed script keeps the next run out.
+# Locks the data directory and makes it the working directory. Child processes inherit the lock, so if the script is
+# killed while a tool that it started keeps running, no new run can start until that tool has exited.
 enter_data_dir() {
   local directory
   directory=$(get_existing_parent "${DATA_DIR}")
@@ -4587,13 +5123,13 @@ enter_data_dir() {
       "wait for it (fuser -v ${directory@Q} lists it), then run this script again"
   fi
   if [[ ! -d "${DATA_DIR}" ]]; then
-    directory="${SCRATCH}/empty" # a new machine: no relative path may find anything
+    directory="${SCRATCH}/empty" # on a new machine, relative paths must not match any file
     mkdir -- "${directory}"
   fi
   cd -P -- "${directory}"
 }
 
-# Nothing is written to disk until the preflight checks have passed.
+# Moves the log from memory to the data directory. Nothing is written to disk until the preflight checks have passed.
 start_log() {
   local given_options="$1"
   if [[ ! -d "${DATA_DIR}" ]]; then
@@ -4606,7 +5142,8 @@ start_log() {
   cat -- "${SCRATCH}/log" >>"${LOG_FILE}" || true # a rollback must work on a full disk
 }
 
-# The header says what a script may be unable to undo. One that recover.sh asks about says what is true of this run.
+# Works out the consequences of this particular run, for the operator to confirm. They replace the header's general
+# statement of what cannot be undone. This applies only to scripts that describe their consequences.
 assess_consequences() {
   if ! declare -F describe_consequences >/dev/null || is_step_of_another_script; then return 0; fi
   if is_dry_run || is_held_to_confirmation; then

@@ -4,6 +4,7 @@
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on any host, starting with host-1.
 # It dry-runs this host's next script, shows the consequences, applies it once you confirm, and says where to continue.
 # Each part of the review, such as promotion or row repair, is named before it begins.
+# Its own only change is to save what you decide about lost hosts (etcdctl put plan-recovery/incident), which it logs.
 # It runs in strict mode (set -euo pipefail, at the end of this file).
 #
 # On a terminal it needs no options: it asks which hosts are off, what will happen to them, and for a backup and its key.
@@ -21,6 +22,7 @@
 #   --status   say what is done, what is left and what is next; check the databases once every host is back
 #   --json   like --status, and print the result as JSON
 #   --verbose   also print every command
+#   --wait-factor FACTOR   multiply every time limit, for a slow disk or network
 #   --incident N   act only on recovery number N
 #   --recovery-host HOST   use the scripts that recover on HOST, and no others
 #
@@ -34,6 +36,7 @@
 # Replacing hosts, also if the cluster has kept its quorum:
 #   --replace HOST,HOST   on the recovery host: remove hosts whose disks are lost for good, for new machines to take their names. This cannot be undone
 #   --retire HOST,HOST   like --replace, for hosts that no machine will replace
+#   --return HOST,HOST   on the recovery host: withdraw an earlier replace or retire of hosts that have not been removed yet
 #   --reattach HOST,HOST   on the recovery host: drop the etcd membership of servers whose etcd data alone is bad
 #   --join HOST,HOST   on the recovery host: join client hosts that have set their old credentials aside
 #   --swarm-token-file FILE   the join token, if this machine is not in the recovery host's Swarm; - to paste it
@@ -79,12 +82,14 @@ if test "${CLEAN:-}" != "$$"; then # POSIX syntax, in case it was started with s
 fi
 
 readonly CLUSTER='acme'
-readonly PLAN='acme-host-1-06c4b23ddce6'
+declare PLAN='acme-host-1-06c4b23ddce6'
+readonly PLAN_FAMILY='4e87e8d7'
 readonly RECOVERY_HOST='host-1'
 declare RECOVERY_API='http://192.168.104.1:3000'
 declare RECOVERY_ETCD='https://192.168.104.1:2379'
 readonly OTHER_BUNDLE_ADVICE='with its bundle (to compile one, declare it "alive" and set recovery.host to it)'
 readonly DEADLINE_ETCD='60'
+readonly DEADLINE_API='180'
 readonly -a API_TLS=()
 readonly -a HOSTS=('host-1' 'host-2' 'host-3')
 readonly -a SERVERS=('host-1' 'host-2' 'host-3')
@@ -94,6 +99,11 @@ declare -A API_URL_OF=(
   ['host-1']='http://192.168.104.1:3000'
   ['host-2']='http://192.168.104.2:3000'
   ['host-3']='http://192.168.104.3:3000'
+)
+declare -A CLIENT_URL_OF=(
+  ['host-1']='https://192.168.104.1:2379'
+  ['host-2']='https://192.168.104.2:2379'
+  ['host-3']='https://192.168.104.3:2379'
 )
 declare -A PEER_URL_OF=(
   ['host-1']='https://192.168.104.1:2380'
@@ -117,6 +127,7 @@ readonly -A OPTION_SYNTAX=(
   ['--status']=''
   ['--json']=''
   ['--verbose']=''
+  ['--wait-factor']='FACTOR'
   ['--incident']='N'
   ['--recovery-host']='HOST'
   ['--fenced']='HOST,HOST'
@@ -126,6 +137,7 @@ readonly -A OPTION_SYNTAX=(
   ['--also']='HOST,HOST'
   ['--replace']='HOST,HOST'
   ['--retire']='HOST,HOST'
+  ['--return']='HOST,HOST'
   ['--reattach']='HOST,HOST'
   ['--join']='HOST,HOST'
   ['--swarm-token-file']='FILE'
@@ -152,7 +164,7 @@ readonly -A OPTION_SYNTAX=(
 )
 readonly JOIN_OPTIONS=''
 readonly -a SCRIPTS=( # SCRIPT ROLE HOST SUBJECT WHEN FLAG...
-  '01-prepare-on-host-1.sh prepare host-1 host-1 always --fenced --from --identity --hold-promotions --also'
+  '01-prepare-on-host-1.sh prepare host-1 host-1 always --fenced --from --identity --hold-promotions --also --retire'
   '02-restore-on-host-1.sh restore host-1 host-1 always'
   '03-rewrite-on-host-1.sh rewrite host-1 host-1 always'
   '04-start-on-host-1.sh start host-1 host-1 always --also'
@@ -166,7 +178,8 @@ readonly -a SCRIPTS=( # SCRIPT ROLE HOST SUBJECT WHEN FLAG...
   '07-verify-on-host-1.sh verify host-1 host-1 always --approve --source-of-truth --no-repair --compare-for --ask --skip-rows --compare --skip-verification'
 )
 
-# Each round decides what comes next, and does it. The cluster is observed again after every change. It exits in `finish`.
+# Observes the cluster, then repeatedly decides on the next step and carries it out. The cluster is observed again after
+# every change. The loop ends when a step calls `finish`, which exits.
 main() {
   start_in_bundle "$@"
   open_summary
@@ -177,19 +190,23 @@ main() {
   log_in
   REQUESTS=$(list_given_options --replace --retire --reattach --join --database --compare --approve --promote --rebuild)
   observe_cluster
-  recall_fates
+  if may_be_starting && wait_for_own_start; then observe_cluster; fi
+  recall_decisions
   if is_status_only; then PLAN_GUIDED='status'; elif is_attended; then interview; fi
   keep_piped_identity
   require_valid_host_options
+  edit_decisions
   OPTIONS[--all]='yes' OPTIONS['--no-verification']='yes'
   if is_status_only; then OPTIONS['--skip-rows']='yes'; elif [[ -z "${OPTIONS[--yes]:-}" ]]; then OPTIONS[--ask]='yes'; fi
   observe_this_host
+  observe_old_cluster
+  report_old_cluster
   if is_status_only; then report_progress; fi
   warn_of_late_hold
-  if [[ "${NEEDS_REVIVAL}" == 'no' ]]; then run_pending_promotions; fi # otherwise phase 4 does, once it can
+  if [[ "${NEEDS_REVIVAL}" == 'no' ]]; then run_pending_promotions; fi # otherwise phase 4 runs them later
   while true; do
     decide
-    record_new_fates
+    confirm_changed_decisions
     act
   done
 }
@@ -202,10 +219,9 @@ require_own_bundle() {
 
 require_valid_host_options() {
   local named host
-  if [[ -n "${OPTIONS[--retire]:-}" ]]; then set_option --replace "${OPTIONS[--retire]}"; fi
-  named="${OPTIONS[--replace]:-},${OPTIONS[--join]:-},${OPTIONS[--reattach]:-}"
-  if [[ "${HOST}" != "${RECOVERY_HOST}" && "${named}${OPTIONS[--from]:-}" != ',,' ]]; then
-    die 64 '--from, --replace, --retire, --reattach and --join work only on the recovery host' \
+  named="${OPTIONS[--replace]:-},${OPTIONS[--retire]:-},${OPTIONS[--return]:-},${OPTIONS[--join]:-},${OPTIONS[--reattach]:-}"
+  if [[ "${HOST}" != "${RECOVERY_HOST}" && -n "${named//,/}${OPTIONS[--from]:-}" ]]; then
+    die 64 '--from, --replace, --retire, --return, --reattach and --join work only on the recovery host' \
       "run this command on ${RECOVERY_HOST}"
   fi
   for host in ${named//,/ }; do
@@ -213,15 +229,16 @@ require_valid_host_options() {
       die 64 "${host} is not one of the other hosts" "the hosts are: ${HOSTS[*]}"
     elif is_listed "${host}" "${OPTIONS[--reattach]:-}" && ! can_reattach "${host}"; then
       die 64 "${host} cannot be reattached: it is destroyed, a client host, or has no script for that" "use --replace ${host}"
+    elif is_listed "${host}" "${OPTIONS[--return]:-}" && is_listed "${host}" "${OPTIONS[--also]:-},${DESTROYED_HOSTS}"; then
+      die 64 "--return names ${host}, but --also or the inventory says that it is lost" 'leave one of them out'
+    elif is_listed "${host}" "${OPTIONS[--return]:-}" && is_removal_requested "${host}"; then
+      die 64 "--return names ${host}, but so does --replace or --retire" 'leave one of them out'
     fi
   done
-  # A database has to drop all of its lost hosts in one update.
-  if [[ -n "${OPTIONS[--replace]:-}" ]]; then
-    OPTIONS[--also]="${OPTIONS[--replace]}${OPTIONS[--also]:+,${OPTIONS[--also]}}"
-  fi
 }
 
-# Phase 1 decides whether every node is held, and notes that in the preflight record.
+# Warns if --hold-promotions is given too late. Phase 1 decides whether to hold every node and saves that decision in
+# the preflight record, so the option has no effect once quorum is restored.
 warn_of_late_hold() {
   local record="${DATA_DIR_OF["${HOST}"]}/plan-recovery/seal"
   if [[ -z "${OPTIONS['--hold-promotions']:-}" || -z "${FINISHED_PHASES}" ]]; then return; fi
@@ -234,10 +251,11 @@ can_reattach() {
   local host="$1"
   local row
   row=$(find_row "${host}" reattach) || abort
-  [[ -n "${row}" ]] && ! is_destroyed "${host}"
+  [[ -n "${row}" ]] && ! is_removal_requested "${host}"
 }
 
-# The scripts leave the summary to this one. The file has no name, so nothing is left behind.
+# Opens a temporary file as descriptor 8. The scripts that recover.sh starts append their results there, so that it can
+# print one summary at the end. The file is unlinked at once, so nothing is left behind.
 open_summary() {
   local file
   file=$(mktemp /dev/shm/plan.XXXXXXXX)
@@ -246,7 +264,8 @@ open_summary() {
   export PLAN_GUIDED='yes'
 }
 
-# A pipe can be read only once, but the dry run and --apply both need the key. start_script hands it to each.
+# Keeps the backup's private key in memory if it does not come from a regular file. A pipe can be read only once, but
+# both the dry run and --apply need the key, so start_script passes it to each of them.
 keep_piped_identity() {
   local identity="${OPTIONS[--identity]:-}"
   if [[ -z "${identity}" || -f "${identity}" || -n "${IDENTITY}" ]]; then return; fi
@@ -256,43 +275,16 @@ keep_piped_identity() {
 
 # ---- ask: these functions get from the operator what cannot be observed.
 
-# An option that names other hosts takes the place of the questions about their fate.
+# Succeeds if the operator is to be asked what has happened to the lost hosts. The questions are skipped if nobody is at
+# the terminal, if an option already names other hosts, or if the run only reports the status.
 will_ask_about_hosts() {
   local given
-  given=$(list_given_options --fenced --replace --retire --reattach --join --status) || abort
+  given=$(list_given_options --fenced --replace --retire --return --reattach --join --status) || abort
   is_attended && [[ -z "${given}" ]]
 }
 
-# Sets FATES, and the options that they stand for. On a terminal, they are the defaults of the questions instead.
-recall_fates() {
-  local recorded='' entry host
-  if [[ -n "${OPTIONS[--replace]:-}${OPTIONS[--retire]:-}${OPTIONS[--reattach]:-}${OPTIONS[--also]:-}" ]]; then return; fi
-  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then RUN_DIR=$(locate_run select_current_run); fi
-  if [[ -e "${RUN_DIR}/fates" ]] && is_restoring; then
-    recorded=$(<"${RUN_DIR}/fates")
-  elif [[ "${INCIDENT}" == open* ]]; then
-    recorded="${INCIDENT#open}"
-  fi
-  FATES=$(select_pending_fates "${recorded}")
-  for entry in ${FATES}; do
-    host="${entry%=*}"
-    if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then
-      if [[ "${host}" != "${HOST}" ]]; then set_option --also "${host}"; fi
-    elif ! will_ask_about_hosts || is_listed "${host}" "${DESTROYED_HOSTS}"; then
-      set_option "--${entry#*=}" "${host}"
-    fi
-  done
-}
-
-select_pending_fates() {
-  local fates="$1"
-  local entry
-  for entry in ${fates}; do
-    if ! is_removed "${entry%=*}" && ! is_up "${entry%=*}"; then echo "${entry}"; fi
-  done
-}
-
-# Sets the options that the operator's answers stand for. Phase 1 has more questions.
+# Asks the operator about the lost hosts, and sets the options that correspond to the answers. Further questions may
+# follow after the dry run of phase 1.
 interview() {
   local host lost reattachable=''
   PLAN_GUIDED='interview'
@@ -310,10 +302,14 @@ interview() {
     lost=$(list_silent_hosts | omit_stopped_hosts)
     ask_about_hosts "${lost}" ''
   fi
+  for host in "${!FATE_OF[@]}"; do # a host that answers again is no longer lost, even before it rejoins
+    if [[ "${HOST}" == "${RECOVERY_HOST}" ]] && ! is_listed "${host}" "${lost}"; then unset 'FATE_OF[${host}]'; fi
+  done
   if [[ -n "${lost:-}" ]]; then observe_cluster; fi # the answers may have taken minutes
 }
 
-# Reads hosts, and leaves out those that are up, and silent only because this recovery has stopped their Control Plane.
+# Filters the host names on stdin. Omits the hosts that are up, and do not answer only because this recovery has stopped
+# their Control Plane.
 omit_stopped_hosts() {
   local host service=''
   RUN_DIR=$(locate_run select_current_run)
@@ -323,7 +319,8 @@ omit_stopped_hosts() {
   done
 }
 
-# Prints the cluster's other hosts that are down. The API takes 30 s to notice, but a server's ports tell at once.
+# Prints the cluster's other hosts that are down. The API takes 30 s to mark a host as unreachable, so a server also
+# counts as down if its ports do not answer.
 list_lost_hosts() {
   local host silent
   silent=$(list_silent_hosts)
@@ -335,7 +332,7 @@ list_lost_hosts() {
   done
 }
 
-# Succeeds if the latest script has asked for this flag with request_option.
+# Succeeds if the script that ran last has reported, through request_option, that it needs this flag.
 has_request() {
   local flag="$1"
   local requested
@@ -343,7 +340,7 @@ has_request() {
   is_listed "${flag}" "${requested}"
 }
 
-# Asks for the backup or the key for which phase 1 has stopped.
+# Asks for the path of the backup, or for its private key, if phase 1 has stopped because it needs one of them.
 ask_for_backup() {
   local suggestion path
   if has_request --from; then
@@ -357,7 +354,8 @@ ask_for_backup() {
   fi
 }
 
-# Asks what phase 1 cannot know about the servers that do not answer.
+# Asks what phase 1 cannot find out about the servers that do not answer: whether they are fenced, and whether they may
+# have kept running behind a network partition.
 ask_about_silence() {
   local servers confirmed
   servers=$(read_summary Request | sed -n 's/^--fenced //p')
@@ -369,9 +367,118 @@ ask_about_silence() {
   if has_request --hold-promotions; then ask_about_partition "${confirmed}"; fi
 }
 
+# ---- decisions: these functions keep FATE_OF, the map of the hosts that the operator has given up.
+
+# Loads the saved decisions to replace or retire hosts. Discards the decisions about hosts that have since come back or
+# been removed.
+recall_decisions() {
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then RUN_DIR=$(locate_run select_current_run); fi
+  load_decisions "${INCIDENT}"
+  end_outdated_decisions
+}
+
+end_outdated_decisions() {
+  local host
+  for host in "${!FATE_OF[@]}"; do
+    if ! is_away "${host}"; then unset 'FATE_OF[${host}]'; fi
+  done
+}
+
+# Prints the saved decisions that still apply, ignoring any that this run has changed but not saved.
+get_saved_decisions() (
+  load_decisions "${INCIDENT}"
+  end_outdated_decisions || return
+  format_decisions
+)
+
+# Prints the decisions that still apply, including this run's unsaved changes.
+get_current_decisions() (
+  end_outdated_decisions || return
+  format_decisions
+)
+
+# Updates the decisions from the options, including those that were set by the operator's answers. An option changes
+# only the decisions about the hosts that it names.
+edit_decisions() {
+  local host
+  for host in "${HOSTS[@]}"; do
+    if is_listed "${host}" "${OPTIONS[--replace]:-}"; then FATE_OF["${host}"]='replace'; fi
+    if is_listed "${host}" "${OPTIONS[--return]:-},${OPTIONS[--reattach]:-}"; then unset 'FATE_OF[${host}]'; fi
+  done
+  add_decisions_from_options
+}
+
+# Prints the hosts for which the operator has made one of these decisions (replace or retire), separated by commas.
+list_hosts_with_fate() {
+  local host
+  for host in "${!FATE_OF[@]}"; do
+    if is_one_of "${FATE_OF["${host}"]}" "$@"; then echo "${host}"; fi
+  done | sort | paste -sd ,
+}
+
+# Prints the options that confirm the removal of every host that the operator has given up and that is still registered.
+get_removal_options() (
+  local host fate hosts
+  for host in "${!FATE_OF[@]}"; do
+    if ! is_destroyed "${host}" || is_removed "${host}"; then unset 'FATE_OF[${host}]'; fi
+  done
+  for fate in retire replace; do
+    hosts=$(list_hosts_with_fate "${fate}")
+    if [[ -n "${hosts}" ]]; then printf ' --%s %s' "${fate}" "${hosts}"; fi
+  done
+)
+
+# Asks the operator to confirm a changed decision about a lost host, and saves it. This is skipped before phases 1 to 4
+# and before a removal: their own prompts name the hosts that are given up, and run_script then saves the decisions.
+confirm_changed_decisions() {
+  local role saved host
+  read -r _ role _ <<<"${ROW}"
+  if is_restore_phase "${role}" || [[ "${ACTION} ${role}" == 'run remove' ]] || ! has_unsaved_decisions; then return; fi
+  saved=$(get_saved_decisions)
+  mark_summary
+  for host in "${HOSTS[@]}"; do
+    if ! is_away "${host}"; then
+      continue
+    elif [[ -n "${FATE_OF["${host}"]:-}" ]]; then
+      add_to_summary "Consequence: ${host} is no longer waited for. Removing it is a later decision"
+    elif is_listed "${host}" "${saved//=/ }"; then
+      add_to_summary "Consequence: ${host} is expected to return after all"
+    fi
+  done
+  if ! is_confirmed decision; then confirm_script 'The decision' decision; fi
+  save_changed_decisions
+}
+
+# Succeeds if a recovery is in progress, and this run has changed a decision about a lost host. Only the recovery host
+# saves decisions.
+has_unsaved_decisions() {
+  local saved current
+  if [[ "${HOST}" != "${RECOVERY_HOST}" ]] || is_status_only; then return 1; fi
+  [[ "${INCIDENT}" == open* ]] || is_restoring || return
+  saved=$(get_saved_decisions) || abort
+  current=$(get_current_decisions) || abort
+  [[ "${saved}" != "${current}" ]]
+}
+
+save_changed_decisions() {
+  if ! has_unsaved_decisions; then return 0; fi
+  (
+    LOG_FILE="${DATA_DIR_OF["${HOST}"]}/plan-recovery/log"
+    end_outdated_decisions
+    save_decisions
+  )
+  if [[ "${INCIDENT}" == open* ]]; then INCIDENT="open $(get_current_decisions)"; fi
+}
+
+# Logs and runs a command that changes something, as the other scripts do.
+run() {
+  debug "run: $*"
+  "$@" >/dev/null || die_timed_out 'could not save the decision' 'run recover.sh again'
+}
+
 # ---- observe: these functions read this host and the cluster, and change nothing.
 
-# Sets FINISHED_PHASES to the roles that need no dry run, because the cluster that they restored is serving.
+# Sets FINISHED_PHASES to the roles of the scripts that need no dry run, because the cluster that they restored is up.
 # Sets --quorum-intact if a host is being replaced in a cluster that needs no phases 1 to 4.
 # Sets NEEDS_REVIVAL if the Swarm has lost its leader since phase 4.
 observe_this_host() {
@@ -391,7 +498,7 @@ observe_this_host() {
   fi
 }
 
-# Prints the absolute path of the directory that a select_* function chooses.
+# Prints the absolute path of the recovery directory that the given select_* function chooses.
 locate_run() (
   local select="$1"
   if [[ ! -d "${DATA_DIR_OF["${HOST}"]}" ]]; then echo /nonexistent && return; fi
@@ -400,16 +507,14 @@ locate_run() (
   echo "${PWD}/${RUN_DIR}"
 )
 
-# Succeeds if the recovery in RUN_DIR is between its first change and the end of phase 4.
-is_restoring() { is_in_state begun restored started && ! has_finished_start; }
-
 may_have_kept_quorum() {
   if [[ -n "${OPTIONS[--fenced]:-}${OPTIONS[--from]:-}" ]]; then return 1; fi
   if is_in_state quorum-intact; then return 0; fi
-  [[ -n "${OPTIONS[--replace]:-}${OPTIONS[--reattach]:-}" ]] && { is_in_state none || is_abandoned; }
+  [[ -n "${OPTIONS[--replace]:-}${OPTIONS[--retire]:-}${OPTIONS[--reattach]:-}" ]] && { is_in_state none || is_abandoned; }
 }
 
-# A script may give this machine its credentials, or take them away.
+# Loads this host's etcd credentials, if it has any. This is repeated after a script has run, because the script may
+# have created or removed them.
 log_in() {
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
   load_credentials "${DATA_DIR_OF["${HOST}"]}" || true
@@ -417,25 +522,29 @@ log_in() {
 
 # Sets all that `decide` knows about the cluster:
 #   REGISTERED_HOSTS   the hosts that have an entry; empty if the cluster does not answer
-#   DOWN_HOSTS         those of them that the cluster does not hear from
+#   DOWN_HOSTS         the registered hosts whose state in the API is unreachable or unknown
 #   JOINED_HOSTS       the servers that are voting members
-#   ABSENT_VOTERS      those of them that only need to be started, if a person is asking
+#   ABSENT_VOTERS      the voting members that are down and only need to be started; set only for a person to read
 #   CLEARED_CLIENTS    the removed client hosts whose new machines are waiting to be joined
 #   WAITING_CLIENTS    the client hosts with a quarantined instance
 #   RETIRED_HOSTS      the hosts that no machine will replace
 #   UNRESTORED         the databases that are waiting for a restore; `?` if that could not be read
-#   HAS_CREDENTIALS    yes or no, for this machine
+#   HAS_CREDENTIALS    yes or no: whether this machine has intact credentials
+#   CREDENTIAL_DAMAGE  what is wrong with its credentials, if it has damaged ones
 #   LACKS_INSTANCES    yes, maybe or no: whether the re-add script has work
-#   HELD_SCOPES        the nodes that are held
-#   IS_API_DOWN        yes if it is known to be, and not only unreadable
-#   IS_ANNOUNCED       yes or no: whether this plan has announced a recovery to the cluster
+#   HELD_SCOPES        the database nodes whose promotion is blocked by a hold
+#   IS_API_DOWN        yes if the API is known to be down, as opposed to a request that merely failed
+#   IS_ANNOUNCED       yes or no: whether etcd has a record of a recovery by this plan
 #   INCIDENT           that recovery's record: see get_incident
 #   RECORDS            see read_records; empty on a host that cannot log in
+#   IS_RECORD_UNREAD   yes if this host has credentials, but etcd did not answer or rejected them
 observe_cluster() {
-  local summary
+  local summary recovery_id incident
   REGISTERED_HOSTS='' DOWN_HOSTS='' JOINED_HOSTS='' RETIRED_HOSTS='' WAITING_CLIENTS='' HELD_SCOPES='' RECORDS=''
+  IS_RECORD_UNREAD='no'
   HAS_CREDENTIALS='no' LACKS_INSTANCES='no' UNRESTORED='?' IS_API_DOWN='yes' IS_ANNOUNCED='no' INCIDENT='' CLEARED_CLIENTS=''
-  if [[ -e "${DATA_DIR_OF["${HOST}"]}/generated.config.json" ]]; then HAS_CREDENTIALS='yes'; fi
+  CREDENTIAL_DAMAGE=$(describe_damaged_credentials "${DATA_DIR_OF["${HOST}"]}")
+  if has_generated_config "${DATA_DIR_OF["${HOST}"]}" && [[ -z "${CREDENTIAL_DAMAGE}" ]]; then HAS_CREDENTIALS='yes'; fi
   if is_api_down; then return 0; fi
   IS_API_DOWN='no'
   read_host_entries || { is_peer_failure || abort && return 0; }
@@ -443,18 +552,19 @@ observe_cluster() {
   JOINED_HOSTS=$(list_joined_hosts)
   CLEARED_CLIENTS=$(list_cleared_clients)
   if is_status_only && [[ -z "${OPTIONS[--json]:-}" ]]; then ABSENT_VOTERS=$(list_absent_voters "${DOWN_HOSTS}"); fi
-  if [[ -n "${ETCDCTL_USER}" ]] && is_registered "${HOST}"; then
-    RECORDS=$(read_records 2>/dev/null 3>&2) || has_status 75 || abort # etcd may not let this host in yet
+  if [[ -n "${ETCDCTL_USER}" && -z "${CREDENTIAL_DAMAGE}" ]] && is_registered "${HOST}"; then
+    RECORDS=$(read_records 2>/dev/null 3>&2) || { has_status 75 || abort && IS_RECORD_UNREAD='yes'; }
   fi
   if [[ -n "${RECORDS}" ]]; then
-    summary=$(jq_summarize_records -r --arg registered "${REGISTERED_HOSTS}" --arg servers "${SERVERS[*]}" \
-      --arg plan "${PLAN}" <<<"${RECORDS}")
-    IFS=';' read -r WAITING_CLIENTS RETIRED_HOSTS UNRESTORED HELD_SCOPES LACKS_INSTANCES IS_ANNOUNCED INCIDENT <<<"${summary}"
+    summary=$(jq_summarize_records -r --arg registered "${REGISTERED_HOSTS}" --arg servers "${SERVERS[*]}" <<<"${RECORDS}")
+    IFS=';' read -r WAITING_CLIENTS RETIRED_HOSTS UNRESTORED HELD_SCOPES LACKS_INSTANCES recovery_id incident <<<"${summary}"
+    if is_own_recovery "${recovery_id}"; then IS_ANNOUNCED='yes' INCIDENT="${incident}"; fi
   fi
   if [[ "${LACKS_INSTANCES}" == 'no' ]] && may_have_unrecorded_work; then LACKS_INSTANCES='maybe'; fi
 }
 
-# Without quorum the API does not fail but hangs, while the databases are read-only. etcd answers at once.
+# Succeeds if the recovery host's API is down. Without quorum, a request to the API hangs instead of failing. So this
+# asks etcd whether it has a leader, which it answers at once: every delay keeps the databases read-only for longer.
 is_api_down() {
   local state
   if ! is_listening "${RECOVERY_API}" 1.3; then return 0; fi
@@ -463,7 +573,35 @@ is_api_down() {
   is_one_of "${state}" no uninitialized || [[ "${state}:${HOST}" == "silent:${RECOVERY_HOST}" ]]
 }
 
-# A machine that etcd does not answer, such as a new one, goes by the servers that the API hears from.
+# Succeeds if this host's Control Plane may still be starting: the cluster does not answer, or this host is a voting
+# member whose own API is not listening yet.
+may_be_starting() {
+  ! is_cluster_up || { is_listed "${HOST}" "${JOINED_HOSTS}" && ! is_listening "${API_URL_OF["${HOST}"]}" 0.3; }
+}
+
+# Detects split brain, and sets OLD_CLUSTER_HOSTS. A server whose etcd has a leader, but is not a member of the restored
+# cluster, must be running the old cluster.
+observe_old_cluster() {
+  local host outsiders=''
+  if [[ "${IS_ANNOUNCED}" == 'no' ]]; then return 0; fi
+  for host in "${SERVERS[@]}"; do
+    if ! is_listed "${host}" "${JOINED_HOSTS}"; then outsiders+=" ${host}"; fi
+  done
+  OLD_CLUSTER_HOSTS=$(ask_each "${outsiders}" name_if_outside_with_leader | paste -sd ' ')
+}
+
+name_if_outside_with_leader() {
+  local host="$1"
+  local has_leader voters
+  if ! is_listening "${CLIENT_URL_OF["${host}"]}" 0.3; then return 0; fi
+  has_leader=$(probe_leader "${CLIENT_URL_OF["${host}"]}") || return
+  if [[ "${has_leader}" != 'yes' ]]; then return 0; fi
+  voters=$(list_voting_members | cut -d ' ' -f 1) || return # it may have joined just now
+  if ! is_listed "${host}" "${voters}"; then echo "${host}"; fi
+}
+
+# Prints the servers that are voting members. If this machine cannot query etcd, for example because it is new, it
+# relies on what the API reports about each server.
 list_joined_hosts() {
   local host
   if retry_once get_known_voters "${PEER_URL_OF["${RECOVERY_HOST}"]}" 2>/dev/null; then return; fi
@@ -481,7 +619,8 @@ list_cleared_clients() {
   done
 }
 
-# Prints those of the lost hosts that are servers, provided that every server is still a voting member.
+# Prints the lost hosts that are servers. Prints nothing if any registered server is no longer a voting member, because
+# starting the lost servers is then not enough.
 list_absent_voters() {
   local lost="$1"
   local host absent=''
@@ -493,11 +632,12 @@ list_absent_voters() {
   echo "${absent}"
 }
 
-# The records do not show the instances that a recovery host has lost itself, nor what an option asks for.
+# Succeeds if the re-add script may have work that the records in etcd do not show: for example, instances that the
+# recovery host itself has lost, or work that an option requests.
 may_have_unrecorded_work() {
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return 1; fi
   [[ -z "${RECORDS}" || -n "${OPTIONS['--writes-paused']:-}${OPTIONS[--database]:-}${OPTIONS[--rebuild]:-}" ]] \
-    || has_moves || has_any_file "${DATA_DIR_OF["${HOST}"]}/plan-recovery/${PLAN}"-*/from-backup
+    || has_moves || has_any_file "${DATA_DIR_OF["${HOST}"]}/plan-recovery/${CLUSTER}-${HOST}"-*/from-backup
 }
 
 get_promotion_work() (
@@ -517,15 +657,19 @@ is_rolled_back() {
 
 # ---- decide: these functions read only variables, so the same observations always lead to the same action.
 
-# The first row whose observation holds is the next step, for a run and for --status. The stages are in the order of
-# SCRIPTS. Every replacement joins before the operator returns to the recovery host, so that each database is updated once.
-#   run ROLE...   this host's next script with one of these roles, if the observation holds for the host that it is about
-#   hand-over     another host has to continue, with the row of SCRIPTS that the observation leaves in ROW
-#   any other     the run ends: see `act`
+# This table decides the next step, both for a real run and for --status. The rows are tried from the top, and the first
+# row whose observation (a function) succeeds is chosen. The stages are in the same order as SCRIPTS. All replacement
+# hosts join before the operator returns to the recovery host, so that each database is updated only once. The next step
+# is one of:
+#   run ROLE...   run this host's next script with one of these roles, if the observation is true of its target host
+#   hand-over     send the operator to another host, for the row of SCRIPTS that the observation has stored in ROW
+#   any other     end the run: see `act`
 readonly TRANSITIONS='
   STAGE      OBSERVATION                NEXT STEP
+  outage     find_old_cluster_host      hand-over
   outage     is_waiting_for_voters      wait
   outage     has_nothing_to_report      idle
+  outage     find_removal_of_this_host  hand-over
   quorum     needs_quorum               run prepare restore rewrite start
   return     is_returning               run reattach client-restart
   removal    is_given_up                run remove
@@ -533,6 +677,7 @@ readonly TRANSITIONS='
   clients    is_client_pending          run client-swarm client-clear client-join clients
   clients    find_next_client           hand-over
   clients    find_waiting_client        hand-over
+  databases  find_server_for_status     hand-over
   databases  needs_instances            run re-add
   verify     true                       run verify
   end        is_cluster_unreadable      inconclusive
@@ -545,7 +690,8 @@ readonly TRANSITIONS='
   end        has_unrestored_databases   unrestored
   end        true                       finished'
 
-# Sets ACTION, and ROW to the row of SCRIPTS that it is about. The rows before POSITION have been dealt with.
+# Sets ACTION to the next step, and ROW to the row of SCRIPTS that the step concerns. This run has already dealt with
+# the rows before POSITION.
 decide() {
   local stage observation next_step roles
   ACTION='' ROW='' ELSEWHERE='' MUST_HAND_OVER='no'
@@ -557,12 +703,34 @@ decide() {
       ACTION="${next_step}"
     fi
   done <<<"${TRANSITIONS}"
+  if is_guess; then ACTION='unread' ROW='' stage=''; fi
   if [[ "${stage}" == 'end' && "${ACTION}" != 'inconclusive' ]]; then note_what_is_left; fi
   if [[ "${stage} ${ACTION}" == 'clients hand-over' ]]; then note_awaited_hosts; fi
 }
 
-# Sets ACTION to run this host's next script, or to skip one that is known to be done. Otherwise it notes in ELSEWHERE the
-# first script that is due on another host.
+# Succeeds if ACTION waits for another host, or sends the operator there, although the recovery's record could not be
+# read from etcd. That record might say that the host is destroyed, so the advice would be a guess.
+is_guess() {
+  local host
+  read -r _ _ host _ <<<"${ROW}"
+  [[ "${IS_RECORD_UNREAD}" == 'yes' ]] && is_one_of "${ACTION}" wait hand-over \
+    && ! is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" && ! is_listed "${host:-none}" "${OLD_CLUSTER_HOSTS}"
+}
+
+# Succeeds if another server is still running the old etcd cluster, and sets ROW to the script that brings it into the
+# restored one. This has priority, because every write to the old cluster will be lost. If this host is itself in the
+# old cluster, the function fails, so that this host runs its own script first.
+find_old_cluster_host() {
+  local host="${OLD_CLUSTER_HOSTS%% *}" role='reattach'
+  [[ -n "${host}" && -z "${REQUESTS}" ]] && ! is_listed "${HOST}" "${OLD_CLUSTER_HOSTS}" || return
+  if is_removed "${host}"; then role='join'; fi
+  ROW=$(find_row "${host}" "${role}") || abort
+  [[ -n "${ROW}" ]]
+}
+
+# Looks for the next script with one of these roles. If that script belongs to this host, sets ACTION to run it, or to
+# skip it if it is known to be done. A script that is due on another host is stored in ELSEWHERE instead, and the search
+# ends there if this host has to wait for that script.
 select_script() {
   local observation="$1" roles="$2"
   local index row role host subject when
@@ -573,7 +741,7 @@ select_script() {
     if [[ -n "${OPTIONS['--quorum-intact']:-}" && "${role}" != 'reattach' ]]; then when='if-needed'; fi
     if ((index < POSITION)) && ! may_go_back "${role}" "${host}"; then continue; fi
     if ! is_listed "${role}" "${roles}" || ! "${observation}" "${subject}" "${when}" "${role}"; then continue; fi
-    if [[ "${host}" == "${HOST}" ]] && ! is_only_on_record "${role}"; then
+    if [[ "${host}" == "${HOST}" ]] && ! lacks_confirmation "${role}" "${subject}"; then
       if is_listed "${role}" "${FINISHED_PHASES}"; then ACTION='skip'; else ACTION='run'; fi
       ROW="${row}" POSITION=$((index + 1))
       return
@@ -588,7 +756,8 @@ select_script() {
   done
 }
 
-# Succeeds if what every host can observe shows that a script still has work. This host's own get a dry run instead.
+# Succeeds if the state of the cluster, which every host can observe, shows that a script still has work to do. This is
+# how scripts on other hosts are judged. A script on this host gets a dry run instead.
 is_due() {
   local role="$1" host="${2:-}"
   case "${role}" in
@@ -597,20 +766,24 @@ is_due() {
     client-swarm) [[ -n "${LAST_APPLIED}" ]] && ! is_back "${host}" ;; # it is down until it is started, in any case
     client-clear) ! is_back "${host}" && ! is_listed "${host}" "${CLEARED_CLIENTS}" ;;
     re-add) [[ "${LACKS_INSTANCES}" == 'yes' ]] ;;
-    clients | verify) ! is_verified "${INCIDENT}" || [[ -n "${UNRESTORED}" ]] ;;
+    clients) ! is_verified "${INCIDENT}" || [[ -n "${UNRESTORED}" ]] ;;
+    verify) ! is_verified "${INCIDENT}" || [[ -n "${UNRESTORED}" || "${INCIDENT}" == *' repair:'* ]] ;;
     *) ! is_back "${host}" ;;
   esac
 }
 
-# Hosts return in any order, so one whose script comes earlier may still be missing.
+# Succeeds if a script on another host must be considered although this run is already past its row. Hosts return in any
+# order, so a host whose script comes earlier in the plan may still be missing.
 may_go_back() {
   local role="$1" host="$2"
   if [[ "${role}" == 'client-swarm' ]]; then return 1; fi
   is_cluster_up && [[ "${host}" != "${HOST}" ]] && ! is_restore_phase "${role}"
 }
 
-# Any other host may do its own part as soon as quorum is back. The recovery host goes ahead only if an option asks for
-# that, or if --yes finds that a replacement has still not joined.
+# Succeeds if this host must wait for a script that is due on another host, instead of going on to its own later
+# scripts. It always waits while the API is down, and once this run has applied a script. Otherwise, other hosts may go
+# ahead as soon as quorum is back. The recovery host goes ahead only if an option requests specific work, or if it runs
+# with --yes and the other host is not one that is expected to return with its disk.
 must_wait_for() {
   local role="$1" host="$2"
   if [[ -n "${LAST_APPLIED}" || "${host}" == "${HOST}" || "${IS_API_DOWN}" == 'yes' ]]; then return 0; fi
@@ -622,22 +795,46 @@ must_wait_for() {
   fi
 }
 
-# Without a terminal, only an option confirms a removal.
-is_only_on_record() {
-  local role="$1"
-  [[ "${role}" == 'remove' && -n "${FATES}" ]] && is_unattended
+# Succeeds if an unattended run must not start this removal, because no option confirms it. Every host that the operator
+# has given up needs that confirmation, because the first removal drops the database nodes of all of them.
+lacks_confirmation() {
+  local role="$1" host="$2"
+  [[ "${role}" == 'remove' ]] && is_unattended || return
+  has_unconfirmed_removal "${OPTIONS[--also]:-}" || { is_destroyed "${host}" && ! is_removal_confirmed "${host}"; }
 }
+
+# Succeeds if the operator has given up a host, but neither an option nor the inventory asks for its removal. The hosts
+# in the argument are ignored.
+has_unconfirmed_removal() {
+  local excepted="${1:-}"
+  local host
+  for host in "${!FATE_OF[@]}"; do
+    if is_away "${host}" && ! is_removal_confirmed "${host}" && ! is_listed "${host}" "${excepted}"; then return 0; fi
+  done
+  return 1
+}
+
+is_removal_confirmed() { is_removal_requested "$1" || is_listed "$1" "${DESTROYED_HOSTS}"; }
+
+is_removal_requested() { is_listed "$1" "${OPTIONS[--replace]:-},${OPTIONS[--retire]:-}"; }
 
 is_unattended() { [[ -n "${OPTIONS[--yes]:-}" ]] && ! is_status_only; }
 
-# Succeeds if the cluster has quorum, and the servers that are down will return. An option may ask for something that
-# does not have to wait for them.
+# Succeeds if there is nothing to do but wait: the cluster has quorum, and the servers that are down are expected to
+# return as voting members. Fails if an option requests work, because that work may not need those servers.
 is_waiting_for_voters() {
-  [[ -z "${REQUESTS}${OPTIONS[--also]:-}${OPTIONS[--reattach]:-}" ]] \
+  [[ -z "${REQUESTS}${FATE_OF[*]}${OPTIONS[--reattach]:-}" ]] \
     && [[ -n "${ABSENT_VOTERS}" && "${NEEDS_REVIVAL}:${HAS_CREDENTIALS}" == 'no:yes' ]]
 }
 
-# Succeeds if the cluster has all of its servers, and this plan has not touched it.
+# Succeeds if this host's credentials are damaged, and sets ROW to the script that removes this host. Such a host can
+# only join as a new one, so its old entry has to be removed first.
+find_removal_of_this_host() {
+  [[ -n "${CREDENTIAL_DAMAGE}" && "${HOST}" != "${RECOVERY_HOST}" ]] && ! is_removed "${HOST}" || return
+  ROW=$(find_row "${HOST}" remove) || abort
+}
+
+# Succeeds if the cluster has all of its servers, and its etcd has no record of a recovery by this plan.
 is_idle() { is_unannounced && ! lacks_voter; }
 
 is_unannounced() { [[ -n "${RECORDS}" && "${IS_ANNOUNCED}" == 'no' ]]; }
@@ -652,7 +849,7 @@ lacks_voter() {
   return 1
 }
 
-# Succeeds if a row reattaches a server that --promote has not waited for.
+# Succeeds if the row reattaches a server that is still down, and --promote has told this run not to wait for it.
 is_left_out() {
   local row="$1"
   local role host
@@ -660,13 +857,15 @@ is_left_out() {
   [[ -n "${OPTIONS[--promote]:-}" && "${role}" == 'reattach' ]] && is_listed "${host}" "${DOWN_HOSTS}"
 }
 
-# Other hosts can tell from the announcement, or else from the API, that phases 1 to 4 are done.
+# Succeeds if phases 1 to 4 may still have to run. The recovery host always checks its own scripts. Another host takes
+# the phases as done if the API is up, unless it can read etcd and finds that no recovery has been announced there.
 needs_quorum() {
   if [[ -n "${OPTIONS['--quorum-intact']:-}" ]]; then return 1; fi
   [[ "${HOST}" == "${RECOVERY_HOST}" ]] || ! is_cluster_up || is_unannounced
 }
 
-# The plan says `always` if it expects a script. What the operator and the restored cluster say takes precedence.
+# Succeeds if a host is expected to rejoin with its old disk. The plan marks the scripts that it expects to run as
+# `always`, but the operator's decisions and the state of the restored cluster override the plan.
 is_returning() {
   local host="$1" when="$2"
   if is_destroyed "${host}" || is_removed "${host}" || is_replaced_here "${host}"; then return 1; fi
@@ -696,7 +895,8 @@ is_client_pending() {
   esac
 }
 
-# A client host joins from the recovery host, so the operator comes back here before the next one has been replaced.
+# Succeeds if another client host is waiting to be replaced after this run has joined one. Client hosts are joined from
+# the recovery host, so the operator has to be sent from here to each of them in turn.
 find_next_client() {
   local role
   [[ -n "${OPTIONS[--join]:-}" && -n "${LAST_APPLIED}" && -z "${ELSEWHERE}" ]] && find_replacement || return
@@ -704,8 +904,10 @@ find_next_client() {
   is_one_of "${role}" client-clear client-join
 }
 
-# Only its own host can check the WAL of a quarantined instance. One that has to stay out must not hold up verification,
-# so a server hands over only after a change, and a client host only once its own instances have rejoined.
+# Succeeds if a client host has a quarantined instance, and sets ROW to that host's promote script, because the
+# instance's WAL can only be checked there. An instance that has to stay quarantined must not block verification
+# forever. So a server sends the operator there only after this run has changed something, and a client host does so
+# only once its own instances have rejoined.
 find_waiting_client() {
   local host
   if is_listed "${HOST}" "${WAITING_CLIENTS}" || find_other_host; then return 1; fi
@@ -719,6 +921,20 @@ find_waiting_client() {
   return 1
 }
 
+# Succeeds if the hosts have passed verification and a server still has to be replaced. That server should join without
+# waiting for the databases: a broken database may take hours to repair, and etcd must not stay short of voting members
+# for that long.
+find_overdue_server() {
+  local role
+  [[ "${INCIDENT}" != open* ]] && find_replacement || return
+  read -r _ role _ <<<"${ROW}"
+  [[ "${role}" == 'join' ]]
+}
+
+# Makes --status point to a server that still has to be replaced, if the last verification passed the hosts but not the
+# databases. A real run first tries the databases again, and points to that server only if they still fail.
+find_server_for_status() { is_status_only && [[ "${INCIDENT}" == checked* ]] && find_overdue_server; }
+
 needs_instances() { [[ "${LACKS_INSTANCES}" != 'no' ]]; }
 
 is_cluster_unreadable() { [[ -z "${ELSEWHERE}" ]] && { ! is_cluster_up || [[ "${UNRESTORED}" == '?' ]]; }; }
@@ -729,7 +945,8 @@ find_other_host() {
   ! is_one_of "${role}" '' re-add verify clients && ROW="${ELSEWHERE}"
 }
 
-# After a removal, the recovery host verifies what is left before any replacement is asked for.
+# Sends the operator to the recovery host if the recovery has not been verified yet. After a removal, the remaining
+# cluster is verified before the operator is asked for a replacement machine.
 find_first_verification() { [[ "${INCIDENT}" == open* ]] && find_recovery_host; }
 
 is_addition_postponed() { [[ -n "${POSTPONED}" ]]; }
@@ -773,7 +990,7 @@ list_awaited_hosts() {
   done
 }
 
-# Prints the row of the script with one of these roles that is about a host, or nothing.
+# Prints the row of SCRIPTS that has one of these roles and this host as its target, or nothing.
 find_row() {
   local host="$1" roles=("${@:2}")
   local row role subject
@@ -792,7 +1009,8 @@ is_cluster_up() { [[ -n "${REGISTERED_HOSTS}" ]]; }
 
 is_server() { is_one_of "$1" "${SERVERS[@]}"; }
 
-# A server is back once it votes, and a client host once it reports.
+# Succeeds if a host is back in the cluster: a server must be a voting member, and a client host must be reachable
+# according to the API.
 is_back() {
   local host="$1"
   is_registered "${host}" || return
@@ -805,15 +1023,15 @@ is_back() {
 
 is_up() { is_back "$1" && ! is_listed "$1" "${DOWN_HOSTS}"; }
 
-# Only the recovery host takes --replace. The others have --also instead, which does not apply to a replacement.
+# Succeeds if the operator has given up a host, that is, decided to replace or retire it. The decision lapses when the
+# host comes back, unless an option of this run requests the removal: the removal script then explains why it refuses.
 is_destroyed() {
   local host="$1"
-  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
-    is_listed "${host}" "${OPTIONS[--replace]:-}"
-  else
-    [[ "${host}" != "${HOST}" ]] && is_listed "${host}" "${OPTIONS[--also]:-}" && ! is_removed "${host}" && ! is_up "${host}"
-  fi
+  [[ -n "${FATE_OF["${host}"]:-}" ]] && { is_away "${host}" || is_removal_requested "${host}"; }
 }
+
+# Succeeds if a host has neither come back nor been removed.
+is_away() { [[ "$1" != "${HOST}" ]] && ! is_removed "$1" && ! is_up "$1"; }
 
 is_removed() {
   local host="$1"
@@ -825,7 +1043,8 @@ is_retired() {
   is_removed "${host}" && is_listed "${host}" "${RETIRED_HOSTS}"
 }
 
-# Succeeds if this machine stands in for a host that still has its entry, and so lacks that host's credentials.
+# Succeeds if this machine is a replacement for a host that is still registered: it has that host's name, but not that
+# host's credentials.
 is_replaced_here() {
   local host="$1"
   [[ "${host}" == "${HOST}" && "${HAS_CREDENTIALS}" == 'no' ]] && is_registered "${HOST}"
@@ -840,6 +1059,10 @@ act() {
     hand-over) hand_over "${ROW}" ;;
     wait) finish_outage ;;
     idle) finish 78 stopped 'Quorum is intact, and no recovery is in progress.' ;;
+    unread)
+      if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then info "If this repeats, run bash recover.sh --status on ${RECOVERY_HOST}"; fi
+      finish 75 stopped "Could not read from etcd what has been decided, so the next step is not known. Run recover.sh again."
+      ;;
     inconclusive)
       finish 75 stopped 'Could not tell what is left, because the cluster does not answer. Run recover.sh again.'
       ;;
@@ -868,10 +1091,11 @@ run_row() {
   if [[ "${script}" != "${POSTPONED}" ]]; then FINISHED+=("${script}"); fi
   if ! is_cluster_up && ! is_one_of "${role}" prepare restore rewrite; then observe_cluster; fi # it may have been busy
   if [[ "${LAST_APPLIED}" != "${script}" ]]; then return; fi
-  # Phase 4 and reattach have started the promote script, but not with these decisions of the operator.
-  # The client hosts may have brought back an instance that a node is waiting for.
+  # Run the promote script again if its result may now differ. Phase 4 and the reattach script run it themselves, but
+  # without the operator's decisions from this run. And the client hosts that have just started may have brought back an
+  # instance that a held node is waiting for.
   if [[ "${role}" == 'clients' ]] || [[ "${role}" == 'start' && -n "${OPTIONS[--promote]:-}" ]] \
-    || [[ "${role}" == 'reattach' && -n "${OPTIONS[--promote]:-}${OPTIONS[--also]:-}" ]]; then
+    || [[ "${role}" == 'reattach' && -n "${OPTIONS[--promote]:-}${FATE_OF[*]}" ]]; then
     run_pending_promotions
   fi
 }
@@ -879,7 +1103,7 @@ run_row() {
 # Runs the promote script if a node is held, or if an instance on this host is waiting to rejoin or has been dropped.
 run_pending_promotions() {
   local work
-  # No other script may need it on a client host, so none would report that.
+  # On a client host, this may be the only step that needs etcdctl, so no other script would report that it is missing.
   if ! is_server "${HOST}" && ! type -P 'etcdctl' >/dev/null; then
     warn 'could not tell whether a database instance here is waiting to rejoin. Install etcdctl 3.6, and run recover.sh again'
   fi
@@ -893,7 +1117,8 @@ run_pending_promotions() {
 restore_redundancy() {
   local script="$1" flags="$2"
   run_script "${script}" re-add "${flags}"
-  # A run that has deleted databases does nothing else, so that the next one can show how it restores them.
+  # A run of the re-add script that deletes databases stops there, so that the next dry run can show how they will be
+  # restored. Start that second run now.
   if [[ -z "${POSTPONED}" && -n "${OPTIONS['--delete-database']:-}${OPTIONS['--restore-database']:-}" ]]; then
     run_script "${script}" re-add "${flags}"
   fi
@@ -925,13 +1150,15 @@ run_script() {
     status=0
   fi
 
-  # A script that finds nothing to do writes no log.
+  if is_restore_phase "${role}" || [[ "${role}" == 'remove' ]]; then save_changed_decisions; fi
+  # Compare the size of the log to tell whether the script changed anything: a script with nothing to do logs nothing.
   log_before=$(get_log_size)
   mark_summary
   start_script "${script}" "${flags}" --apply || status=$?
   if ! is_one_of "${role}" prepare restore rewrite; then
     log_in
     observe_cluster
+    if [[ -n "${OLD_CLUSTER_HOSTS}" ]]; then observe_old_cluster; fi
   fi
   if ((status != 0)) && ! is_tolerated "${role}" "${status}"; then
     handle_failure "${status}" "${script}" "${role}" "${flags}"
@@ -942,28 +1169,42 @@ run_script() {
   if ((status == 0)); then record_achievement "${script}"; fi
 }
 
-# Starts a script with those of the operator's options that it takes.
+# Starts a script, and passes on those of the operator's options that the script accepts.
 start_script() {
   local script="$1" flags="$2" arguments=("${@:3}")
-  local given fates
+  local given
   local -a accepted passed=()
-  read -ra accepted <<<"--address --moved --incident --verbose ${flags}"
-  given=$(list_given_options "${accepted[@]}") || abort
+  read -ra accepted <<<"--address --moved --incident --verbose --wait-factor ${flags}"
+  given=$(list_passed_options "${accepted[@]}") || abort
   if [[ -n "${given}" ]]; then mapfile -t passed <<<"${given}"; fi
-  fates=$(list_fates) || abort
-  add_to_summary "Fates: ${fates}"
   bash "${script}" "${arguments[@]}" "${passed[@]}" >&2 9<<<"${IDENTITY}"
+}
+
+# Prints the options to pass on, one word per line. A database has to drop all of its lost hosts in one update, so
+# --also and --retire list every host that has been decided on, and not just those that this run was given.
+list_passed_options() {
+  local flag hosts
+  for flag in "$@"; do
+    hosts=''
+    case "${flag}" in
+      --also) hosts=$(list_hosts_with_fate replace retire) || abort ;;
+      --retire) hosts=$(list_hosts_with_fate retire) || abort ;;
+      *) list_given_options "${flag}" ;;
+    esac
+    if [[ -n "${hosts}" ]]; then printf '%s\n' "${flag}" "${hosts}"; fi
+  done
 }
 
 mark_summary() { SUMMARY_START=$(wc -l </dev/fd/8); }
 
-# Prints the lines of one kind that the latest script has added to the summary.
+# Prints the entries of one kind, such as "Consequence", that the script that ran last has added to the summary file.
 read_summary() {
   local kind="$1"
   sed -n "$((SUMMARY_START + 1)),\$s/^${kind}: //p" /dev/fd/8
 }
 
-# A node that stays held does not stop the recovery, which may bring back the instance that it is waiting for.
+# Succeeds if a script's failure should not stop the recovery. That is the case if the promote script leaves a node
+# held, because a later step may bring back the instance that the node is waiting for.
 is_tolerated() {
   local role="$1" status="$2"
   if has_request --confirm; then return 1; fi
@@ -975,7 +1216,9 @@ get_log_size() {
   if [[ -e "${log}" ]]; then stat -c %s -- "${log}"; else echo none; fi
 }
 
-# If the databases have to wait, typically for a pause in writes, the verify script still runs, so that backups resume.
+# Handles a script that has failed: retries it once the operator has supplied a missing input, or ends the run with
+# advice. If the re-add script refuses, typically because it needs a pause in writes, the run continues instead, so that
+# the verify script runs and backups resume.
 handle_failure() {
   local status="$1" script="$2" role="$3" flags="$4"
   local unread
@@ -986,11 +1229,16 @@ handle_failure() {
     run_script "${script}" "${role}" "${flags}"
     return
   fi
+  if [[ "${role}:${status}" == 'prepare:78' && -z "${FINISHED_PHASES}" ]] && wait_for_own_start; then
+    resume_earlier_recovery
+    if [[ -n "${FINISHED_PHASES}" ]]; then return; fi
+  fi
   if [[ "${role}" == 're-add' ]] && ((status == 78)); then
     POSTPONED="${script}"
     LEFT+=('the databases lack instances')
     return
   fi
+  if is_one_of "${role}" verify re-add && ((status == 1 || status == 75)); then hand_over_to_new_server "${status}"; fi
   if [[ -n "${REMEDY}" ]]; then finish "${status}" stopped "Next: ${REMEDY}" "${script}"; fi
   if [[ "${role}" == 'promote' ]] && ((status == 75)) && ! is_status_only; then hand_over_held_nodes; fi
   if [[ -n "${POSTPONED}" ]]; then info "First follow the advice of ${POSTPONED}, further up."; fi
@@ -999,30 +1247,56 @@ handle_failure() {
   finish "${status}" stopped "${script} stopped. Follow its advice, then run recover.sh again." "${script}" "${HOST}"
 }
 
-# A node whose instances are all away stays held despite --promote, until one of their hosts is back.
+# Sends the operator to a server that is still down, if the promote script has left a node held despite --promote. A
+# node with no reachable instance cannot be promoted until one of its hosts is back.
 hand_over_held_nodes() {
   ACTION='skip'
   while [[ "${ACTION}" == 'skip' ]]; do decide; done
   if [[ "${ACTION}" == 'hand-over' ]] && is_left_out "${ROW}"; then hand_over "${ROW}" 75; fi
 }
 
+# After the work on the databases has failed, sends the operator to a server that still has to be replaced, if any.
+hand_over_to_new_server() {
+  local status="$1"
+  if ! find_overdue_server; then return 0; fi
+  LEFT+=('the databases need attention, as described above')
+  note_awaited_hosts
+  info 'The remaining servers should join without waiting for the databases, because etcd is short of voting members'
+  hand_over "${ROW}" "${status}"
+}
+
+# Checks whether phase 1 refused because the restored cluster has just regained quorum, for example after one of its
+# servers rebooted. In that case the earlier recovery continues, and no new one is needed.
+resume_earlier_recovery() {
+  observe_cluster
+  observe_this_host
+  if ! is_listed prepare "${FINISHED_PHASES}"; then return 0; fi
+  info 'The restored cluster has quorum again, so its recovery goes on'
+  recall_decisions
+  edit_decisions
+}
+
 # ---- confirm: these functions show what a script would do, and ask whether to apply it.
 
-# Phases 1 to 4 are confirmed together, because databases may be down until phase 4.
+# Succeeds if a script may be applied without asking the operator. One confirmation covers phases 1 to 4, because
+# databases may be down until phase 4, and a prompt between two phases would prolong the outage.
 is_confirmed() {
   local role="$1"
   if is_status_only; then return 1; fi
   [[ -n "${OPTIONS[--yes]:-}" ]] || { [[ -n "${LAST_APPLIED}" ]] && is_restore_phase "${role}"; }
 }
 
-# Returns once the operator has confirmed the consequences that the dry run has announced.
+# Shows the consequences that the script's dry run has reported, and returns once the script may be applied. Exits if
+# the operator declines.
 confirm_script() {
   local script="$1" role="$2"
   if is_status_only; then finish_here "${script}"; fi
   if [[ ! -t 0 ]]; then die 64 "cannot ask whether to apply ${script}" 'run recover.sh in a terminal, or add --yes'; fi
   if [[ "${role}" == 'prepare' ]]; then list_restore_phases; fi
-  # Each host has a removal script of its own, but the first one has named them all.
-  if [[ "${role}" != 'remove' ]] || has_new_consequences; then
+  # Ask about a removal or a promotion only if it has new consequences. Each host has its own removal script, but the
+  # first prompt has named all of the hosts. The promote script reports no consequence if it only cleans up after a
+  # promotion on another host.
+  if ! is_one_of "${role}" remove promote || has_new_consequences "${role}"; then
     if is_one_of "${role}" prepare remove; then show_equivalent_command "${TYPED_OPTIONS[@]}"; fi
     show_consequences false
     if ! is_harmless "${role}"; then ask_to_apply "${script}" "${role}"; fi
@@ -1031,30 +1305,8 @@ confirm_script() {
   add_to_summary "Confirmed script: ${script##*/}"
 }
 
-# Phases 1 to 4 and a removal record the fates that are confirmed with them. This records any other change of mind.
-record_new_fates() {
-  local role fates recorded host
-  read -r _ role _ <<<"${ROW}"
-  if [[ "${HOST}" != "${RECOVERY_HOST}" || "${INCIDENT}" != open* ]] || is_status_only; then return; fi
-  if is_restore_phase "${role}" || [[ "${ACTION} ${role}" == 'run remove' ]]; then return; fi
-  fates=$(list_fates)
-  fates=$(select_pending_fates "${fates}" | paste -sd ' ')
-  recorded=$(select_pending_fates "${INCIDENT#open}")
-  if has_same_items "${fates}" "${recorded//$'\n'/ }"; then return; fi
-  mark_summary
-  for host in "${HOSTS[@]}"; do
-    if is_listed "${host}" "${fates//=/ }"; then
-      add_to_summary "Consequence: ${host} is no longer waited for. Removing it is a later decision"
-    elif is_listed "${host}" "${recorded//=/ }"; then
-      add_to_summary "Consequence: ${host} is expected to return after all"
-    fi
-  done
-  if ! is_confirmed fates; then confirm_script 'The change' fates; fi
-  INCIDENT="open${fates:+ ${fates}}"
-  etcdctl_timed put plan-recovery/incident "${INCIDENT}" >/dev/null
-}
-
-# Succeeds if the script interrupts nobody and loses nothing. A question about it would only train a reflex.
+# Succeeds if the script interrupts no client and loses no data. Such a script is applied without a prompt, because
+# needless prompts teach the operator to confirm without reading.
 is_harmless() {
   local role="$1"
   local irreversible subjects
@@ -1064,8 +1316,13 @@ is_harmless() {
 }
 
 has_new_consequences() {
+  local role="$1"
   local consequences consequence
   consequences=$(read_summary Consequence) || abort
+  if [[ "${role}" == 'promote' ]]; then
+    [[ -n "${consequences}" ]]
+    return
+  fi
   while IFS= read -r consequence; do
     if ! has_match -xF -- "Confirmed: ${consequence}" /dev/fd/8; then return 0; fi
   done <<<"${consequences}"
@@ -1081,7 +1338,8 @@ show_consequences() {
   if [[ -n "${irreversible}" ]]; then printf '\nCannot be undone: %s\n' "${irreversible}"; else echo; fi
 } >&3
 
-# A removal is confirmed with the names of its hosts, in any order, so that a habitual `yes` drops nothing.
+# Returns if the operator confirms the script, and exits otherwise. To confirm a removal, the operator has to type the
+# names of the hosts, in any order, so that a `yes` typed out of habit cannot drop a database node.
 ask_to_apply() {
   local script="$1" role="$2"
   local hosts question typed
@@ -1113,13 +1371,14 @@ get_question() {
     promote) echo 'Bring these database instances back' ;;
     re-add) echo 'Update the databases' ;;
     verify) echo 'Verify the cluster' ;;
-    fates) echo 'Tell the other hosts' ;;
+    decision) echo 'Save this decision' ;;
     clients | client-join) echo 'Bring the client hosts into the cluster' ;;
     *) echo "Bring ${HOST} into the cluster" ;;
   esac
 }
 
-# Their dry runs need the preflight record of phase 1, so `show` has the changes that their headers list.
+# Adds the changes of phases 2 to 4 to the details that the operator sees after typing `show`. These phases cannot be
+# dry-run until phase 1 has written its preflight record, so the changes are read from the scripts' headers.
 list_restore_phases() {
   local row script role
   # shellcheck disable=SC2034  # read by show_changes
@@ -1138,7 +1397,8 @@ list_restore_phases() {
 
 # ---- report: these functions say what has been done, and where to continue.
 
-# An operator at a terminal is asked on the next host, and needs no options for that.
+# Ends the run, and tells the operator on which host to continue and with which command. At a terminal, the command
+# omits the options that recover.sh will ask about on that host.
 hand_over() {
   local row="$1" status="${2:-0}"
   local script role host subject machine due='' options=''
@@ -1146,7 +1406,11 @@ hand_over() {
   machine="${ADDRESSES_OF["${host}"]%% *}"
   if [[ "${role}" == 'client-join' ]]; then options=" --join ${subject}"; fi
   if [[ "${host}" == "${HOST}" ]]; then finish_here "${script}" "${options}"; fi
-  if is_restore_phase "${role}"; then
+  if [[ -n "${CREDENTIAL_DAMAGE}" && "${role} ${subject}" == "remove ${HOST}" ]]; then
+    if ! is_cluster_up; then status=75; fi
+    advise_on_damaged_credentials
+    options=" --replace ${HOST}"
+  elif is_restore_phase "${role}"; then
     status=75
     info "The recovery is led by ${host}, which has not brought the cluster back yet, or cannot be reached from here"
   elif [[ "${role}" == 'remove' ]] && is_replaced_here "${subject}"; then
@@ -1161,6 +1425,8 @@ hand_over() {
     info "Only if no machine will replace ${host}, run on ${RECOVERY_HOST}: bash recover.sh --retire ${host}"
     if [[ "${role}" == 'join' ]]; then role='manager'; else role='worker'; fi
     info "To join the Swarm, ${host} will ask for a token. To print it, run on ${RECOVERY_HOST}: docker swarm join-token ${role}"
+  elif is_listed "${host}" "${OLD_CLUSTER_HOSTS}"; then
+    status=78
   elif [[ "${host}" != "${RECOVERY_HOST}" ]] && ! is_status_only; then
     advise_on_absent_host "${host}"
   fi
@@ -1168,12 +1434,21 @@ hand_over() {
   if [[ "${host}" == "${RECOVERY_HOST}" ]] && ! is_attended; then options+=$(get_removal_options); fi
   if ! is_status_only; then report_absent_clients; fi
   options+=$(get_moved_option "${host}")
-  # A program may want the script. A person needs only the host and the command.
+  # Name the next script only in unattended runs, for automation. A person needs only the host and the command.
   if ! is_attended; then due="${script}. "; fi
   finish "${status}" elsewhere "Next: ${due}Log in to ${host} (${machine}) and run: bash recover.sh${options}" "${script}" "${host}"
 }
 
-# Succeeds if a program has run this too early. It may repeat its run until that succeeds.
+advise_on_damaged_credentials() {
+  warn "${CREDENTIAL_DAMAGE}"
+  info "This machine can stay, but ${HOST} has to be removed and to join again. Its databases are then copied anew, and their data here is set aside."
+  if ! is_cluster_up; then
+    info "If ${HOST} was needed for quorum, the next command restores quorum first. ${HOST} counts as fenced, because it cannot start."
+  fi
+}
+
+# Succeeds if an unattended run could do nothing, because another host has to go first. The run then exits with an
+# error, so that automation can retry it until it succeeds.
 is_turned_away() {
   is_unattended && [[ "${MUST_HAND_OVER}" == 'yes' && -z "${LAST_APPLIED}${REQUESTS}" ]] && ! is_replaced_here "${HOST}"
 }
@@ -1187,7 +1462,7 @@ finish_here() {
   done
   if ((${#words[@]} > 0)); then options+=" $(quote_words "${words[@]}")"; fi
   if ! is_attended; then due="${script}, "; fi
-  if ! is_attended && [[ -n "${FATES}" && "${script}" == *-remove-* ]]; then options+=$(get_removal_options); fi
+  if ! is_attended && [[ "${script}" == *-remove-* ]] && has_unconfirmed_removal; then options+=$(get_removal_options); fi
   finish 3 here "Next: ${due}here on ${HOST}, run: bash recover.sh${options}" "${script}"
 }
 
@@ -1208,7 +1483,8 @@ advise_on_absent_host() {
   fi
 }
 
-# A client host that returns has no script of its own, so no step would ask for it, while its databases are down.
+# Tells the operator to power on the client hosts that are down. A returning client host has no script of its own, so no
+# other step would mention it, although its databases are down.
 report_absent_clients() {
   local host absent=''
   for host in "${HOSTS[@]}"; do
@@ -1219,30 +1495,9 @@ report_absent_clients() {
   if [[ -n "${absent}" ]]; then info "Power these client hosts on now, unless they are lost for good: ${absent//$'\n'/, }"; fi
 }
 
-# Prints HOST=FATE for the hosts that are destroyed, but still have an entry.
-list_fates() {
-  local host fate fates=''
-  for host in "${HOSTS[@]}"; do
-    if ! is_destroyed "${host}" || is_removed "${host}"; then continue; fi
-    fate='replace'
-    if is_listed "${host}" "${OPTIONS[--retire]:-}"; then fate='retire'; fi
-    if [[ "${HOST}" != "${RECOVERY_HOST}" ]] && is_listed "${host}=retire" "${FATES}"; then fate='retire'; fi
-    fates+="${fates:+ }${host}=${fate}"
-  done
-  echo "${fates}"
-}
-
-get_removal_options() {
-  local fates fate hosts
-  fates=$(list_fates)
-  for fate in retire replace; do
-    hosts=$(sed -n "s/=${fate}\$//p" <<<"${fates// /$'\n'}" | paste -sd ,)
-    if [[ -n "${hosts}" ]]; then printf ' --%s %s' "${fate}" "${hosts}"; fi
-  done
-}
-
-# Prints the moves that the next host cannot learn from the cluster: that of the recovery host, and those of client
-# hosts, which are passed on until they reach the recovery host.
+# Prints the option that passes on address changes that the next host cannot learn from the cluster. These are the
+# recovery host's new address, and new addresses of client hosts, which are passed from host to host until they reach
+# the recovery host.
 get_moved_option() {
   local next_host="$1"
   local host moves=''
@@ -1283,7 +1538,7 @@ record_achievement() {
   if ! is_one_of "${achievement}" "${ACHIEVEMENTS[@]}"; then ACHIEVEMENTS+=("${achievement}"); fi
 }
 
-# Says what this run has done, and the latest that any of its scripts has found out.
+# Prints what this run has done, and the most recent state of the cluster and databases that its scripts have reported.
 print_summary() {
   local achieved cluster databases reminder
   echo >&3 || true
@@ -1304,7 +1559,8 @@ print_summary() {
   sed -n '/^Reminder: /p' /dev/fd/8 | sort -u | while IFS= read -r reminder; do info "${reminder}"; done
 }
 
-# The Control Plane goes on with an update after the script that has sent it has stopped.
+# Reports what this run has dropped from the databases. An unfinished update is reported as "possibly dropped", because
+# the Control Plane continues an update even after the script that sent it has stopped.
 report_dropped_nodes() {
   local dropped unfinished
   dropped=$(sed -n 's/^Dropped: \(.\)/\1/p' /dev/fd/8 | sort -u | abridge_lines)
@@ -1328,13 +1584,13 @@ report_closed_nodes() {
   done
 }
 
-# Prints what the repair script has left of its last plan for each database.
+# Prints, as JSON, the saved result of the last row comparison for each database that has findings.
 get_repair_plans() {
   jq -nc 'input.verdicts | map(select(.findings != []) | {(.database): {changes, plan_id, questions, findings}}) | add // {}' \
     <<<"${RECORDS}" 2>/dev/null
 }
 
-# A script's own advice is often to run it again.
+# Suggests what to try if a step keeps failing, because the script's own advice is often just to run it again.
 offer_next_remedy() {
   local role="$1"
   local remedy restart='restart Docker here'
@@ -1363,16 +1619,27 @@ finish_outage() {
   finish 0 elsewhere "Quorum is intact. Start ${ABSENT_VOTERS}, which rejoins without any script. Stop no other server until then."
 }
 
+# Ends a recovery that has no steps left. If a database still needs the operator's decision (the verdict REPAIR), a real
+# run still exits with status 0: that database works, and callers rely on this status.
 finish_with_verdict() {
-  local undecided
-  undecided=$(sed -n 's/^Decision: //p' /dev/fd/8 | tail -n 1)
+  local undecided status=0
+  undecided=$(get_undecided_databases "${INCIDENT}")
+  if [[ -n "${undecided}" ]]; then
+    if is_status_only; then status=3; fi
+    finish "${status}" here "The cluster is back, but ${undecided} still needs your decision. Do what the table above says, then run recover.sh again."
+  fi
   if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then info "For the state of the databases, run bash recover.sh --status on ${RECOVERY_HOST}"; fi
-  finish 0 finished "The recovery is finished.${undecided:+ But ${undecided} still needs your decision: see the table above.}"
+  finish 0 finished 'The recovery is finished.'
+}
+
+report_old_cluster() {
+  if [[ -z "${OLD_CLUSTER_HOSTS}" ]]; then return 0; fi
+  warn "split brain: the old cluster is running on ${OLD_CLUSTER_HOSTS// /, }, and whatever it accepts will be lost. Run bash recover.sh on those hosts now, or power them off"
 }
 
 finish_interrupted() {
   local status="$1"
-  trap - INT TERM # a second one cuts the summary short
+  trap - INT TERM # a second signal exits at once, without the rest of the summary
   trap - ERR
   set +e # within a trap, a bare `return` has the status of the interrupted command
   finish "${status}" stopped 'Interrupted. To continue, run the same command again.'
@@ -1421,7 +1688,8 @@ report_progress() {
 
 join_lines() { paste -sd ';' | sed 's/;/; /g'; }
 
-# A cluster that is down again after phase 4 needs all of them anew.
+# Prints progress through phases 1 to 3 while quorum is being restored. Prints nothing if the cluster has gone down
+# again after phase 4, because all phases then have to run again.
 list_finished_phases() {
   local role phase=0
   if ! is_restoring; then return 0; fi
@@ -1440,13 +1708,14 @@ list_finished_tasks() {
 }
 
 list_open_tasks() {
-  local host row when awaited scope
+  local host row when awaited scope undecided saved
+  saved=$(get_saved_decisions)
   if [[ "${NEEDS_REVIVAL}" == 'yes' ]]; then echo 'reviving the Swarm'; fi
   for host in ${REGISTERED_HOSTS}; do
     row=$(find_row "${host}" remove)
     read -r _ _ _ _ when _ <<<"${row}"
-    if [[ " ${FATES//$'\n'/ }" =~ \ "${host}"=([a-z]+) ]]; then
-      echo "removing ${host}, which must stay off (confirmed: ${BASH_REMATCH[1]})"
+    if is_destroyed "${host}" && is_listed "${host}=${FATE_OF["${host}"]}" "${saved}"; then
+      echo "removing ${host}, which must stay off (confirmed: ${FATE_OF["${host}"]})"
     elif is_given_up "${host}" "${when}" && is_due remove "${host}"; then
       echo "removing ${host}"
     elif ! is_up "${host}"; then
@@ -1458,28 +1727,37 @@ list_open_tasks() {
   for host in ${WAITING_CLIENTS}; do echo "checking the instances on ${host}"; done
   for scope in ${HELD_SCOPES}; do echo "giving ${scope} a primary"; done
   if is_due re-add; then echo 'updating the databases'; fi
-  if is_due verify; then echo 'verification'; fi
+  undecided=$(get_undecided_databases "${INCIDENT}")
+  if [[ -n "${undecided}" ]]; then
+    echo "your decision on ${undecided}"
+  elif is_due verify; then
+    echo 'verification'
+  fi
 }
 
-# Returns the status of a dry run, of which it shows only the databases' table and what stands in the way.
+# Dry-runs a script for --status, and returns its exit status. Of the script's output, only errors and the results of
+# verification are shown.
 check_quietly() {
   local script="$1" role="$2" flags="$3"
   local output verdict label='ERROR' status=0
   if can_skip_dry_run "${role}"; then return 3; fi
   output=$(start_script "${script}" "${flags}" </dev/null 2>&1) || status=$?
-  # handle_failure reports the signals.
+  # Statuses 130, 137 and 143 mean that a signal ended the script, which handle_failure reports.
   if ! is_one_of "${status}" 0 3 130 137 143 && ! is_reported "${status}" && [[ "${output}" != *'  ERROR: '* ]]; then
     die 75 "could not check ${script} (status ${status}), so the next step is not known" 'run this script again'
   fi
   verdict=$(read_summary Databases) || abort
-  if ((status == 78)) || [[ "${status}:${verdict}" == 75:?* ]]; then label='Found'; fi # those are answers
+  if ((status == 78)) || [[ "${status}:${verdict}" == 75:?* || "${HAS_CREDENTIALS}" == 'no' ]]; then
+    label='Found' # a refusal, a verdict, or what a new machine has to wait for, is an answer and not a failure
+  fi
   if [[ "${output}" =~ \ \ Fix:\ ([^$'\n']*)$ ]]; then REMEDY="${BASH_REMATCH[1]//this script/recover.sh}"; fi
   if [[ "${role}" != 'verify' ]]; then output=$(sed -n '/  ERROR: /p' <<<"${output}") || abort; fi
   sed -E "s/  ERROR: /  ${label}: /; /^\$|  (Part: |Fix: |Already done\$)|: dry run\$/d" <<<"${output}" >&3 || abort
   return "${status}"
 }
 
-# Programs get every preflight check from --json. A person need not wait for those of a step that is known to be due.
+# Succeeds if the script is already known to be due, so that a person who asks for the status need not wait for its
+# preflight checks. With --json the dry run is never skipped, because automation relies on those checks.
 can_skip_dry_run() {
   local role="$1"
   local subject
@@ -1500,13 +1778,14 @@ can_skip_dry_run() {
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
 # An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
 #
-# Sets: BUNDLED_TOOLS_DIR, OPTIONS, PATH, PLAN_VERIFIED_TOOLS
+# Sets: BUNDLED_TOOLS_DIR, LAST_STATE, OPTIONS, PATH, PLAN_VERIFIED_TOOLS, WAIT_FACTOR
 
 # == consequences.sh
 # On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
 # script observes and announces them again, and stops at the first one that the operator has not confirmed.
 
-# Prints a step or a command of a dry run. recover.sh keeps it until the operator types `show`, or out of --status.
+# Prints a step or a command of a dry run. An interactive recover.sh hides these details until the operator types
+# `show`, and --status omits them.
 print_detail() {
   local text="$1"
   if [[ "${PLAN_GUIDED:-}" =~ interview|status ]]; then add_to_summary "Detail: ${text}"; else print_line "${text}"; fi
@@ -1523,11 +1802,29 @@ has_any_file() {
   return 1
 }
 
-# == failures.sh
-# "Could not tell" has one spelling: a failed status. A function that reads prints its answer or fails, and a predicate
-# that cannot answer aborts. Bash turns `set -e` off for all that a condition calls, so each read there has its own guard.
+# Writes standard input to a file, which appears complete or not at all, even across a power cut.
+write_file() {
+  local path="$1"
+  cat >"${path}.new"
+  sync -- "${path}.new"
+  mv -T -- "${path}.new" "${path}"
+  sync -- "${path%/*}"
+}
 
-# Does what `set -e` would have done. A subshell leaves the report to the shell that waits for its answer.
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. A host that has been cleared for
+# a join has only the placeholder {}.
+has_generated_config() {
+  local directory="$1"
+  local file="${directory}/generated.config.json"
+  [[ -e "${file}" ]] && ! has_match -axF '{}' -- "${file}"
+}
+
+# == failures.sh
+# A read that failed must never be mistaken for the answer "no". So a function that reads either prints its answer or
+# returns a failed status, and a predicate that cannot answer aborts the script. Bash disables `set -e` in every
+# function that a condition calls, so each read in such a function has to check its own status.
+
+# Exits after a failed command, as `set -e` would. A subshell only exits, and its parent shell reports the failure.
 abort() {
   local status="$?"
   if ((status == 0)); then status=1; fi
@@ -1544,7 +1841,7 @@ is_reported() {
 # Exits, and says what could not be read and what is left undone.
 report_failed_read() {
   local status="$1" line="$2"
-  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}"
+  local subject='an answer' cause="status ${status}" caller="${FUNCNAME[2]}" option=''
   local -a code etcd_failure=()
   if is_reported "${status}"; then exit "${status}"; fi
   if is_one_of "${caller}" 'is_true' 'has_match' 'is_successful'; then caller="${FUNCNAME[3]}" line="${BASH_LINENO[2]}"; fi
@@ -1552,17 +1849,18 @@ report_failed_read() {
     mapfile -t etcd_failure <"${SCRATCH}/failed-etcd-request"
   fi
   if is_listed "${line}" "${etcd_failure[0]:-}"; then
-    die 75 "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
+    die_timed_out "etcdctl ${etcd_failure[1]} failed" 'wait a minute, then run this script again'
   fi
   mapfile -t -s "$((line - 1))" -n 1 code <"${SELF}"
   if [[ "${code[0]:-}" =~ ([A-Za-z_]+)\+?=\$\( ]]; then subject="${BASH_REMATCH[1],,}"; fi
   if ((status > 128)); then cause="killed by signal $((status - 128))"; fi
+  if ((status == 124)); then cause='timed out' option=" with --wait-factor $((4 * ${WAIT_FACTOR:-1}))"; fi
   add_to_summary "Unread: ${subject}"
   die 1 "could not read ${subject//_/ } for ${caller} (line ${line}, ${cause})" \
-    "run this script again, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
+    "run this script again${option}, to finish what is left: ${CURRENT_STEP:-the checks, and all that follows}"
 }
 
-# For a script without the runtime. See `die` for status 70.
+# Reports failed commands in a script that lacks the shared runtime. See `die` for status 70.
 trap_failed_reads() {
   set -E
   shopt -s inherit_errexit
@@ -1570,52 +1868,99 @@ trap_failed_reads() {
   trap 'if (($? == 70)); then exit 1; fi' EXIT
 }
 
-# Takes the arguments of jq, and succeeds unless its result is false or null.
+# Runs jq with these arguments, and succeeds unless the result is false or null. Aborts if jq fails or prints nothing.
 is_true() {
   local answer
   answer=$(jq -c "$@") && [[ -n "${answer}" ]] || abort
   [[ "${answer}" != 'false' && "${answer}" != 'null' ]]
 }
 
-# Takes the arguments of grep.
+# Runs grep with these arguments, and succeeds if a line matches. Aborts if grep itself fails.
 has_match() {
   grep -q "$@" && return 0
   has_status 1 || abort
   return 1
 }
 
-# Succeeds if the last command had this status, and otherwise fails with the one that it had.
+# Succeeds if the last command exited with the given status. Otherwise returns that command's status.
 has_status() {
   local actual="$?" expected="$1"
   ((actual == expected)) || return "${actual}"
 }
 
-# A program that fails has answered only if it says why, and was not killed.
+# Succeeds if a program has given an answer: either it succeeded, or it failed in the way that means "no". The first
+# argument describes that failure, as a regular expression for the exit status, a space, and the output in lower case.
+# An operating system error, such as a full disk, is never an answer, even if the output also matches: after such an
+# error, programs often go on to blame their input.
 has_answered() {
-  local status="$1" output="$2"
-  ((status == 0)) || { ((status < 128 && status != 124)) && [[ -n "${output}" ]]; }
+  local no="$1" status="$2" output="$3"
+  if ((status == 0)); then return 0; fi
+  if ((status > 128)) || is_fault_of_machine "${output}" || is_access_failure "${output}"; then return 1; fi
+  [[ "${status} ${output,,}" =~ ${no} ]]
 }
 
-# For a program whose failure is an answer, such as that a certificate is invalid.
+is_fault_of_machine() {
+  local output="$1"
+  local memory='cannot allocate memory|out of memory|memory exhausted|malloc failure|failed to reserve'
+  local others='no space left|disk quota exceeded|read-only file system|too many open files'
+  [[ "${output,,}" =~ ${memory}|${others} ]]
+}
+
+is_access_failure() {
+  local output="$1"
+  local pattern='permission denied|operation not permitted|input/output error|stale file handle'
+  [[ "${output,,}" =~ ${pattern} ]]
+}
+
+# Exits with the error message of a program that failed without answering. If the program was killed, timed out or
+# printed nothing, this only returns its status: any output is then a partial answer, and may contain secrets.
+report_program_failure() {
+  local command="$1" status="$2" output="$3"
+  if ((status > 128 || status == 124)) || [[ -z "${output}" ]]; then return "${status}"; fi
+  if is_fault_of_machine "${output}"; then
+    die 75 "this machine lacks memory or another resource, so ${command} failed: ${output:0:500}" \
+      'check free -m, df and ulimit -a, then run this script again'
+  fi
+  die 1 "${command} failed: ${output:0:500} (status ${status})" 'correct the cause, then run this script again'
+}
+
+# Succeeds if a program has answered, and otherwise reports its failure.
+check_answer() {
+  local no="$1" command="$2" status="$3" output="$4"
+  has_answered "${no}" "${status}" "${output}" || report_program_failure "${command}" "${status}" "${output}"
+}
+
+# Runs a command, and returns whether it succeeded. The first argument is the pattern of the failure that means "no"
+# (see has_answered). Any other failure ends the script.
 is_successful() {
+  local no="$1" command=("${@:2}")
   local output status=0
-  output=$("$@" 2>&1) || status=$?
-  has_answered "${status}" "${output}" || fail_with "${status}" || abort
+  output=$("${command[@]}" 2>&1) || status=$?
+  check_answer "${no}" "${command[*]}" "${status}" "${output}" || abort
   ((status == 0))
 }
 
-# Prints all that such a program says, whether it succeeds or not.
+# Like is_successful, but prints the program's output, and succeeds whether the answer is yes or no.
 get_response() {
+  local no="$1" command=("${@:2}")
   local output status=0
-  output=$("$@" 2>&1) || status=$?
-  has_answered "${status}" "${output}" || return "${status}"
+  output=$("${command[@]}" 2>&1) || status=$?
+  check_answer "${no}" "${command[*]}" "${status}" "${output}" || return
   printf '%s\n' "${output}"
 }
 
-fail_with() {
-  local status="$1"
-  return "${status}"
+# == file-checks.sh
+# File checks that rely on a program's exit status. Each function tells the program's "no" from its other failures.
+
+# Reads the output of sha256sum, and checks the files of a directory against it. Further arguments go to sha256sum.
+has_listed_checksums() {
+  is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' check_files "$@"
 }
+
+check_files() (
+  local directory="$1"
+  cd -- "${directory}" && sha256sum --check --strict --quiet "${@:2}"
+)
 
 # == heartbeat.sh
 # Says that a script is still working when it has been silent for a while, whatever it is waiting for.
@@ -1680,7 +2025,8 @@ ask_each() {
 
 # == network.sh
 
-# Prints the IP addresses of a host name or address. A name has none while the name server is down, as it may be.
+# Prints the IP addresses of a host name or address. If the name is unknown or the lookup times out, this prints nothing
+# and succeeds, because the outage may include the name server.
 get_ip_addresses() {
   local address="$1"
   local entries not_found=2 timed_out=124
@@ -1709,13 +2055,28 @@ has_address() {
   local ip_addresses ip_address route
   ip_addresses=$(get_ip_addresses "${address}") || abort
   for ip_address in ${ip_addresses}; do
-    route=$(get_response ip -o route get "${ip_address}") || abort
+    route=$(get_route "${ip_address}") || abort
     if [[ "${route}" == 'local '* ]]; then return 0; fi
   done
   return 1
 }
 
-# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. bash has no exit status for a refusal.
+# Prints the route to an IP address, or nothing if there is none. The kernel reports "no route" as an error, whose text
+# differs for a missing route, for the route types unreachable, blackhole and prohibit, and without IPv6.
+get_route() {
+  local ip_address="$1"
+  local route status=0
+  local none='Network is unreachable|No route to host|Invalid argument|Permission denied|not supported|prefix is expected'
+  route=$(ip -o route get "${ip_address}" 2>&1) || status=$?
+  if ((status == 0)); then
+    printf '%s\n' "${route}"
+  elif ((status > 2)) || [[ ! "${route}" =~ ${none} ]]; then
+    report_program_failure "ip route get ${ip_address}" "${status}" "${route}"
+  fi
+}
+
+# Opens a TCP connection to a URL or HOST:PORT, and prints open, refused or silent. This reads the error message,
+# because bash has no distinct exit status for a refused connection.
 probe_port() {
   local endpoint="${1#*://}" seconds="${2:-3}"
   local error status=0
@@ -1725,8 +2086,8 @@ probe_port() {
   case "${status} ${error}" in
     '0 '*) echo open ;;
     '1 '*'Connection refused'*) echo refused ;;
-    '1 '?* | '124 '*) echo silent ;;
-    *) return "${status}" ;;
+    '1 '*': connect: '* | '1 '*'Invalid argument' | '1 '*'not supported'* | '124 '*) echo silent ;; # a bad name is invalid
+    *) printf '%s\n' "${error}" >&2 && return "${status}" ;;
   esac
 }
 
@@ -1737,7 +2098,7 @@ is_listening() {
   [[ "${port}" == 'open' ]]
 }
 
-# A machine that is off neither accepts a connection nor refuses it.
+# Succeeds if a machine accepts or refuses a connection. Even a refusal shows that the machine is up.
 is_machine_answering() {
   local endpoint="$1"
   local port
@@ -1757,7 +2118,7 @@ name_if_listening() {
 http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
-    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "${seconds}" "${@:2}"
+    curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "$((seconds * ${WAIT_FACTOR:-1}))" "${@:2}"
 }
 
 # Succeeds if the last request has failed because of the other side, and not because curl could not run or was killed.
@@ -1787,6 +2148,7 @@ parse_options() {
       shift 2
     fi
   done
+  WAIT_FACTOR="${OPTIONS['--wait-factor']:-1}"
 }
 
 set_option() {
@@ -1804,6 +2166,7 @@ set_option() {
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -1851,7 +2214,7 @@ debug() {
   log "${text}"
 }
 
-# Under recover.sh, this is shown once, however many dry runs and scripts come across it.
+# Prints a message. Under recover.sh, the message appears only once, even if several dry runs and scripts report it.
 inform_once() {
   local text="$1"
   if is_guided && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
@@ -1867,7 +2230,7 @@ warn() {
   inform_once "WARNING: ${text}"
 }
 
-# Succeeds under recover.sh, which ends the whole run with one summary. It collects that on descriptor 8.
+# Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
 is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
@@ -1875,8 +2238,8 @@ add_to_summary() {
   if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
 
-# Reports an error with its fix, and exits. Status 1 travels as 70 until the script exits, so that a parent shell can
-# tell a reported error from a command that failed silently.
+# Reports an error with its fix, and exits. Status 1 is replaced by 70 until the script itself exits, so that a parent
+# shell can tell an error that has been reported from a command that failed silently.
 die() {
   local status="$1" problem="$2" fix="$3"
   report_error "${problem}" "${fix}"
@@ -1900,7 +2263,7 @@ read_typed_line() {
   return "${status}"
 }
 
-# Succeeds once the operator has typed this word, and fails if they refuse. On a terminal, a slip is neither.
+# Succeeds if the operator types the given word. On a terminal, any other answer except no repeats the prompt.
 ask_to_confirm() {
   local word="$1" prompt="$2"
   local typed
@@ -1931,8 +2294,8 @@ ask_for_secret() {
 
 # == sudo.sh
 
-# Copies standard input. For an operator who came through sudo, it puts sudo before each command that needs root, so
-# that advice can be pasted. Errors and progress reports only name commands.
+# Copies standard input. If the operator used sudo, this puts sudo before each command that needs root, so that advice
+# can be pasted. Error and progress lines stay unchanged, because their commands are not meant to be run.
 add_sudo() {
   local commands='bash [^ 0-9-]|journalctl |fuser |ss -|ssh [^ ]+ true|ip (address|route) add '
   commands+="|$(get_service_commands)" || return
@@ -1952,10 +2315,19 @@ get_service_commands() {
 }
 
 # == time.sh
+# Every wait has a limit. On a slow disk or network, --wait-factor multiplies all limits, so the functions that enforce a
+# limit apply WAIT_FACTOR, and their callers pass the usual number of seconds.
+
+# Prints the seconds since boot. Unlike the wall clock, they never jump.
+get_uptime() {
+  local seconds
+  read -r seconds _ </proc/uptime
+  printf '%s\n' "${seconds%.*}"
+}
 
 # Runs a program with a time limit. It runs in the background because bash handles Ctrl-C at once only during `wait`.
 with_timeout() {
-  local seconds="$1"
+  local seconds=$(($1 * ${WAIT_FACTOR:-1}))
   local status=0
   timeout -k 3 "${seconds}" "${@:2}" <&0 &
   # timeout has its own process group, and the jobs of a subshell are not cleaned up on exit.
@@ -1965,11 +2337,37 @@ with_timeout() {
   return "${status}"
 }
 
-# Prints the output of a query. One timeout on a busy host is no reason to stop.
+# Runs a query, retries it once if it fails, and prints its output. A single timeout on a busy host is not fatal.
 retry_once() {
   local output
   output=$("$@" 2>/dev/null) || output=$("$@") || return
   printf '%s\n' "${output}"
+}
+
+# Repeats a probe until it prints an expected state (a regular expression), or returns 1 after that many seconds.
+# Leaves the last state in LAST_STATE, which is "no answer" if the probe failed or printed nothing.
+poll_until() {
+  local limit=$(($1 * ${WAIT_FACTOR:-1})) subject="$2" expected="$3"
+  local started elapsed next_report=5
+  local -A in_words=([false]='not yet' [no]='not yet' [silent]='no answer')
+  started=$(get_uptime) || abort
+  while true; do
+    if ! LAST_STATE=$("${@:4}"); then LAST_STATE=''; elif [[ "${LAST_STATE}" =~ ^(${expected})$ ]]; then return 0; fi
+    LAST_STATE="${LAST_STATE:-no answer}"
+    elapsed=$(($(get_uptime) - started)) || abort
+    if ((elapsed >= limit)); then return 1; fi
+    if ((elapsed >= next_report)); then
+      info "Waiting for ${subject} (${elapsed} of ${limit} s): ${in_words["${LAST_STATE}"]:-${LAST_STATE}}"
+      next_report=$((elapsed + 12))
+    fi
+    if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 30)); then sleep 1; else sleep 3; fi
+  done
+}
+
+# Reports a timeout that has a likelier cause than a slow machine, so the fix for that cause comes first.
+die_timed_out() {
+  local problem="$1" fix="$2"
+  die 75 "${problem}" "${fix}. To wait longer, add --wait-factor $((4 * ${WAIT_FACTOR:-1}))"
 }
 
 # == tools.sh
@@ -1989,7 +2387,6 @@ use_bundled_tools() {
     fi
     BUNDLED_TOOLS_DIR=$(realpath -- "${folder}/tools/${architecture}")
     require_reviewed_tools "${folder}/tools" "${architecture}" "${expected}"
-    require_executable_tools "${BUNDLED_TOOLS_DIR}"
     PATH="${BUNDLED_TOOLS_DIR}:${PATH}"
     debug "Using the bundled tools in ${BUNDLED_TOOLS_DIR}"
     return
@@ -1997,8 +2394,8 @@ use_bundled_tools() {
   info "This copy of the bundle has no tools/${architecture}: using this host's tools"
 }
 
-# Hashing takes about a second, and databases are down during phases 2 to 4. So the scripts that recover.sh runs inherit
-# its result, which holds for as long as every file keeps its inode and change time.
+# Verifies the checksums of the bundled tools. Hashing takes about a second, and databases are down during phases 2 to
+# 4. So the scripts that recover.sh starts reuse its result, as long as every file keeps its inode and change time.
 require_reviewed_tools() {
   local folder="$1" architecture="$2" expected="$3"
   local files found
@@ -2007,22 +2404,38 @@ require_reviewed_tools() {
     return
   fi
   debug 'Verifying the bundled tools'
-  found=$(cd -- "${folder}" && get_response sha256sum -- "${architecture}"/*)
+  found=$(cd -- "${folder}" && get_response '^1 .*(no such file|is a directory)' sha256sum -- "${architecture}"/*)
   if [[ "${found}" != "${expected}" ]]; then
     die 69 "the files in ${BUNDLED_TOOLS_DIR} are not the reviewed tools" \
       "copy the reviewed bundle again, or remove its tools/ to use this host's tools"
   fi
+  require_executable_tools "${BUNDLED_TOOLS_DIR}"
   export PLAN_VERIFIED_TOOLS="${expected} ${files}"
 }
 
 require_executable_tools() {
   local directory="$1"
-  local unusable
+  local unusable name error status
   unusable=$(find "${directory}" ! -executable)
   if [[ -n "${unusable}" || "${directory}" == *:* ]]; then
     die 69 "cannot execute ${unusable:-the tools in ${directory}}" \
       'copy the bundle to a file system without noexec, such as /root, and run: chmod 755 tools/*/*'
   fi
+  # A policy such as fapolicyd's can forbid execution although the file modes and the mount allow it, so try each tool.
+  for name in 'age' 'etcd' 'etcdctl' 'etcdutl' 'jq'; do
+    if [[ ! -e "${directory}/${name}" ]]; then continue; fi
+    status=0
+    error=$(print_version "${directory}/${name}" 2>&1) || status=$?
+    if ((status == 126)); then
+      die 69 "cannot execute ${directory}/${name}: ${error}" \
+        "allow the bundled tools in this host's execution policy (fapolicyd, SELinux), or remove the bundle's tools/ to use this host's tools"
+    fi
+  done
+}
+
+print_version() {
+  local program="$1"
+  if [[ "${program}" == *etcd[cu]tl ]]; then command "${program}" version; else command "${program}" --version; fi
 }
 
 # Requires that the programs that the script calls are installed.
@@ -2033,8 +2446,8 @@ require_commands() {
   done
 }
 
-# BusyBox's versions of these lack options that the scripts use. They would fail in ways that look like a held lock or
-# a damaged file, so this comes before any other check.
+# Refuses BusyBox's versions of the programs below, which lack options that the scripts use. Their failures would look
+# like a lock conflict or a damaged file, so this check comes first.
 require_no_busybox() {
   local busybox name path
   local -a applets=()
@@ -2049,15 +2462,16 @@ require_no_busybox() {
 }
 
 # ==== 2. Addresses ====================================================================================================
-# A host may come back at another address than the inventory gives it. The variables that hold addresses are rewritten
-# when a script starts, so every later subject sees the current one, and so does the dry run's list of changes.
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
 #
 # Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
 # State in plan-recovery/, on disk or in etcd: addresses
 
 # == changes.sh
 
-# Shows the changes that the header of a script lists for the command of one step, or for all steps.
+# Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
+# in. If the command of a step is given, prints only the changes of that step.
 show_changes() {
   local listing_script="$1" listed_step="${2:-}"
   local listing change
@@ -2071,7 +2485,9 @@ show_changes() {
   done <<<"${listing}"
 }
 
-# A step that a dry run has reached is going to run, so its own conditions are printed only in a list of all steps.
+# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
+# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
+# conditions are already met.
 get_listed_changes() {
   local script="$1" step_command="$2"
   STEP_COMMAND="${step_command}" awk '
@@ -2084,7 +2500,8 @@ get_listed_changes() {
     selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
 }
 
-# Replaces each $name, and then each ${TABLE[key]}, with its value if it has one yet. Nothing is evaluated.
+# Replaces each $name in a text, and then each ${TABLE[key]}, with the variable's value. A variable that has no value
+# yet is left as it is. The text is never run as shell code.
 fill_in_variables() {
   local filled="$1"
   local pattern unread reference
@@ -2102,13 +2519,14 @@ fill_in_variables() {
 }
 
 # == new-addresses.sh
-# A host may have another IP address than the inventory gives it. The variables that hold its address are then
-# rewritten when a script starts, so that no other function needs to know.
+# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
+# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
 #
-# Moves come from --address and --moved, from the cluster's host entries, and from plan-recovery/addresses, where each
-# script records those that it knows as HOST FORMER_ADDRESS NEW_ADDRESS.
+# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
-# Applies the moves recorded in the first of these data directories that has any, and then those in the options.
+# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
+# options. The arguments are data directories, and the first one that has a file of saved moves is used.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -2142,7 +2560,8 @@ require_valid_move() {
   elif ! is_same_family "${address}" "${known%% *}"; then
     die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
   fi
-  # Hosts that shared an address may move together.
+  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
+  # may move to the same new address.
   machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
   for other in "${!ADDRESSES_OF[@]}"; do
     other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
@@ -2152,7 +2571,8 @@ require_valid_move() {
   done
 }
 
-# Rewrites those of the host's address variables that this script has.
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
 move_host() {
   local host="$1" address="$2"
   local current="${ADDRESSES_OF["${host}"]%% *}" name
@@ -2170,7 +2590,8 @@ move_host() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Takes the other servers' addresses from the API's host entries. The entry of one that is down may predate its move.
+# Detects other servers that have moved, from the addresses in the API's list of hosts. If a server is already known to
+# have moved and is not healthy, its entry is ignored, because the entry may still have the former address.
 learn_new_addresses() {
   local host_states="$1"
   local host state addresses known
@@ -2182,7 +2603,8 @@ learn_new_addresses() {
   done <<<"${host_states}"
 }
 
-# A host name follows its host by itself.
+# Succeeds if the reported addresses are IP addresses that all differ from the known ones. A host that uses a host name
+# never counts as moved, because name resolution takes care of its new address.
 are_new_addresses() {
   local addresses="$1" known="$2"
   local address
@@ -2207,7 +2629,8 @@ list_moves() {
   done | sort
 }
 
-# Copies standard input, with the new address of each moved host on the lines that match a pattern.
+# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
+# host with its new one.
 replace_former_addresses() {
   local line_pattern="$1"
   local host former boundary program=''
@@ -2220,8 +2643,9 @@ replace_former_addresses() {
 }
 
 # == translation.sh
-# Behind one-to-one NAT, a host's address is on none of its interfaces. That looks exactly like a wrong or a moved
-# machine, so the operator lists such addresses in /etc/plan-nat-addresses.
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
+# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
+# /etc/plan-nat-addresses.
 
 list_translated_addresses() {
   local address
@@ -2258,7 +2682,7 @@ describe_declaring_translation() {
 
 # == api.sh
 
-# Calls the Control Plane API: the limit in seconds, then curl's arguments.
+# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
 api_request() {
   local seconds="$1"
   http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
@@ -2270,13 +2694,18 @@ api_get() {
   api_request 15 -f "${RECOVERY_API}${path}"
 }
 
-# Prints the result of a jq program on the body of a GET. If there is none, it logs why, and fails as for an HTTP error.
+# Prints the result of a jq program on the response to a GET. If the program fails or prints nothing, logs the reason
+# and returns 22, which is curl's status for an HTTP error.
 api_query() {
   local path="$1" jq_arguments=("${@:2}")
   local body result status=0
   body=$(api_get "${path}") || return
   result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
-  has_answered "${status}" "${result}" || return "${status}"
+  if ! has_answered '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
+    if ((status > 128)); then return "${status}"; fi
+    printf '%s\n' "${result}" >&2
+    return 1
+  fi
   if ((status != 0)) || [[ -z "${result}" ]]; then
     debug "Unexpected response to GET ${path}${result:+: ${result}}"
     return 22
@@ -2284,7 +2713,8 @@ api_query() {
   printf '%s\n' "${result}"
 }
 
-# Prints serving, uninitialized or silent. /v1/version would not do: it also answers without data or quorum.
+# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
+# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
 probe_api() {
   local url="$1" seconds="${2:-5}"
   local http_status
@@ -2297,7 +2727,8 @@ probe_api() {
   esac
 }
 
-# Sets HOST_ENTRIES to a JSON array, HOST_STATES to lines of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS, or fails.
+# Reads the list of hosts from the API, or fails. Sets HOST_ENTRIES to that list as a JSON array, HOST_STATES to lines
+# of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
 read_host_entries() {
   local answer
   answer=$(api_query /v1/hosts -rc '.hosts | arrays
@@ -2318,19 +2749,20 @@ is_registered() {
 
 etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
 
-# Leaves a failed request, after the lines that have led to it, for report_failed_read.
+# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
+# report_failed_read can say which request has failed.
 etcdctl_within() {
   local seconds="$1"
-  local status=0
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${seconds}s" --command-timeout "${seconds}s" "${@:2}" \
-    || status=$?
+  local status=0 limit="$((seconds * ${WAIT_FACTOR:-1}))s"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
   if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
     printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
   fi
   return "${status}"
 }
 
-# Prints the Control Plane's etcd_key_root, usually empty, as found in the key of this host's entry.
+# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
+# by looking for the key of this host's own entry.
 get_key_root() {
   local suffix="/hosts/${HOST}"
   local key
@@ -2351,7 +2783,8 @@ get_stored_value() {
 
 # == members.sh
 
-# Without quorum nobody can log in to etcd, but its HTTP endpoints need only a client certificate.
+# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
+# cannot accept a login.
 etcd_http_request() {
   local seconds="$1"
   http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
@@ -2369,12 +2802,25 @@ probe_leader() {
   esac
 }
 
-# Prints the voters that a member knows, separated by commas. The peer port answers with or without a leader.
+# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
+# even without a leader.
 get_known_voters() {
   local peer_url="$1"
   etcd_http_request 5 --http1.1 "${peer_url}/members" \
     | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
         | select(length > 0) | join(",")' 2>/dev/null
+}
+
+# == voters.sh
+
+# Prints NAME CLIENT_URLS for each voting member. The peer port is tried first, because it needs no login. etcdctl is
+# the fallback, because a client host may be unable to reach the peer port.
+list_voting_members() {
+  local voters
+  voters=$(etcd_http_request 5 --http1.1 "${PEER_URL_OF["${RECOVERY_HOST}"]}/members" \
+    | jq -ner '[input[] | select(.name and (.isLearner | not)) | "\(.name) \(.clientURLs | join(","))"][]' 2>/dev/null) \
+    || voters=$(etcdctl_timed member list | awk -F ', ' '$2 == "started" && $NF == "false" { print $3, $5 }') || return
+  echo "${voters}"
 }
 
 # ==== 4. Service ======================================================================================================
@@ -2393,7 +2839,7 @@ start_in_bundle() {
   if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash${command_line}"; fi
   require_no_busybox
   cd -- "${SELF%/*}/"
-  if [[ -f SHA256SUMS ]] && ! is_successful sha256sum --check --quiet --strict --ignore-missing SHA256SUMS; then
+  if [[ -f SHA256SUMS ]] && ! has_listed_checksums . --ignore-missing SHA256SUMS; then
     changed=$(list_changed_files) || true
     die 78 "files in this bundle have been changed or are incomplete: ${changed}" 'copy the reviewed bundle again'
   fi
@@ -2406,7 +2852,7 @@ start_in_bundle() {
   if [[ -f SHA256SUMS ]]; then report_missing_scripts; fi
 }
 
-# This is no reason to refuse during an incident: the scripts that are needed now may all be here.
+# Warns about missing scripts of this host, but does not refuse: the scripts that this incident needs may all be here.
 report_missing_scripts() {
   local missing
   load_bundle_contents
@@ -2417,7 +2863,8 @@ report_missing_scripts() {
 # Prints the files that do not match SHA256SUMS, and fails if there are any.
 list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA256SUMS 2>/dev/null; }
 
-# Sets LISTED_FILES, HOST_OF_SCRIPT and INCLUDED_HOSTS. A file name does not tell its host, whose ID may contain -on-.
+# Sets LISTED_FILES, HOST_OF_SCRIPT and INCLUDED_HOSTS. Each script's host comes from the plan, because a file name is
+# ambiguous if a host ID contains "-on-".
 load_bundle_contents() {
   local plan scripts host path
   declare -gA HOST_OF_SCRIPT=() INCLUDED_HOSTS=()
@@ -2434,13 +2881,15 @@ load_bundle_contents() {
   done
 }
 
-# Prints HOST PATH for each script of a plan. It reads the compiler's own layout, because a reviewer may not have jq.
+# Prints HOST PATH for each script of a plan. A reviewer may not have jq, so awk relies on how the compiler indents the
+# JSON.
 list_planned_scripts() {
   local plan="$1"
   awk -F '"' '/^      "path": / { path = $4 } /^      "host": / && path != "" { print $4, path; path = "" }' "${plan}"
 }
 
-# A per-host archive leaves out all scripts of the other hosts, but never only some, and never those of every host.
+# Succeeds if this copy has no script of the given host, but has scripts of another. That is normal for a per-host
+# archive. If only some of a host's scripts are missing, or those of every host, the copy is incomplete.
 is_host_left_out() {
   local host="$1"
   ((${#INCLUDED_HOSTS[@]} > 0)) && [[ -z "${INCLUDED_HOSTS["${host}"]:-}" ]]
@@ -2473,6 +2922,29 @@ list_missing_files() {
 }
 
 # == credentials.sh
+
+# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
+# fsync these files, so a power cut soon after a join can damage them.
+describe_damaged_credentials() {
+  local directory="$1"
+  local file damaged=''
+  if ! has_generated_config "${directory}"; then return 0; fi
+  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
+    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+  done
+  if [[ -z "${damaged}" ]]; then return 0; fi
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+}
+
+# Succeeds if a file can be read, but lacks the text with which it should end.
+is_cut_off() {
+  local file="$1" ending="$2"
+  local text
+  [[ -r "${file}" ]] || return
+  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
+  [[ ! "${text}" =~ ${ending} ]]
+}
 
 # The password goes into the environment, because any user can read a command line.
 load_credentials() {
@@ -2544,7 +3016,8 @@ name_if_at() {
   if has_match -xF "${addresses}" <<<"${ip_addresses}"; then echo "${host}"; fi
 }
 
-# A new machine may answer at the same address, but it has no etcd or credentials yet, and is another node to the orchestrator.
+# Succeeds if a host's original machine is known to be up. An answer at its address is not enough, because a replacement
+# may have that address. But a replacement has no etcd or credentials yet, and the orchestrator sees it as another node.
 is_old_machine_up() {
   local host="$1"
   local api_url="${API_URL_OF["${host}"]:-}" state
@@ -2568,7 +3041,7 @@ name_if_silent() {
 
 # == swarm/docker.sh
 
-# For probes. Docker itself takes 20 s to give up on finding a leader.
+# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
 get_docker_info() {
@@ -2593,9 +3066,14 @@ probe_nodes() {
 
 # Prints elected or none. Without a leader, Docker says so or hangs.
 probe_swarm_leader() {
-  local error status=0 timed_out=124
+  local error status=0
+  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
+  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
   error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  ((status == timed_out)) || has_answered "${status}" "${error}" || return "${status}"
+  if ! has_answered "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
   if ((status == 0)); then echo elected; else echo none; fi
 }
 
@@ -2640,7 +3118,7 @@ has_new_node() {
   [[ -n "${pinned}" && "${state}" == 'ready as '* && "${state##* }" != "${pinned}" ]]
 }
 
-# Fails unless the Swarm hears from the old machine of a host.
+# Prints evidence that a host's old machine is up, or fails unless the Swarm node of its service is ready.
 describe_ready_node() {
   local host="$1"
   local state
@@ -2650,7 +3128,8 @@ describe_ready_node() {
 
 # == swarm/service.sh
 
-# Prints `stopped` if this Swarm controls another host and keeps its Control Plane stopped. Without a leader it is silent.
+# Prints `stopped` if another host's Swarm node is ready and its service is scaled to 0, and otherwise what was found
+# instead. Prints `silent` if the service cannot be read, as without a leader.
 probe_remote_service() {
   local host="$1"
   local replicas node_state
@@ -2665,30 +3144,130 @@ probe_remote_service() {
   fi
 }
 
+# == swarm/starting.sh
+
+# Prints `starting` if Swarm is running a service or is about to, and otherwise `down`. A Swarm without a leader starts
+# nothing. But a Docker daemon that has just started may still find its leader, so that also counts as `starting`.
+probe_service_start() {
+  local service="$1"
+  local containers replicas docker_start now state='down'
+  containers=$(docker_once ps --quiet --filter "label=com.docker.swarm.service.name=${service}") || containers=''
+  if [[ -n "${containers}" ]]; then
+    state='starting'
+  elif replicas=$(probe_replicas "${service}"); then
+    if ((replicas > 0)); then state='starting'; fi
+  elif [[ -e /run/docker.pid ]]; then
+    docker_start=$(stat -c %Y /run/docker.pid) && now=$(date +%s) || return
+    if ((now >= docker_start && now - docker_start < 45 * WAIT_FACTOR)); then state='starting'; fi
+  fi
+  echo "${state}"
+}
+
 # ==== 5. State ========================================================================================================
 # What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
 # own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 #
-# Sets: RUN_DIR
+# Sets: FATE_OF, PLAN, RUN_DIR
+# State in $RUN_DIR: fates
+# State in plan-recovery/, on disk or in etcd: incident
+
+# == decisions.sh
+# Remembers which hosts the operator has declared permanently lost.
+#
+# Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
+# have to say so only once.
+# Rule: the map FATE_OF has `replace` or `retire` for each permanently lost host. Every other host is expected to
+# return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry is deleted
+# when its host is back or has been removed, and all entries expire with the recovery.
+# A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
+# of a removal.
+# The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
+
+# Sets FATE_OF to the recorded decisions about lost hosts. The argument is the incident record from etcd. The caller
+# must stop if it cannot read that record, because an empty argument means that there are no decisions.
+load_decisions() {
+  local record="$1"
+  local entry entries=''
+  declare -gA FATE_OF=()
+  if is_restoring; then
+    if has_marker fates; then entries=$(<"${RUN_DIR}/fates"); fi
+  elif [[ "${record}" == open* ]]; then
+    entries="${record#open}"
+  fi
+  for entry in ${entries}; do FATE_OF["${entry%=*}"]="${entry#*=}"; done
+}
+
+save_decisions() {
+  local entries
+  entries=$(format_decisions)
+  log "Decisions: ${entries:-none}"
+  if is_restoring; then run write_file "${RUN_DIR}/fates" <<<"${entries}"; else publish_decisions; fi
+}
+
+publish_decisions() {
+  local entries
+  entries=$(format_decisions)
+  record_incident "open${entries:+ ${entries}}"
+}
+
+# Prints HOST=FATE for each entry, in the order of the inventory.
+format_decisions() {
+  local host entries=''
+  for host in "${HOSTS[@]}"; do
+    if [[ -n "${FATE_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${FATE_OF["${host}"]}"; fi
+  done
+  echo "${entries}"
+}
+
+# Adds the hosts that --also and --retire name to the decisions. --also says only that a host is lost, not whether it
+# will be replaced, so it does not overwrite an earlier `retire`.
+add_decisions_from_options() {
+  local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
+  for host in ${lost//,/ }; do FATE_OF["${host}"]="${FATE_OF["${host}"]:-replace}"; done
+  for host in ${retired//,/ }; do FATE_OF["${host}"]='retire'; done
+  unset 'FATE_OF[${HOST}]'
+}
+
+# Succeeds on the recovery host, between the first change of the recovery in RUN_DIR and the end of phase 4.
+is_restoring() { [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_in_state begun restored started && ! has_finished_start; }
 
 # == incident.sh
-# The key plan-recovery/incident tells every host what it cannot observe. It authorizes nothing.
-#   open HOST=FATE...   the recovery is unfinished, and the operator has confirmed `replace` or `retire` for these hosts
-#   verified HOST...    the cluster has passed verification with these hosts
-# Until phase 4, the fates are in RUN_DIR/fates.
+# The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
+#   open HOST=FATE...                 the hosts have not been verified since the restore or the last removal. FATE is
+#                                     the operator's decision to replace or retire that host: see decisions.sh
+#   checked                           the hosts have passed verification, but the databases have not yet
+#   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
+#                                     listed with `repair:` still needs a decision from the operator
 
-# Succeeds if nothing has been restored, removed or added since the last verification.
+record_incident() {
+  local record="$1"
+  # Change: etcdctl put plan-recovery/incident ...
+  run etcdctl_timed put plan-recovery/incident "${record}"
+}
+
+# Succeeds if no host has been restored, removed or added since the last verification.
 is_verified() {
   local record="$1"
-  has_same_items "${record}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
+  has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
+}
+
+# Prints the databases for which the last verification has asked for a decision, separated by commas.
+get_undecided_databases() {
+  local record="$1"
+  if [[ "${record}" == *' repair:'* ]]; then
+    record="${record#* repair:}"
+    echo "${record// repair:/, }"
+  fi
 }
 
 # == progress.sh
-# Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
-# so a file that someone has deleted does not turn the recovery back. The files of earlier releases count too.
+# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
+# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
+# stage. The file names of earlier releases are recognized too.
 
-# Prints the state of the recovery in a directory: how it was given up, or else its stage.
-#   quorum-intact   it replaces hosts of a cluster that has kept its quorum, so nothing was restored
+# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
+# furthest stage that the recovery has reached:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
 #   superseded      a later recovery has begun
 #   rolling-back    a rollback has begun
 #   rolled-back     the rollback has finished
@@ -2707,9 +3286,10 @@ get_recovery_state() {
   fi
 }
 
-# Prints the furthest stage that the recovery in a directory has reached, even if it was given up later.
-#   on the recovery host   none, begun, restored, started (it may have accepted writes), finished
-#   on any other host      none, begun, cleared (it has given up its old membership), rejoined
+# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
+# superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
 get_recovery_stage() {
   local directory="$1"
   if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
@@ -2729,18 +3309,19 @@ get_recovery_stage() {
   fi
 }
 
-# Only the recovery host has the file `source`.
+# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
+# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
 has_opened_own_gate() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
-# Prints the directory of the recovery that began last in a plan-recovery directory, under any plan, or nothing.
-# Numbers start again on a rebuilt recovery host, so the highest is not always the latest.
+# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
+# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
 get_current_run() {
   local parent="$1"
   local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # not snapshots/, which may hang
+  for directory in "${parent}"/*-[0-9]*; do # skips snapshots/, which may be a hung mount
     if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
     if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
   done
@@ -2759,9 +3340,35 @@ is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; 
 # == run-directory.sh
 # Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
 
-# Sets RUN_DIR to this plan's latest recovery on this host, or to its first.
+# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
+# get_recovery_state instead of testing markers.
+has_marker() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
+# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
+is_own_recovery() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+# If the current recovery on this host was begun by a bundle that differs only in its timeouts, sets PLAN to that
+# bundle's value, so that this bundle continues the same recovery.
+adopt_related_plan() {
+  local directory
+  directory=$(get_current_run plan-recovery)
+  if [[ "${directory}" =~ -[0-9]+$ ]] && is_own_recovery "$(<"${directory}/id")"; then
+    directory="${directory##*/}"
+    PLAN="${directory%-*}"
+  fi
+}
+
+# Sets RUN_DIR to this plan's highest-numbered recovery on this host, or to number 1 if there is none yet.
 select_latest_run() {
   local directory latest=1
+  adopt_related_plan
   for directory in "plan-recovery/${PLAN}"-*; do
     if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
       latest="${BASH_REMATCH[0]}"
@@ -2770,8 +3377,10 @@ select_latest_run() {
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
-# Sets RUN_DIR to the recovery that began last on this host or, if that has another plan, to this plan's latest.
+# Sets RUN_DIR to the most recently begun recovery on this host. If that belongs to another plan, or there is none, uses
+# this plan's highest-numbered recovery instead.
 select_current_run() {
+  adopt_related_plan
   RUN_DIR=$(get_current_run plan-recovery)
   if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_run; fi
 }
@@ -2789,8 +3398,17 @@ get_host_of_recovery() {
 # not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
 
 # == quorum.sh
+# Verifies that quorum is really lost, before a recovery creates a new cluster.
+#
+# Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
+# not answer may only be behind a network partition.
+# Rule: a recovery proceeds only if no server has a leader, too few voting members can run to elect one, and the
+# operator confirms that every unreachable server is fenced. No running server may have newer data than the data to be
+# restored.
+# Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
+# etcd data.
 
-# Has the operator type the name of each of these servers, and exits if they refuse.
+# Asks the operator to confirm that each of these servers is off by typing its name, and exits on any other answer.
 confirm_fencing() {
   local servers="$1" retry="$2"
   local host machine question
@@ -2804,13 +3422,58 @@ confirm_fencing() {
   done
 }
 
+# == starting.sh
+# After a reboot, a server of a restored cluster takes a while to serve again. These functions wait for it, so that a
+# slow start is not mistaken for another loss of quorum.
+
+# If this server has taken part in a recovery, waits while its Control Plane is starting. Succeeds if it then serves.
+wait_for_own_start() {
+  local directory state damage
+  if ! is_one_of "${HOST}" "${SERVERS[@]}" || [[ -n "${OPTIONS[--from]:-}" ]]; then return 1; fi
+  directory=$(get_current_run "${DATA_DIR_OF["${HOST}"]}/plan-recovery") || abort
+  state=$(get_recovery_state "${directory:-/nonexistent}") || abort
+  is_one_of "${state}" started finished cleared rejoined && load_credentials "${DATA_DIR_OF["${HOST}"]}" || return
+  damage=$(describe_damaged_credentials "${DATA_DIR_OF["${HOST}"]}") || abort
+  [[ -z "${damage}" ]] || return
+  poll_until "${DEADLINE_API}" "the Control Plane of ${HOST} to start" 'serving|down' probe_own_start \
+    && [[ "${LAST_STATE}" == 'serving' ]]
+}
+
+# Prints serving, starting, or `down` if waiting would not help: the service is stopped, or too few voting members run.
+probe_own_start() {
+  local has_leader api_state='silent' voters
+  has_leader=$(probe_leader "${CLIENT_URL_OF["${HOST}"]}") || return
+  if [[ "${has_leader}" != 'no' ]]; then api_state=$(probe_api "${API_URL_OF["${HOST}"]}" 2) || return; fi
+  if [[ "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif [[ "${api_state}" == 'uninitialized' ]]; then
+    echo down
+  elif [[ "${has_leader}" == 'yes' ]]; then
+    echo starting
+  elif voters=$(get_known_voters "${PEER_URL_OF["${HOST}"]}"); then
+    probe_election "${voters}"
+  else
+    probe_service_start "${SERVICE_OF["${HOST}"]}"
+  fi
+}
+
+# Prints `starting` if enough of these voting members run to elect a leader, and otherwise `down`.
+probe_election() {
+  local voters="$1"
+  local voter running
+  local -a peer_urls=()
+  for voter in ${voters//,/ }; do peer_urls+=("${PEER_URL_OF["${voter}"]:-}"); done
+  running=$(get_listening 0.3 "${peer_urls[@]}" | wc -l) || return
+  if ((2 * running > ${#peer_urls[@]})); then echo starting; else echo down; fi
+}
+
 # ==== 7. Archives =====================================================================================================
 # Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
 # it is known to be complete and to belong to this cluster.
 
 # == encoding.sh
-# An archive may be encrypted, compressed, or both in either order. The content decides, because files get renamed in
-# transit.
+# An archive may be encrypted, compressed, or both in either order. The format is detected from the content rather than
+# the file name, because files get renamed in transit.
 
 read_identity() {
   local identity="$1"
@@ -2825,10 +3488,10 @@ read_identity() {
 }
 
 # == share.sh
-# Backups may be on a network share, which the outage that took the servers can take too.
+# Backups may be on a network share, which the same outage may have made unreachable.
 
-# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
-# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
+# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
+# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
 is_responding() {
   local path="$1"
   local status=0 killed=137
@@ -2842,7 +3505,7 @@ is_responding() {
 
 # == revival.sh
 
-# Succeeds if this machine is a manager, and most of the others do not answer.
+# Succeeds if this machine is a Swarm manager, and the reachable managers, including this one, are not a majority.
 has_too_few_managers() {
   local DOCKER_INFO counts
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
@@ -2851,7 +3514,8 @@ has_too_few_managers() {
   ! is_manager_majority "${counts% *}" "${counts#* }"
 }
 
-# A revival restarts containers, so it takes both signs: a manager that is just returning has no open port yet.
+# Succeeds if too few managers are reachable and the Swarm also has no leader. A revival restarts containers, so the
+# port check alone is not enough: a manager that is just returning has not opened its port yet.
 needs_revival() {
   local leader
   has_too_few_managers || return 1
@@ -2859,8 +3523,8 @@ needs_revival() {
   [[ "${leader}" != 'elected' ]]
 }
 
-# Prints how many of the other managers are reachable, and how many there are. Docker cannot be asked instead: for
-# half a minute after losing quorum, it answers as if it had a leader.
+# Prints how many of the other managers are reachable, and how many there are. This tests their ports, because for half
+# a minute after losing quorum, Docker still answers as if it had a leader.
 count_other_managers() {
   local listing reachable
   local -a other_managers
@@ -2892,12 +3556,14 @@ die_unreadable() {
 }
 
 # == records.sh
-# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, or scope.
+# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
 
-die_etcd_unreadable() { die 75 "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
 
-# Prints one revision of these scripts' keys, Patroni's keys and the instances, or exits: see jq_decode_records. The
-# arguments are further prefixes. The key root is usually empty, and looking it up would take another login.
+# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
+# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
+# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
+# login, so it is looked up only if the first read fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
 read_records() {
   local records root
@@ -2922,8 +3588,11 @@ read_records_below() {
 
 # == decode-records.jq
 
-# Reads etcd's response, and the contents of its compressed values. Prints nothing if $root is wrong, or else an object
-# with each folder of plan-recovery/. An instance that was added again has its old id, but is not in quarantine.
+# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
+# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
+# Control Plane's key prefix.
+# An instance that was removed and added again has the same id as before. A quarantine record therefore applies only if
+# its creation time matches the instance's.
 jq_decode_records() {
   jq '
     [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
@@ -2941,16 +3610,20 @@ jq_decode_records() {
 }
 
 # ==== 12. Promotion ===================================================================================================
-# A restored etcd may name a primary that has since been replaced. No instance is promoted until Postgres
-# itself has shown which one has the most commits.
+# A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
+# held: none of its instances is promoted until queries on Postgres itself have shown which one has the most commits.
 #
 # State in plan-recovery/, on disk or in etcd: holds
 
 # == promotion-hold.sh
-# Keeps Patroni from promoting an instance on the word of an etcd that may predate a failover.
+# Blocks promotions that would be based on stale etcd data.
 #
-# A node is held while its leader key names a member that does not exist. Every instance then runs as a replica and
-# serves reads, and none is promoted or rewound. The key has no lease, so a hold outlasts reboots.
+# Problem: the restored etcd may predate a failover. Patroni would then promote the old primary and rewind the newer
+# one, which discards commits.
+# Rule: a node with replicas is "held" unless its restored leader key is known to be right. A hold sets Patroni's leader
+# key to a member that does not exist.
+# Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
+# promoted or rewound. The key has no lease, so a hold outlasts reboots.
 
 list_local_holds() {
   local file
@@ -2961,6 +3634,13 @@ list_local_holds() {
 
 # == promotion.sh
 # Ends a promotion hold by making the most advanced instance the primary.
+#
+# Problem: the restored etcd cannot tell which instance of a held node has the newest commits.
+# Rule: the instances themselves are queried, and the one that has the latest commits of all the others is promoted. An
+# instance that cannot be compared keeps the node held, unless its host is fenced and a survivor had caught up, or the
+# operator gives up that instance.
+# Reason: Patroni rewinds every other instance to follow the new primary, which discards any commits that only those
+# instances have. So an instance that is left out is quarantined before the promotion.
 
 # Prints the held nodes, the unfinished promotions, and the instances on this host that are waiting to be readmitted.
 list_promotion_work() {
@@ -2970,8 +3650,10 @@ list_promotion_work() {
 
 # == list-promotion-work.jq
 
-# Reads the result of read_records. Prints the holds, the quarantined instances on $host, and the promoted nodes that are
-# not open yet, or have a peer which has a primary or has been removed.
+# Lists the work that the promote script can do now. Reads the result of read_records, and prints the held nodes, the
+# quarantined instances on $host, and the nodes with an unfinished promotion that can proceed. A promotion can proceed
+# if the new primary has not been prepared for writes yet, or if a peer that still has to be compared with it has a
+# primary or has been removed.
 jq_list_promotion_work() {
   jq '
     . as {$instances, patroni: $keys}
@@ -2983,14 +3665,21 @@ jq_list_promotion_work() {
 }
 
 # ==== 13. Hosts =======================================================================================================
-# Lets a new or emptied machine join the cluster as a host, with what was left of its old instances set aside. That also works in a
-# cluster that has kept its quorum.
+# Lets a new or emptied machine join the cluster as a host, after any data of its dropped instances has been moved
+# aside. This also works in a cluster that has kept its quorum.
 
 # == cleared-hosts.sh
-# The recovery host cannot see another host's disk. So a host that has lost instances gets none back until it has
-# recorded, under plan-recovery/cleared/, that their data is out of the way. Each removal deletes that record.
+# Keeps a new instance from starting on the data of a dropped one.
+#
+# Problem: the Control Plane reuses any data that it finds in an instance's directory, and the recovery host cannot see
+# whether another host still has such data.
+# Rule: a host whose instances were dropped gets no new ones until it is "cleared": it has moved their data aside, and
+# that is recorded in etcd under plan-recovery/cleared/. Each removal deletes that record.
+# Reason: a node that started on old data would lack every change made since it was dropped.
 
-# The recovery host needs no record, because the re-add script looks at its disk.
+# Prints what this host still has to clear, or nothing. On other hosts, that is each database that is waiting for the
+# host to be recorded as cleared. On the recovery host, it is only the directories of dropped instances: that host needs
+# no record, because the re-add script runs there and inspects the disk itself.
 list_clearing_work() {
   local records="$1"
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
@@ -3000,7 +3689,8 @@ list_clearing_work() {
   fi
 }
 
-# A removal is recorded before it is sent, so only the current spec tells whether an instance was really dropped.
+# Prints the directories of this host's instances that have been dropped. Each is checked against the current spec,
+# because a removal is recorded before its request is sent, and so may never have happened.
 list_dropped_directories() {
   local records="$1"
   local databases database directories spec
@@ -3035,8 +3725,8 @@ list_instance_directories() {
 
 # == list-dropped-directories.jq
 
-# Reads the stored spec of database $id, and prints those of its $directories on $host that the spec has no instance for.
-# An instance is named DATABASE-NODE-HASH.
+# Reads the stored spec of database $id. Prints those of $directories that belong to this database, and to a node that
+# the spec no longer places on $host. Each directory is named after its instance, as DATABASE-NODE-HASH.
 jq_list_dropped_directories() {
   jq '
     [.nodes[]? | select(IN(.host_ids[]; $host)).name] as $kept
@@ -3047,7 +3737,8 @@ jq_list_dropped_directories() {
 
 # == list-waiting-databases.jq
 
-# Reads the result of read_records, and prints the databases that have lost an instance on $host, unless it is cleared.
+# Reads the result of read_records, and prints the databases from which an instance on $host has been dropped. Prints
+# nothing if $host has already recorded that it has moved the data of those instances aside.
 jq_list_waiting_databases() {
   jq '
     select(.cleared[$host] == null and .removed != {})
@@ -3056,13 +3747,14 @@ jq_list_waiting_databases() {
 }
 
 # ==== 20. Interview ===================================================================================================
-# On a terminal, recover.sh asks what it cannot observe. Each answer stands for an option, so the scripts behave exactly
-# as if it had been typed. Each run asks again.
+# On a terminal, recover.sh asks the operator for the facts that it cannot observe. Each answer sets a command-line
+# option, so the scripts behave exactly as if that option had been typed. Each run asks again.
 #
 # Sets: ANSWERS, OPTIONS
 
 # == answers.sh
-# An answer sets an option for this run only. ANSWERS has the options that were set in this way.
+# An answer to a prompt sets the equivalent command-line option, for this run only. ANSWERS lists the options that were
+# set in this way.
 
 record_answer() {
   local flag="$1" value="$2"
@@ -3070,11 +3762,12 @@ record_answer() {
   ANSWERS["${flag}"]+="${ANSWERS["${flag}"]:+,}${value}"
 }
 
-# Says how to give the same answers as options, after those that were typed.
+# Prints a command that would repeat this run without the prompts: the arguments that the operator typed, followed by an
+# option for each answer.
 show_equivalent_command() {
   local words=("$@")
   local flag command
-  for flag in --fenced --hold-promotions --from --identity --replace --retire --reattach; do
+  for flag in --fenced --hold-promotions --from --identity --replace --retire --return --reattach; do
     if is_one_of "${flag}" "${!ANSWERS[@]}"; then words+=("${flag}" ${ANSWERS["${flag}"]:+"${ANSWERS["${flag}"]}"}); fi
   done
   if ((${#words[@]} == $#)); then return 0; fi
@@ -3082,7 +3775,8 @@ show_equivalent_command() {
   info "Equivalent command: bash recover.sh ${command}"
 }
 
-# Unlike printf %q, this leaves commas alone.
+# Prints the arguments, quoted for the shell where necessary. Unlike printf %q, this does not escape commas, so lists of
+# hosts stay readable.
 quote_words() {
   local word
   for word in "$@"; do
@@ -3092,12 +3786,13 @@ quote_words() {
 
 # == questions.sh
 
-# Succeeds if a person is there to answer.
+# Succeeds if the script can prompt: standard input is a terminal, and neither --yes nor --json is given.
 is_attended() { [[ -t 0 && -z "${OPTIONS[--yes]:-}${OPTIONS[--json]:-}" ]]; }
 
 is_status_only() { [[ -n "${OPTIONS[--status]:-}${OPTIONS[--json]:-}" ]]; }
 
-# Prints what the operator types, or the default. After an hour, the earlier answers may no longer be true.
+# Prompts the operator, and prints the answer, or the default if the answer is empty. Exits after an hour without an
+# answer, because the earlier answers may no longer be true by then.
 ask() {
   local question="$1" default="${2:-}"
   local typed
@@ -3119,7 +3814,7 @@ ask_to_choose() {
   printf '%s\n' "${typed}"
 }
 
-# Asks until the answer is a file or -, and prints its absolute path.
+# Asks until the answer is an existing file, and prints its absolute path. `-` is accepted too, if it is the default.
 ask_for_file() (
   local question="$1" default="$2" directory="$3"
   local path
@@ -3149,11 +3844,12 @@ list_silent_hosts() {
   done
 }
 
-# Asks about each silent host whose fate the inventory does not state. The inventory speaks of a quorum loss, so it
-# says nothing about a server that still votes.
+# Asks whether each unreachable host will return, be replaced or be retired. A host that the inventory already declares
+# destroyed is skipped, unless it is still a voting member of a cluster with quorum: the inventory describes a loss of
+# quorum, so it does not apply to that case.
 ask_about_hosts() {
   local silent="$1" reattachable="$2" voters="${3:-}"
-  local host fate default
+  local host fate earlier
   local -a open=() fates
   for host in ${silent}; do
     if is_listed "${host}" "${voters}" || ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
@@ -3164,14 +3860,13 @@ ask_about_hosts() {
   info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
   info '  retire     it stays off for good, and no machine replaces it'
   if [[ -n "${reattachable}" ]]; then info '  reattach   a server whose etcd data alone is damaged'; fi
-  if [[ -n "${FATES:-}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${FATES//$'\n'/, }"; fi
+  earlier=$(format_decisions)
+  if [[ -n "${earlier}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${earlier// /, }"; fi
   for host in "${open[@]}"; do
     fates=(return replace retire)
     if is_listed "${host}" "${reattachable}"; then fates+=(reattach); fi
-    default='return'
-    if [[ " ${FATES:-}" =~ [[:space:]]"${host}"=([a-z]+) ]]; then default="${BASH_REMATCH[1]}"; fi
-    fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" "${default}" "${fates[@]}")
-    if [[ "${fate}" != 'return' ]]; then record_answer "--${fate}" "${host}"; fi
+    fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" "${FATE_OF["${host}"]:-return}" "${fates[@]}")
+    if [[ "${fate}" != 'return' || -n "${FATE_OF["${host}"]:-}" ]]; then record_answer "--${fate}" "${host}"; fi
   done
 }
 
@@ -3181,7 +3876,7 @@ ask_about_partition() {
   info "Could the other servers have kept running after ${HOST} lost contact with them?"
   info '  no         they went down at that moment, as in a power cut, and have been off since. Surviving primaries go on'
   info '  yes        a replica may have taken over there. Nodes with replicas stay read-only until all instances are compared'
-  info '  not sure   the same as yes. It can prolong the outage, but loses no commit'
+  info '  not sure   the same as yes. It can prolong the outage, but waits for every instance whose host you have not given up'
   if [[ -n "${confirmed}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${confirmed}"; fi
   typed=$(ask_to_choose 'Could they have kept running?' "${confirmed:-not sure}" no yes 'not sure')
   if [[ "${typed}" != 'no' ]]; then OPTIONS['--hold-promotions']='yes' ANSWERS['--hold-promotions']=''; fi
@@ -3189,8 +3884,8 @@ ask_about_partition() {
 
 # == format-consequences.jq
 
-# Reads lines of SUBJECT OUTCOME, and prints them as a table. Unless $all is true, subjects with the same outcome share a
-# row once there are too many for one screen.
+# Reads lines of SUBJECT OUTCOME, where a subject is a host, a database or a node, and prints them as a table. If there
+# are more than 14 rows, subjects with the same outcome are merged into one row, unless $all is true.
 jq_format_consequences() {
   jq '
     def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
@@ -3206,9 +3901,15 @@ jq_format_consequences() {
 
 # == summarize-records.jq
 
-# Reads the result of read_records, and prints seven fields for recover.sh: the waiting clients, the retired hosts, the
-# databases to restore, the held nodes, whether the records of removals leave work for the re-add script, whether this plan
-# has announced a recovery, and its record.
+# Summarizes the recovery's records in etcd for recover.sh. Reads the result of read_records, and prints seven fields,
+# separated by semicolons:
+#   1   the client hosts that have a quarantined instance
+#   2   the retired hosts
+#   3   the databases that are waiting to be restored
+#   4   the held nodes
+#   5   whether earlier removals have left work for the re-add script: yes, maybe or no
+#   6   the ID of the latest recovery
+#   7   the incident record, which says how far that recovery has come
 jq_summarize_records() {
   jq '
     def has_registered: any(.[]; IN($registered / "\n" | .[]));
@@ -3216,9 +3917,10 @@ jq_summarize_records() {
       or (.voters and ($servers / " " - .voters | has_registered));
 
     [([.quarantine[].host] - $servers / " " | unique), (.retired, .restore, .holds | keys),
-      # The spec of a deleted database stays on record, in case it is to be restored after all.
+      # The spec of a deleted database stays on record in case the operator wants to restore it later, so a deleted
+      # database counts as "maybe".
       [if any(.removed[]; has_work) or .restore != {} then "yes" elif any(.removed[]; .deleted) then "maybe" else "no" end],
-      if .recovery | startswith("\($plan)-") then ["yes"], [.incident] else ["no"] end]
+      [.recovery], [.incident]]
     | map(join(" ")) | join(";")' "$@"
 }
 
@@ -3231,15 +3933,15 @@ TYPED_OPTIONS=("$@")
 IDENTITY='' # the key for a backup, if it is not in a file
 POSITION=0 # the first row of SCRIPTS that this run has not dealt with
 FINISHED=()
-ACHIEVEMENTS=() # in words, for the summary
+ACHIEVEMENTS=() # what this run has done, as phrases for the summary
 LEFT=() # what keeps the cluster from being as redundant as before
 POSTPONED=''
 LAST_APPLIED=''
 SUMMARY_START=0 # how many lines the summary had when the latest script started
 ABSENT_VOTERS=''
-FATES='' # HOST=FATE for each lost host whose fate is on record, unless an option overrides that
+OLD_CLUSTER_HOSTS='' # the servers that have a leader in the cluster from before the recovery
 RUN_DIR='/nonexistent' # on the recovery host, the directory of the recovery
-REMEDY='' # for what a dry run has found under --status
-declare -A OPTIONS=() ANSWERS=()
+REMEDY='' # the suggested fix for a problem that a dry run has found under --status
+declare -A OPTIONS=() ANSWERS=() FATE_OF=()
 trap_failed_reads
 main "$@"

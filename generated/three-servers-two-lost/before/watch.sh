@@ -119,11 +119,13 @@ ask_each() {
 # own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
 
 # == progress.sh
-# Works out where a recovery stands on this host, from the files in its directory. Any one trace of a stage proves it,
-# so a file that someone has deleted does not turn the recovery back. The files of earlier releases count too.
+# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
+# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
+# stage. The file names of earlier releases are recognized too.
 
-# Prints the state of the recovery in a directory: how it was given up, or else its stage.
-#   quorum-intact   it replaces hosts of a cluster that has kept its quorum, so nothing was restored
+# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
+# furthest stage that the recovery has reached:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
 #   superseded      a later recovery has begun
 #   rolling-back    a rollback has begun
 #   rolled-back     the rollback has finished
@@ -142,9 +144,10 @@ get_recovery_state() {
   fi
 }
 
-# Prints the furthest stage that the recovery in a directory has reached, even if it was given up later.
-#   on the recovery host   none, begun, restored, started (it may have accepted writes), finished
-#   on any other host      none, begun, cleared (it has given up its old membership), rejoined
+# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
+# superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
 get_recovery_stage() {
   local directory="$1"
   if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
@@ -164,18 +167,19 @@ get_recovery_stage() {
   fi
 }
 
-# Only the recovery host has the file `source`.
+# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
+# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
 has_opened_own_gate() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
 }
 
-# Prints the directory of the recovery that began last in a plan-recovery directory, under any plan, or nothing.
-# Numbers start again on a rebuilt recovery host, so the highest is not always the latest.
+# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
+# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
 get_current_run() {
   local parent="$1"
   local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # not snapshots/, which may hang
+  for directory in "${parent}"/*-[0-9]*; do # skips snapshots/, which may be a hung mount
     if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
     if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
   done
@@ -187,10 +191,10 @@ get_current_run() {
 # it is known to be complete and to belong to this cluster.
 
 # == share.sh
-# Backups may be on a network share, which the outage that took the servers can take too.
+# Backups may be on a network share, which the same outage may have made unreachable.
 
-# Fails if the file system of a path does not answer within 3 s, where any other access would block for good. The
-# path need not exist. Unlike a file's attributes, the statistics of a file system are never cached.
+# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
+# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
 is_responding() {
   local path="$1"
   local status=0 killed=137
@@ -199,8 +203,8 @@ is_responding() {
 } >/dev/null 2>&1
 
 # ==== 21. Monitoring ==================================================================================================
-# Observes the hosts and the cluster, and changes neither. triage.sh reports what an incident has left, and watch.sh
-# warns before one.
+# Observes the hosts and the cluster, and changes neither. triage.sh reports their state after an incident, and watch.sh
+# warns of problems before an incident.
 #
 # Sets: HEALTH, HEALTHY_URL, HOST, MESSAGES, METRIC_NAMES, PERFORMANCE_DATA, SAMPLES_OF, UNKNOWN_MEMBERS, VOTERS
 # State in plan-recovery/, on disk or in etcd: closed, exposure, holds, log, obstacles, snapshots
@@ -208,7 +212,7 @@ is_responding() {
 # == watch/etcd.sh
 # The etcd checks of watch.sh.
 
-# Needs only the client certificate, not a login, so it works without quorum.
+# Sends an HTTP request to an etcd member. It uses only the client certificate and no login, so it works without quorum.
 fetch_from_member() {
   curl -q -s --globoff --noproxy '*' --http1.1 --max-time 2 --cacert certificates/ca.crt \
     --cert certificates/etcd-user.crt --key certificates/etcd-user.key "$@"
@@ -352,7 +356,8 @@ check_membership() {
   fi
 }
 
-# With an alarm, etcd keeps its leader but rejects writes.
+# Checks etcd's alarms and quota. The quorum check misses an alarm, because etcd keeps its leader while rejecting
+# writes.
 check_storage() {
   local response alarm_help='Whether etcd has raised an alarm.' size quota percent
   if [[ -z "${HEALTHY_URL}" ]]; then return 0; fi # check_quorum has reported it
@@ -385,7 +390,8 @@ check_storage() {
 }
 
 # == watch/exposure.sh
-# The figures of the last rehearsal's table: what the loss of how many hosts would cost.
+# Reports what the last rehearsal has calculated: how many host failures would cost quorum, stop a database's writes or
+# destroy its last copy.
 
 check_exposure() {
   local kind name read_only last_copy off_host age
@@ -501,7 +507,8 @@ get_status_field() {
   return 1
 }
 
-# A timestamp in the future would look recent indefinitely, so it counts as missing.
+# Warns if an event, such as the last backup, is missing or too old. A timestamp in the future also causes a warning,
+# because it would keep looking recent.
 check_age() {
   local subject="$1" metric="$2" timestamp="$3" max_age="$4" age elapsed
   if [[ ! "${timestamp}" =~ ^[1-9][0-9]*$ ]]; then
@@ -549,7 +556,8 @@ check_backup() {
   check_age backup snapshot "${timestamp}" "${BACKUP_MAX_AGE}"
 }
 
-# Without a target in the inventory, other backup software can write the status file.
+# Checks the age of the last off-host copy of the backup. If the inventory names no target for such copies, other backup
+# software can write the status file instead.
 check_off_host_copy() {
   local timestamp
   if timestamp=$(get_status_field off-host-copy time); then
@@ -578,7 +586,8 @@ check_holds() {
   fi
 }
 
-# Until a recovery is finished, servers may be missing or depend on their gates.
+# Warns about an unfinished recovery. Until it is finished, servers may be missing, or may be kept from starting with
+# their old data only by their gates.
 check_recovery() {
   local directory state='none' unfinished=0
   directory=$(get_current_run plan-recovery)
@@ -624,7 +633,8 @@ check_rehearsal() {
   fi
 }
 
-# Deploying a stack file that pins a replaced node stops that host's Control Plane, which can lose quorum.
+# Warns if the stack file has a placement constraint for a Swarm node that no longer exists. Deploying that file would
+# stop the Control Plane of the replaced host, which can cost the cluster its quorum.
 check_node_pins() {
   local stack_file="$1" pins nodes swarm_info id fix='correct it'
   local -a stale=()
@@ -663,8 +673,8 @@ add_result() {
   MESSAGES[status]+="${message}; "
 }
 
-# A value that could not be determined is never added, so it cannot be mistaken for 0. Samples are collected by
-# metric, because Prometheus requires those of one metric to stand together.
+# Adds a Prometheus sample. Callers omit a value that could not be determined, so that it cannot be mistaken for 0.
+# Samples are grouped by metric, because the text format requires all samples of a metric to be adjacent.
 add_metric() {
   local name="plan_$1" value="$2" help="$3" labels="${4:-}"
   if [[ -z "${SAMPLES_OF["${name}"]:-}" ]]; then
