@@ -31,6 +31,10 @@ BEGIN
       WHERE (a.subject, a.node, a.name, a.source, a.kind)
           = (c.subject, c.node, c.name, c.source, pg_temp.classify_change(c.old_row, c.new_row))
         AND a.key IS NULL)
+    -- An approved insert also covers taking that row back, if the application has deleted it in the meantime.
+    AND NOT (c.reason = 'deleted during this repair' AND EXISTS (
+      SELECT FROM approved AS a
+      WHERE (a.subject, a.node, a.name, a.source, a.kind) = (c.subject, c.node, c.name, c.source, 'insert')))
     AND NOT EXISTS (
       SELECT FROM approved AS a
       WHERE (a.subject, a.node, a.name, a.source, a.kind, a.key)
