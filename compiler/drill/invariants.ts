@@ -64,6 +64,16 @@ export function checkFinished(incident: Incident, recoveryHost: string): void {
   if (problems.length > 0) throw new Finding(`"finished", but ${problems.join('; ')}`);
 }
 
+/** The operator may decide to retire a host for which the incident has a new machine ready. */
+export function excuseRetiredHosts(incident: Incident): Incident {
+  const isRetired = (id: string) =>
+    readWorld(`state/keys/${getCurrentCluster()}/plan-recovery%retired%${id}`) !== '';
+  const hosts = incident.hosts.map((host) =>
+    isRetired(host.id) ? { ...host, fate: 'gone' as const } : host,
+  );
+  return { ...incident, hosts };
+}
+
 export const isServing = (host: string): boolean =>
   ['serving', 'intact'].includes(readHost(host, 'cp'));
 

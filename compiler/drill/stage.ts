@@ -130,6 +130,6 @@ export function describeIncident({
     ...hosts.map(
       ({ id, fate }) => `  ${id} ${id === firstHost ? describeFirst(fate) : words[fate]}`,
     ),
-    `The cluster runs one sample database, app, with an instance on each server.${replica === null ? '' : `\nIts node n1 had its primary on ${replica.hosts[0]}, and has a replica on ${firstHost}.`}`,
+    `The cluster runs one sample database, app.${replica === null ? '' : `\nIts node n1 had its primary on ${replica.hosts[0]}, and has a replica on ${firstHost}.`}`,
   ];
 }

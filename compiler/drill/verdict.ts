@@ -2,7 +2,7 @@
 
 import { pluralize } from '../text/pluralize.ts';
 import type { Incident } from './incident.ts';
-import { isServing, listLostWrites, listUnfinishedWork } from './invariants.ts';
+import { excuseRetiredHosts, isServing, listLostWrites, listUnfinishedWork } from './invariants.ts';
 import { listMissingRows } from './rows.ts';
 import { changeWorld, readLines, readWorld } from './world.ts';
 
@@ -26,7 +26,9 @@ export function judgeDrill(incident: Incident): Verdict {
   );
   return {
     unfinished: [
-      ...(hasQuorum ? listUnfinishedWork(incident, firstHost) : ['etcd has no quorum']),
+      ...(hasQuorum
+        ? listUnfinishedWork(excuseRetiredHosts(incident), firstHost)
+        : ['etcd has no quorum']),
       ...(hasDatabase ? [] : ['database app no longer exists']),
       ...(rows === null ? ['app:n1 has no primary'] : []),
     ],

@@ -71,6 +71,17 @@ test('a command works, or says that it is not simulated', async () => {
   expect(output).toMatch(/ran-42.*sudo -u is not part.*is-active docker is not part.*RUNBOOK/su);
 });
 
+test('a host that the operator retires is not missed, although a new machine was ready', {
+  tags: ['slow'],
+}, async () => {
+  const { output } = await typeInDrill(
+    [getInventory('systemd'), '--situation', 'destroyed'],
+    ['bash recover.sh --yes --fenced host-2,host-3 --retire host-2,host-3'],
+  );
+  expect(output).toContain('Verdict: the simulated cluster');
+  expect(output).not.toContain('is not back');
+});
+
 test('old servers that are powered on together are reported as split brain', async () => {
   const { status, output } = await typeInDrill(
     [getInventory('systemd')],
