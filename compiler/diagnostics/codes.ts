@@ -281,7 +281,7 @@ export const codes = {
     '"--lost ZONE" leaves out a host without a zone. A server without one may be in any zone, so "plan quorum" answers "unknown" wherever that decides the outcome.',
   ),
   INV069: note(
-    'the loss of one zone loses quorum',
+    'one zone has at least half of the servers',
     'Quorum needs more than half of the servers, so it survives the loss of a zone only if that zone has fewer than half of them: 1+1+1 or 2+2+1, for example. Client hosts do not count.',
     'Two zones can never be safe, because one of them always has at least half of the servers. If a third is not available, practise that loss with "plan drill --lost ZONE".',
   ),
