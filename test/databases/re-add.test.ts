@@ -97,7 +97,8 @@ test('a new node stays closed until it is verified, and its services wait for th
   });
   expect(() => read('plan-recovery/closed/db1')).toThrow('ENOENT');
   const flushes = cluster.commands.filter((command) => command.includes('sync -f'));
-  expect(flushes).toHaveLength(2 * cluster.database.instances.length); // after each update
+  // After each update, in addition to any flush while the node is being copied.
+  expect(flushes.length).toBeGreaterThanOrEqual(2 * cluster.database.instances.length);
   expectExit(await reAdd(), 0, 'Already done');
   expect(cluster.changes).toEqual([update, opening]);
 });
@@ -349,6 +350,7 @@ test('a progress query that fails now and then does not hide a stall', async () 
   const path = '/v1/databases/db1/tasks/t';
   cluster.overrides.set(`GET ${path}`, [200, { status: 'running' }]);
   const flapping = `get_task_progress() {
+    echo '[]' >"$SCRATCH/copies.json"
     if (($(get_uptime) / 60 % 2 && $(get_uptime) < 1500)); then echo '5 MB'; else echo started; fi
   }`;
   const result = await call('re-add-host-2', `${flapping}; wait_for_task backup ${path}`);

@@ -68,7 +68,7 @@ missing=$(grep -vxFf "${WORK}/fields" test/monitoring/released-fields.txt)
 check "has every released field ${missing}" test -z "${missing}"
 ln -sf /bin/false "${WORK}/tools/etcdutl"
 expect_status 0 'without etcdutl, a snapshot is unverified rather than damaged'
-expect_text "UNKNOWN  could not verify that backup ${backups}/good.db is intact: etcdutl 3.6 is required"
+expect_text "UNKNOWN  could not verify that backup ${backups}/good.db is intact: could not read the version of etcdutl"
 ln -sf "${ETCD_TOOLS}/etcdutl" "${WORK}/tools/"
 rm -r -- "${backups}"/{bad.db,*.tar} "${DATA}/plan-recovery/acme-host-1-1"
 
