@@ -158,6 +158,15 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
   assert_refuses 64 'but so does --replace'
 }
 
+@test "--return says that it is too late for a host that has been removed" {
+  build_world "${three}"
+  recovered host-1 'Log in to host-3' "${fenced[@]}" --replace host-2
+  recovered host-3 'Log in to host-1'
+  recovered host-1 'Log in to host-2' --replace host-2
+  recover host-1 --status --return host-2
+  assert_output --partial 'return has no effect on host-2, because it has already been removed'
+}
+
 @test "a record that cannot be read sends nobody to a host that may be destroyed" {
   build_world "${three}"
   recovered host-1 'Log in to host-3' "${fenced[@]}" --replace host-2
@@ -225,7 +234,19 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
   set_state host/host-3/unit activating
   run on_machine host-3 "${GENERATED}/${bundle}/recover.sh" --yes
   assert_line --index -1 --partial 'Log in to host-1'
-  refute_output --partial ERROR
+  refute_output --regexp 'ERROR|reattach-on-host-3'
+  assert [ -e "$(run_dir host-3)/04-join-on-host-3.sh.done" ]
+}
+
+@test "a rebooted manager that stays down in the Swarm is waited for once, and is told to restart Docker" {
+  world_after three-servers-two-lost/05-reattach-on-host-2.sh
+  set_state "node/$(get_state host/host-2/node)/status" down
+  set_state host/host-2/container ''
+  in_world end_control_plane host-2
+  run on_machine host-2 "${GENERATED}/three-servers-two-lost/recover.sh" --yes
+  assert_failure 75
+  assert_output --partial 'the Swarm regards its node as down'
+  assert_line --index -1 --partial 'systemctl restart docker'
 }
 
 @test "a client host and a new machine get an answer before the recovery, even if every server has rebooted" {

@@ -35,7 +35,7 @@ set_option() {
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
-    FACTOR) pattern='^[1-9][0-9]{0,3}$' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' placeholder='with a whole number from 1 to 9999' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac

@@ -10,8 +10,11 @@ wait_for_own_start() {
   is_one_of "${state}" started finished cleared rejoined && load_credentials "${DATA_DIR_OF["${HOST}"]}" || return
   damage=$(describe_damaged_credentials "${DATA_DIR_OF["${HOST}"]}") || abort
   [[ -z "${damage}" ]] || return
-  poll_until "${DEADLINE_API}" "the Control Plane of ${HOST} to start" 'serving|down' probe_own_start \
-    && [[ "${LAST_STATE}" == 'serving' ]]
+  if ! poll_until "${DEADLINE_API}" "the Control Plane of ${HOST} to start" 'serving|down' probe_own_start; then
+    require_node_up "${SERVICE_OF["${HOST}"]}"
+    return 1
+  fi
+  [[ "${LAST_STATE}" == 'serving' ]]
 }
 
 # Prints serving, starting, or `down` if waiting would not help: the service is stopped, or too few voting members run.

@@ -14,3 +14,15 @@ probe_service_start() {
   fi
   echo "${state}"
 }
+
+# Requires that the Swarm does not regard this machine as down, because it starts no service on such a node. After a
+# reboot, a manager's node can stay down although Docker is running and the Swarm has a leader.
+require_node_up() {
+  local service="$1"
+  local state
+  state=$(probe_service_node "${service}") || state='' # without a leader, the Swarm cannot say
+  if [[ "${state}" == 'down' ]]; then
+    die 75 "${service} cannot start, because the Swarm regards its node as down (docker node ls)" \
+      'systemctl restart docker, wait a minute, then run this script again'
+  fi
+}
