@@ -1,4 +1,5 @@
-// The comments that divide the functions of a script by subject, and each subject by source file.
+// The comments that divide the functions of a script into chapters, each chapter by subject, and each subject by
+// source file. A subject or file can recur in a script. Its introduction stands only under its first heading.
 
 import { type BashFunction, parseFunctions } from '../bash/functions.ts';
 import { compareText } from '../text/characters.ts';
@@ -9,7 +10,13 @@ export interface Headings {
   readonly file: string;
 }
 
-const heading = /^# (?:==== \d+\. .* =+|== [\w/-]+\.(?:sh|jq|sql))\n(?:#.*\n)*(?=\n)/gmu;
+export interface Chapter<Item> {
+  readonly title: string;
+  readonly summary: string;
+  readonly functions: readonly Item[];
+}
+
+const heading = /^# (?:#### .* #+|==== \d+\. .* =+|== [\w/-]+\.(?:sh|jq|sql))\n(?:#.*\n)*(?=\n)/gmu;
 
 export function formatSubjectHeading(number: number, title: string, introduction: string): string {
   const comment = introduction.replace(/^(?=.)/gmu, ' ').replace(/^/gmu, '#');
@@ -35,10 +42,22 @@ export function readFileHeading(text: string): string {
   return /^# == (.*)/u.exec(text)?.[1] ?? '';
 }
 
+export function formatContents(chapters: readonly Chapter<unknown>[]): string {
+  return chapters
+    .map(({ title, summary }) => `#   ${`#### ${title}`.padEnd(18)}${summary}`)
+    .join('\n');
+}
+
 export function parseHeadedFunctions(
   source: string,
 ): readonly (Headings & { readonly definition: BashFunction })[] {
   const found = [...source.matchAll(heading)];
+  const firstHeadings = new Map<string, string>();
+  const complete = (text: string, owner = '') => {
+    const key = owner + getTitle(text);
+    if (!firstHeadings.has(key)) firstHeadings.set(key, text);
+    return firstHeadings.get(key) ?? text;
+  };
   return parseFunctions(source).map((definition) => {
     const findAbove = (marker: string) =>
       found
@@ -46,20 +65,33 @@ export function parseHeadedFunctions(
           ({ 0: text, index }) => index < definition.outline.start && text.startsWith(marker),
         )?.[0]
         .trimEnd() ?? '';
-    return { definition, subject: findAbove('# ==== '), file: findAbove('# == ') };
+    const subject = complete(findAbove('# ==== '));
+    return { definition, subject, file: complete(findAbove('# == '), getTitle(subject)) };
   });
 }
 
+const getTitle = (text: string) => text.replace(/\n.*/su, '');
+
 /** Puts each heading above the first of its functions. */
 export function joinUnderHeadings(
-  functions: readonly (Headings & { readonly text: string })[],
+  chapters: readonly Chapter<Headings & { readonly text: string }>[],
 ): string {
-  return functions
-    .flatMap(({ subject, file, text }, index) => {
-      const previous = functions[index - 1];
-      if (subject !== previous?.subject) return [subject, file, text];
-      return file === previous.file ? [text] : [file, text];
-    })
+  const introduced = new Set<string>();
+  const introduce = (text: string, owner = '') => {
+    if (introduced.has(owner + text)) return getTitle(text);
+    introduced.add(owner + text);
+    return text;
+  };
+  return chapters
+    .flatMap(({ title, functions }) => [
+      `# #### ${title} `.padEnd(120, '#'),
+      ...functions.flatMap(({ subject, file, text }, index) => {
+        const previous = functions[index - 1];
+        if (subject !== previous?.subject)
+          return [introduce(subject), introduce(file, subject), text];
+        return file === previous.file ? [text] : [introduce(file, subject), text];
+      }),
+    ])
     .filter((part) => part !== '')
     .join('\n\n');
 }

@@ -1,6 +1,7 @@
 // Splits an emitted script into its sections and reads its header. Works for every release.
 
 import {
+  type Chapter,
   type Headings,
   joinUnderHeadings,
   parseHeadedFunctions,
@@ -61,8 +62,9 @@ const functionsMarker = '# ---- functions\n';
 /** The functions sections that this process has emitted, which need not be parsed to be split again. */
 const emittedSections = new Map<string, readonly ScriptFunction[]>();
 
-export function joinFunctions(functions: readonly ScriptFunction[]): string {
-  const text = joinUnderHeadings(functions);
+export function joinFunctions(chapters: readonly Chapter<ScriptFunction>[]): string {
+  const text = joinUnderHeadings(chapters);
+  const functions = chapters.flatMap((chapter) => chapter.functions);
   emittedSections.set(`${functionsMarker}\n${text}\n\n`, functions);
   return text;
 }
@@ -85,7 +87,10 @@ export function extractFunctions(text: string) {
 }
 
 /** Also removes the headings and the empty lines. */
-export function removeFunctions(text: string, functions: readonly ScriptFunction[]): string {
+export function removeFunctions(
+  text: string,
+  functions: readonly { readonly text: string }[],
+): string {
   const rest = functions.reduce((remaining, each) => remaining.replace(each.text, ''), text);
   return removeHeadings(rest).replace(/\n{2,}/gu, '\n');
 }

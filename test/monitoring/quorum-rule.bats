@@ -12,7 +12,7 @@ setup() {
   load watched
   load ../tools/shell-errors
   local quorum # that subject of phase 1, with its jq programs inlined
-  quorum=$(sed -n '/^# ==== 6\. Quorum /,/^# ==== 7\. /p' "${GENERATED}/three-servers-two-lost/01-prepare-on-host-1.sh")
+  quorum=$(awk '/^# ==== / { inside = $4 == "Quorum" } inside' "${GENERATED}/three-servers-two-lost/01-prepare-on-host-1.sh")
   # shellcheck source=/dev/null
   source /dev/stdin <<<"${quorum}"
 }

@@ -1,6 +1,7 @@
 // Finds the preflight checks of a script, and the sentence with which the comment of each one explains it.
 
-import { type Functions, listCommands } from './paths.ts';
+import type { Functions } from '../usual-path.ts';
+import { listCommands } from './paths.ts';
 
 interface Check {
   /** Its function. */

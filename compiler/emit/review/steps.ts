@@ -6,7 +6,8 @@ import { type Change, readChangeList } from '../changes/list.ts';
 import { evaluateWord, expandText, type Scope } from '../changes/scope.ts';
 import { getPlanConstants, getScriptConstants } from '../scripts/constants.ts';
 import { createViewBuilder } from '../scripts/view.ts';
-import { type Functions, indexFunctions, listCommands } from './paths.ts';
+import type { Functions } from '../usual-path.ts';
+import { indexFunctions, listCommands } from './paths.ts';
 import { locateSections } from './sections.ts';
 
 interface Step {

@@ -2,7 +2,8 @@
 
 import { sha256 } from '../../io/sha256.ts';
 import { compareFiles, readFileHeading, readSubjectHeading } from '../headings.ts';
-import { findUsualFunctions, listExpectedConditions } from './paths.ts';
+import { listExpectedConditions } from '../usual-path.ts';
+import { findUsualFunctions } from './paths.ts';
 import type { ScriptKind } from './reading-list.ts';
 import { getPartOf, isRecoverScript, type ReviewPart } from './review-parts.ts';
 import { locateSections, type Section, type Sections, sumLines } from './sections.ts';
@@ -101,7 +102,7 @@ function listCode(scripts: readonly LocatedScript[]): ReadonlySet<string> {
 }
 
 function findUsualCode(scripts: readonly LocatedScript[]): ReadonlySet<string> {
-  const expected = scripts.flatMap(({ sections }) => listExpectedConditions(sections));
+  const expected = scripts.flatMap(({ sections }) => listExpectedConditions(sections.main.text));
   return new Set(scripts.flatMap(({ sections }) => findUsualFunctions(sections, expected)));
 }
 

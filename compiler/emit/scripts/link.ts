@@ -3,19 +3,22 @@
 import { findReferences, parseFunctions, selectFunctions } from '../../bash/functions.ts';
 import type { Plan } from '../../plan/ir.ts';
 import { type ChangingFunctions, findChangingFunctions } from '../changes/collect.ts';
-import { parseHeadedFunctions } from '../headings.ts';
+import { formatContents, parseHeadedFunctions } from '../headings.ts';
 import { memoize } from '../memoize.ts';
 import { joinFunctions } from '../parts.ts';
 import { render } from '../render.ts';
 import type { Templates } from '../templates.ts';
 import { type Constants, declareConstants, getPlanConstants } from './constants.ts';
 import { getOptionSyntax } from './header.ts';
+import { arrangeChapters } from './order.ts';
 import { describeOwnership } from './ownership.ts';
 import { createViewBuilder } from './view.ts';
 
 interface Dependencies {
   /** The text of the library functions. */
   readonly functions: string;
+  /** The lines of the header that list their chapters. */
+  readonly contents: string;
   readonly variables: ReadonlySet<string>;
   readonly changing: ChangingFunctions;
 }
@@ -43,10 +46,13 @@ const resolverFor = memoize((librarySource) => {
     const linked = headed.map(({ definition: { name, text }, subject, file }) => {
       return { name, text, subject: completeHeading(subject), file };
     });
+    const changing = findChangingFunctions(reached);
+    const chapters = arrangeChapters(source, linked, changing);
     return {
-      functions: joinFunctions(linked),
+      functions: joinFunctions(chapters),
+      contents: formatContents(chapters),
       variables: new Set([references, ...reached].flatMap(({ variables }) => [...variables])),
-      changing: findChangingFunctions(reached),
+      changing,
     };
   });
 });
@@ -67,7 +73,7 @@ export function resolveDependencies(library: string, template: string, view: obj
 
 /**
  * Renders a script that has no runtime and runs on any host, such as recover.sh. The template places
- * `{{preamble}}`, `{{constants}}` and `{{functions}}`, and declares its options in its header.
+ * `{{preamble}}`, `{{constants}}` and `{{functions}}`, and may place `{{contents}}`. It declares its options in its header.
  */
 export function renderStandalone(
   plan: Plan,
@@ -77,9 +83,9 @@ export function renderStandalone(
 ): string {
   const { planView } = createViewBuilder(plan);
   const preamble = render(templates.preamble, planView).trimEnd();
-  const view = { ...planView, ...extra.view, preamble, constants: '', functions: '' };
+  const view = { ...planView, ...extra.view, preamble, constants: '', contents: '', functions: '' };
   const library = `${templates.library[plan.cluster.orchestrator]}${librarySeparator}${extra.library ?? ''}`;
-  const { functions, variables } = resolveDependencies(library, template, view);
+  const { functions, contents, variables } = resolveDependencies(library, template, view);
   const constants = {
     ...getPlanConstants(plan),
     OPTION_SYNTAX: getOptionSyntax(render(template, view)),
@@ -88,6 +94,7 @@ export function renderStandalone(
   return render(template, {
     ...view,
     functions,
+    contents,
     constants: declareConstants(constants, variables),
   });
 }

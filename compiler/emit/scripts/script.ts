@@ -32,7 +32,7 @@ export function createScriptEmitter(
   return (script) => {
     const view = viewOf(script);
     const template = templates.scripts[script.role];
-    const { functions, variables, changing } = resolveDependencies(
+    const { functions, contents, variables, changing } = resolveDependencies(
       library,
       template,
       view,
@@ -58,6 +58,7 @@ export function createScriptEmitter(
         { ...constants, IRREVERSIBLE: parts.irreversible || warning },
         variables,
       ),
+      contents,
       functions,
       runtime,
     });

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { parseFunctions, selectFunctions } from '../../../compiler/bash/functions.ts';
+import { readChangeList } from '../../../compiler/emit/changes/list.ts';
 import { splitScript } from '../../../compiler/emit/parts.ts';
 import { getOptionSyntax } from '../../../compiler/emit/scripts/header.ts';
 import { describeOwnership } from '../../../compiler/emit/scripts/ownership.ts';
@@ -126,13 +127,38 @@ test('the backup schedule, retention and targets come from the inventory', () =>
 
 test('a script has a heading for each subject and file that it reaches, and for no other', () => {
   const text = getScript(planOf(three), '04-start-on-s-1.sh');
-  const numbers = text.match(/(?<=^# ==== )\d+/gmu)?.map(Number) ?? [];
-  expect(numbers).toEqual([...new Set(numbers)].sort((a, b) => a - b));
+  expect(text.match(/^# Messages, /gmu)).toHaveLength(1);
   expect(text).toMatch(/^# ==== 1\. Base =+\n# Messages, .*\n(?:#.*\n)*# Sets: .*LAST_STATE/mu);
   expect(text).toMatch(/^# ==== 12\. Promotion =+\n(?:#.*\n)*# State in plan-recovery.*holds/mu);
   expect(text).toMatch(/^# == new-addresses\.sh\n# A host may have another IP address/mu);
   expect(text).not.toMatch(/^# ==== \d+\. Backup/mu);
 });
+
+test('the contents list the chapters in the order in which they follow the main section', () => {
+  const text = getScript(planOf(three), '01-prepare-on-s-1.sh');
+  const chapters = ['Steps', 'Checks', 'Rarer paths', 'Helpers'];
+  expect(text.match(/(?<=^# #### ).*(?= #+$)/gmu)).toEqual(chapters);
+  expect(text.match(/(?<=^# {3}#### ).*?(?= {2})/gmu)).toEqual(chapters);
+  const steps = ['prepare_snapshot', 'stage_restored_data', 'revive_swarm', 'require_quorum_lost'];
+  const positions = steps.map((name) => text.indexOf(`\n${name}() `));
+  expect(positions).not.toContain(-1);
+  expect(positions).toEqual(positions.toSorted((a, b) => a - b));
+});
+
+test.each(['01-prepare', '02-restore', '03-rewrite', '04-start'])(
+  'every change on the usual path of %s comes before the checks, in the first third of the script',
+  (name) => {
+    const text = getScript(planOf(three), `${name}-on-s-1.sh`);
+    const lines = text.split('\n');
+    const usual = (readChangeList(text) ?? []).filter(({ step, conditions }) =>
+      [...step.conditions, ...conditions].every(({ isRare }) => !isRare),
+    );
+    expect(usual).not.toEqual([]);
+    const last = Math.max(...usual.map(({ line }) => line));
+    expect(last).toBeLessThan(lines.findIndex((line) => line.startsWith('# #### Checks')));
+    expect(last).toBeLessThan(lines.length / 3);
+  },
+);
 
 test('headings belong to no digest, whether the script was just emitted or is read again', () => {
   const text = getScript(planOf(three), '02-restore-on-s-1.sh');
