@@ -3,7 +3,7 @@
 #
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-1 (192.168.104.1).
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
-# It runs in strict mode (set -Eeuo pipefail, at the end of this file). To read it, start at "---- main".
+# It runs in strict mode (set -Eeuo pipefail, at the end of this file).
 #
 # The snapshot comes first, so that nothing is stopped until it is known to be usable. This script can be run again
 # at any time before phase 4. Its preflight record expires after an hour or a reboot.
@@ -25,6 +25,14 @@
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
+#
+# Contents. Search for a heading to go there.
+#   ---- main         the list of preflight checks, and the list of steps. Start here
+#   #### Steps        every change on the usual path, in the order of the steps
+#   #### Checks       what the usual path reads and requires. A review of that path can stop after these
+#   #### Rarer paths  what only an unusual incident or a failure reaches
+#   #### Helpers      messages, options, waits and files, which all scripts share
+#   ---- runtime      the dry run, the lock, the log and error handling, which are the same in every script
 #
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
@@ -152,6 +160,7 @@ readonly -A OPTION_SYNTAX=(
   ['--incident']='N'
   ['--wait-factor']='FACTOR'
   ['--verbose']=''
+  ['----']='runtime'
   ['--fenced']='HOST,HOST'
   ['--from']='FILE'
   ['--identity']='FILE'
@@ -280,6 +289,4468 @@ finish_preparation() {
 }
 
 # ---- functions
+
+# #### Steps ###########################################################################################################
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
+#
+# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
+# Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
+# in. If the command of a step is given, prints only the changes of that step.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_detail "    ${change}"
+  done <<<"${listing}"
+}
+
+# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
+# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
+# conditions are already met.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name in a text, and then each ${TABLE[key]}, with the variable's value. A variable that has no value
+# yet is left as it is. The text is never run as shell code.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# == new-addresses.sh
+# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
+# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
+#
+# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
+# host with its new one.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
+# ==== 9. Restore ======================================================================================================
+# Chooses the data to recover from, this host's own or a backup, and restores it beside the original. A snapshot of
+# this host's data is taken from a copy, so the original stays as it is.
+#
+# Sets: BACKUP_FILE, BACKUP_REVISION, BACKUP_VOTERS, COPIED_DIGEST, CREDENTIALS_DIR, ETCD_PID, EXIT_HOOKS,
+#   IS_DATA_CURRENT, IS_SNAPSHOT_VERIFIED, RESTORED_FILE, SOURCE
+# State in $RUN_DIR: copy, current, etcd.log, half, hold-promotions, id, new, new-machine, revision, saving.db,
+#   snapshot.db, source
+# State in plan-recovery/, on disk or in etcd: seal
+
+# == source.sh
+
+# Writes RUN_DIR/snapshot.db, with its revision and its source next to it.
+prepare_snapshot() {
+  local candidate="${RUN_DIR}/saving.db" origin="${DATA_DIR}/etcd" revision='' report
+  unset IS_SNAPSHOT_VERIFIED
+  EXIT_HOOKS+=(remove_working_copies)
+  remove_working_copies
+  run mkdir -p -- "${RUN_DIR}"
+  if [[ "${SOURCE}" == 'local' ]]; then
+    # When: no backup is restored
+    salvage_snapshot "${candidate}"
+    report=$(get_snapshot_status "${candidate}" "$((DEADLINE_TRANSFER * WAIT_FACTOR))")
+    revision=$(jq -R 'fromjson? | objects | select(has("totalKey")).revision' <<<"${report}")
+    if [[ ! "${revision}" =~ ^[0-9]+$ ]]; then die_with_backups "the snapshot of etcd/ is damaged: ${report%%$'\n'*}"; fi
+  fi
+  if [[ "${SOURCE}" == 'backup' ]] || [[ -n "${BACKUP_FILE}" && "${BACKUP_REVISION}" -gt "${revision}" ]]; then
+    run rm -f -- "${candidate}"
+    run extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${candidate}"
+    origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
+  fi
+  # A snapshot that was salvaged or extracted from an archive has just been hashed, so a restore in the same script need
+  # not verify the checksum again.
+  # shellcheck disable=SC2034  # not every script restores
+  if [[ "${origin}" == "${DATA_DIR}/etcd" || -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
+  require_highest_revision "${revision}"
+  if [[ "${SOURCE}" == 'local' ]]; then report_salvage_loss "${revision}"; fi
+
+  # Whatever an earlier attempt derived from its snapshot is now out of date.
+  if has_marker id; then run rm -f -- plan-recovery/seal; fi
+  run rm -rf -- "${RUN_DIR:?}/new" "${RUN_DIR:?}"/*.done
+  run mv -T -- "${candidate}" "${RUN_DIR}/snapshot.db"
+  run write_file "${RUN_DIR}/revision" <<<"${revision}"
+  run write_file "${RUN_DIR}/source" <<<"${origin}"
+}
+
+remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/half" "${RUN_DIR:?}"/saving.db*; }
+
+# == salvage.sh
+
+# Writes a snapshot of this host's etcd data to a file. etcd cannot save a snapshot without quorum, so a temporary
+# one-member etcd applies the write-ahead log to a copy of the data. A snapshot is just the resulting database file
+# followed by its SHA-256, and appending the checksum is much faster than "etcdctl snapshot save".
+salvage_snapshot() {
+  local file="$1"
+  local copy="${RUN_DIR}/copy"
+  copy_idle_data "${copy}"
+  # Change: etcd --data-dir ${copy} ... --force-new-cluster ... (on a copy of etcd/, on loopback only)
+  until start_temporary_etcd "${RUN_DIR}/etcd.log" "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" \
+    --force-new-cluster; do
+    skip_newest_raft_snapshot "${copy}"
+  done
+  if [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then require_known_stored_servers; fi
+  require_no_own_corruption
+  shut_down_temporary_etcd
+  run mv -T -- "${copy}/member/snap/db" "${file}"
+  run append_checksum "${file}"
+  run rm -rf -- "${copy:?}"
+}
+
+# Stops the temporary etcd cleanly, so that it flushes every change to the database file. After a clean shutdown, etcd
+# sends itself SIGTERM again, so status 143 also means success.
+shut_down_temporary_etcd() {
+  local status=0 terminated=143
+  kill -TERM "${ETCD_PID}" 2>/dev/null || true
+  wait_for "${DEADLINE_TRANSFER}" 'the temporary etcd to shut down' \
+    'restore a backup instead: bash recover.sh --from FILE' exited probe_process "${ETCD_PID}"
+  wait "${ETCD_PID}" 2>/dev/null || status=$?
+  ETCD_PID=''
+  if ((status != 0 && status != terminated)); then
+    die 75 "the temporary etcd did not shut down cleanly: status ${status}" \
+      "check ${DATA_DIR}/${RUN_DIR}/etcd.log and the free disk space, then run this script again"
+  fi
+}
+
+probe_process() {
+  local pid="$1"
+  if [[ -d "/proc/${pid}" ]]; then echo running; else echo exited; fi
+}
+
+append_checksum() {
+  local file="$1"
+  openssl dgst -sha256 -binary -out "${SCRATCH}/checksum" "${file}" && cat -- "${SCRATCH}/checksum" >>"${file}" \
+    && sync -- "${file}"
+}
+
+# Copies etcd/, and retries if the data changed during the copy. The member can keep running, because without a leader
+# it writes nothing unless it restarts. Sets COPIED_DIGEST to the digest of the copied data.
+copy_idle_data() {
+  local copy="$1"
+  local digest stop_command
+  for _ in 1 2 3; do
+    COPIED_DIGEST=$(get_data_digest etcd)
+    run rm -rf -- "${copy:?}"
+    run cp -a --reflink=auto -- etcd "${copy}"
+    digest=$(get_data_digest etcd)
+    if [[ "${digest}" == "${COPIED_DIGEST}" ]]; then return; fi
+  done
+  stop_command=$(get_stop_command)
+  die 75 'etcd/ kept changing while it was being copied' \
+    "run this script again; if it happens again, stop the Control Plane first: ${stop_command}"
+}
+
+# Handles a failed start of the temporary etcd. After a power cut, the database file can be older than the newest Raft
+# snapshot, and etcd refuses to start. Renaming that snapshot in the copy makes etcd replay its write-ahead log instead.
+# Any other failure ends the script.
+skip_newest_raft_snapshot() {
+  local copy="$1"
+  local failure newest
+  failure=$(get_etcd_failure "${RUN_DIR}/etcd.log")
+  if [[ -z "${failure}" ]]; then
+    die 75 'the temporary etcd exited without reporting an error' \
+      "check ${DATA_DIR}/${RUN_DIR}/etcd.log and the free memory, then run this script again"
+  elif is_fault_of_machine "${failure}"; then
+    die 75 "the temporary etcd lacks memory or another resource: ${failure}" \
+      'check free -m, df and ulimit -a, then run this script again. This says nothing about the data'
+  elif is_access_failure "${failure}" || [[ "${failure}" == *'address already in use'* ]]; then
+    die 75 "the temporary etcd failed: ${failure}" 'correct the cause, then run this script again'
+  fi
+  newest=$(find "${copy}/member/snap" -name '*.snap' | sort | tail -n 1)
+  if [[ -z "${newest}" || "${failure}" != *snapshot* ]]; then
+    die_with_backups "etcd cannot read this host's data: ${failure}"
+  fi
+  info "etcd reports: ${failure}. Retrying on the copy without ${newest##*/}"
+  run mv -- "${newest}" "${newest}.aside"
+}
+
+# Looks for servers that the inventory lacks. If this host's etcd was not running, the preflight checks could not ask it
+# for the voting members, so this reads the Control Plane's host entries from the temporary etcd.
+require_known_stored_servers() {
+  local root keys key mode
+  root=$(get_key_root)
+  keys=$(etcdctl_timed get --prefix --keys-only "${root}/hosts/")
+  for key in ${keys}; do
+    if is_one_of "${key##*/}" "${HOSTS[@]}"; then continue; fi
+    mode=$(get_stored_value "/hosts/${key##*/}" | jq -r '.etcd_mode')
+    if [[ "${mode}" != 'client' ]]; then require_known_server "${key##*/}"; fi
+  done
+}
+
+# Refuses data for which etcd has raised a CORRUPT alarm. The check cannot wait: an alarm names a member by its ID,
+# which the restore changes, and phase 3 disarms every alarm.
+require_no_own_corruption() {
+  local alarms member
+  if ! alarms=$(retry_once etcdctl_timed alarm list); then
+    shut_down_temporary_etcd # which reports it if etcd has died
+    die 75 'could not list the alarms of the temporary etcd' 'run this script again'
+  fi
+  if [[ "${alarms}" != *CORRUPT* ]]; then return 0; fi
+  member=$(get_members | awk '{ print $1 }')
+  printf -v member '%u' "0x${member}"
+  if [[ "${alarms}" == *"memberID:${member} alarm:CORRUPT"* ]]; then
+    die 78 "etcd has a CORRUPT alarm about the data of ${HOST}" \
+      'recover on another server, or restore a backup from before the alarm: bash recover.sh --from FILE'
+  fi
+}
+
+report_salvage_loss() {
+  local revision="$1"
+  local discarded backups backup_revision path
+  discarded=$(sed -n 's/.*discarding uncommitted.*entries":\([0-9]*\).*/\1/p' "${RUN_DIR}/etcd.log")
+  info "At risk: any change after revision ${revision} that only the lost servers committed (unconfirmed log entries here: ${discarded:-0})"
+  backups=$(list_backups)
+  IFS=$'\t' read -r backup_revision _ path <<<"${backups}"
+  if [[ "${backup_revision}" =~ ^[0-9]+$ ]] && ((backup_revision > revision)); then
+    warn "${path} has a higher revision (${backup_revision}). To restore it instead, use --from"
+  fi
+}
+
+# If the cluster briefly regained quorum between the copy and the stop, the snapshot is out of date.
+refresh_stale_snapshot() {
+  local digest revision
+  digest=$(get_data_digest etcd)
+  if [[ "${digest}" == "${COPIED_DIGEST}" ]]; then return; fi
+  if revision=$(get_snapshot_revision etcd/member/snap/db) && ((revision <= $(<"${RUN_DIR}/revision"))); then return; fi
+  info 'etcd/ has changed since it was copied: saving the snapshot again'
+  # Rarely: etcd/ has changed since it was copied
+  prepare_snapshot
+}
+
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
+#
+# Sets: FATE_OF, PLAN, RECOVERY_ID, RUN_DIR
+# State in $RUN_DIR: attempt, before, copying, fates, id
+# State in plan-recovery/, on disk or in etcd: incident, joined, seal
+
+# == set-aside.sh
+# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
+
+# Prints a digest of the names, inodes, sizes and modification times of the files in an etcd data directory. Renaming
+# the directory does not change the digest, but writing, replacing or deleting a file does.
+get_data_digest() {
+  local directory="$1"
+  if [[ -d "${directory}/member" ]]; then
+    find "${directory}/member" -ignore_readdir_race -type f -printf '%f %i %s %T@\n'
+  fi | sort | sha256sum
+}
+
+# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
+get_original_data_dir() {
+  if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
+}
+
+# Gives a restored directory the owner from the inventory, or the owner, mode and SELinux label of the original.
+set_owner() {
+  local directory="$1"
+  local original
+  original=$(get_original_data_dir)
+  # Change: {chown,chmod,chcon} ... ${directory} (gives the restored data its owner and permissions)
+  if [[ "${OWNER}" != 'reference' ]]; then
+    run chown -R "${OWNER}" -- "${directory}"
+  elif [[ -e "${original}" ]]; then
+    run chown -R --reference="${original}" -- "${directory}"
+    run chmod --reference="${original}" -- "${directory}"
+    if [[ -e /sys/fs/selinux/enforce ]]; then run chcon -R --reference="${original}" -- "${directory}"; fi
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: ETCDCTL_ENDPOINTS, ETCD_PID, EXIT_HOOKS, KEY_ROOT, REVISION_OF, STATE_OF, VOTERS_OF
+
+# == etcd-server.sh
+
+# Starts a standalone etcd on a data directory, with the same size limits as the Control Plane's embedded etcd, and
+# points etcdctl at it. The peer port listens only on loopback, so no member of the old cluster can connect. Returns 1
+# if etcd exits; get_etcd_failure then says why.
+start_temporary_etcd() {
+  local log_file="$1" directory="$2" listen_url="$3" client_url="$4"
+  local certificates="${ETCDCTL_CACERT%/*}" megabytes
+  local -a arguments=(
+    --data-dir "${directory}" --name "${HOST}" "${@:5}"
+    --listen-client-urls "${listen_url}" --advertise-client-urls "${client_url}"
+    --listen-peer-urls 'https://127.0.0.1:32380'
+    --trusted-ca-file "${certificates}/ca.crt"
+    --cert-file "${certificates}/etcd-server.crt" --key-file "${certificates}/etcd-server.key"
+    --peer-client-cert-auth --peer-trusted-ca-file "${certificates}/ca.crt"
+    --peer-cert-file "${certificates}/etcd-server.crt" --peer-key-file "${certificates}/etcd-server.key"
+    --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760
+    --heartbeat-interval 20 --election-timeout 200
+  )
+  megabytes=$(du -sm -- "${directory}" | cut -f 1) || abort # etcd reads its whole database before it answers
+  debug "run: etcd ${arguments[*]}"
+  etcd "${arguments[@]}" >"${log_file}" 2>&1 &
+  ETCD_PID="$!"
+  EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
+  export ETCDCTL_ENDPOINTS="${client_url}"
+  wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${log_file}" \
+    'that log says why' 'ready|exited|denied' probe_temporary_etcd
+  if [[ "${LAST_STATE}" == 'denied' ]]; then
+    die 78 "the data in ${directory} does not accept the password in generated.config.json" \
+      "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"
+  fi
+  [[ "${LAST_STATE}" == 'ready' ]]
+}
+
+probe_temporary_etcd() {
+  local error
+  if [[ ! -d "/proc/${ETCD_PID}" ]]; then
+    echo exited
+  elif ! is_listening "${ETCDCTL_ENDPOINTS}"; then
+    echo starting
+  elif error=$(etcdctl_within "$((DEADLINE_ETCD / 3 + 1))" get plan-recovery 2>&1); then
+    echo ready
+  elif is_login_denied "${error}"; then
+    echo denied
+  else
+    debug "${error}"
+    return 1
+  fi
+}
+
+# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
+# separate exit status for that.
+is_login_denied() {
+  local error="$1"
+  [[ "${error}" == *'authentication failed'* ]]
+}
+
+# Prints the first fatal error in the log of the temporary etcd, if there is one.
+get_etcd_failure() {
+  local log_file="$1"
+  jq -nRr 'first(inputs | select(test("^(panic|fatal error): ")),
+    (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
+}
+
+# Stops the temporary etcd with SIGKILL. That is safe, because etcd survives crashes, and faster: with watchers
+# connected, etcd takes 7 s to stop on SIGTERM.
+stop_temporary_etcd() {
+  if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
+  kill -KILL "${ETCD_PID}" || true
+  wait "${ETCD_PID}" || true
+  ETCD_PID=''
+} 2>/dev/null
+
+get_snapshot_revision() {
+  local file="$1"
+  local report
+  report=$(with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot status -w json -- "${file}") || return
+  jq -ne 'input.revision | numbers' <<<"${report}"
+}
+
+# Restores a snapshot as a new cluster whose only member is this host. The random token gives it a cluster ID that no
+# earlier restore had, even on a rebuilt machine.
+restore_snapshot() {
+  local file="$1" directory="$2"
+  local size cluster_token
+  local -a options=("${@:3}")
+  cluster_token="${PLAN}.$(openssl rand -hex 6)" || return
+  size=$(stat -L -c %s -- "${file}") || return
+  # Skips the checksum test for a snapshot that has already been verified, and for a raw copy of member/snap/db, which
+  # has no checksum. Such a copy is recognized by its size, which is a multiple of 512 bytes.
+  if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
+  run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
+    --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
+    --initial-cluster-token "${cluster_token}" "${options[@]}"
+}
+
+# == etcd-client.sh
+
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
+# and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
+get_members() {
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+}
+
+# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
+# by looking for the key of this host's own entry.
+get_key_root() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+get_stored_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_key_root)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+#
+# Sets: ARCHIVE_DIR
+# State in plan-recovery/, on disk or in etcd: snapshots
+
+# == archive.sh
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db.
+# A bare etcd snapshot is a backup too, but holds no certificates or configuration.
+
+# Prints the paths of the local backups, newest first. A bare snapshot has no sequence number, so its modification time
+# decides whether it comes before or after the archives.
+list_backup_files() {
+  local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
+  local -a newer=() older=()
+  if ! is_responding "${directory}"; then
+    warn "the backups in ${directory} are left out, because its file system does not respond"
+    return 0
+  fi
+  if [[ ! -d "${directory}" ]]; then return 0; fi
+  archives=$(list_archives)
+  snapshots=$(find -L "${directory}" -maxdepth 1 -type f -name '*.db' -printf '%T@\t%p\n' | sort -rn | cut -f 2-)
+  while IFS= read -r file; do
+    if [[ "${file}" -nt "${archives%%$'\n'*}" ]]; then
+      newer+=("${file}")
+    else
+      older+=("${file}")
+    fi
+  done <<<"${snapshots}"
+  printf '%s\n' "${newer[@]}" "${archives}" "${older[@]}" | sed '/^$/d'
+}
+
+# Prints the revision, creation time and path of each local backup, newest first, without verifying it.
+list_backups() {
+  local files file revision created summary
+  files=$(list_backup_files)
+  if [[ -z "${files}" ]]; then return 0; fi
+  while IFS= read -r file; do
+    if [[ "${file}" == *.db ]]; then
+      # etcdutl reads the whole file, which takes too long for a list of large snapshots.
+      revision=$(timeout 5 etcdutl snapshot status -w json -- "${file}" | jq -r .revision) || revision=''
+      created=$(stat -L -c %Y -- "${file}") || created=''
+    else
+      summary=$(timeout 5 tar -xOf "${file}" --occurrence manifest.json | jq -r '[.revision, .created] | @tsv') \
+        || summary=''
+      read -r revision created <<<"${summary}"
+    fi
+    printf '%s\t%s\t%s\n' "${revision:-unknown}" "${created:-unknown}" "${file}"
+  done <<<"${files}" 2>/dev/null
+}
+
+# Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
+hash_stream() {
+  openssl dgst -sha256 -r | cut -d ' ' -f 1
+}
+
+# Exits because a backup is unusable.
+reject_backup() {
+  local file="$1" problem="$2"
+  die 78 "${file} ${problem}" 'copy the file again, or use another backup'
+}
+
+# Runs a command that ends in tar, and fails if tar finds the archive malformed, cut off, or without a wanted member.
+is_read_by_tar() {
+  local malformed='not look like a tar archive|skipping to next header|malformed|archive (contains|value|octal|base-256)'
+  is_successful "^2 .*(${malformed}|unexpected eof in archive|not found in archive)" "$@"
+}
+
+is_plain_archive() {
+  local directory="$1"
+  [[ -z "$(<"${directory}/decoders")" ]]
+}
+
+verify_archived_snapshot() {
+  local file="$1" directory="$2"
+  local checksum
+  checksum=$(stream_snapshot "${file}" "${directory}" 2>/dev/null | hash_stream) \
+    || reject_if_truncated "${file}" "${directory}" || abort
+  require_snapshot_checksum "${file}" "${directory}" "${checksum}"
+}
+
+# Call this after reading an archive has failed. The fault may lie with the destination, such as a full disk, so this
+# reads the archive again without writing anything, and rejects it only if that fails too. Otherwise it returns the
+# status of the original failure.
+reject_if_truncated() {
+  local status="$?" file="$1" directory="$2"
+  if ! is_decodable "${file}" "${directory}" || ! is_read_by_tar discard_snapshot "${file}" "${directory}"; then
+    reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
+  fi
+  return "${status}"
+}
+
+discard_snapshot() { stream_snapshot "$@" >/dev/null; }
+
+require_snapshot_checksum() {
+  local file="$1" directory="$2" actual="$3"
+  local expected
+  expected=$(jq -r '.files."snapshot.db"' "${directory}/manifest.json") || return
+  if [[ "${actual}" != "${expected}" ]]; then
+    reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
+  fi
+}
+
+# Writes the verified etcd snapshot of a backup that has been opened in a directory.
+extract_snapshot() {
+  local file="$1" directory="$2" target="$3"
+  local extraction checksum
+  if [[ ! -e "${directory}/decoders" ]]; then # a bare snapshot
+    cp -T --reflink=auto -- "${file}" "${target}"
+  elif is_plain_archive "${directory}"; then # two readers at once are faster, unless each has to decode
+    stream_snapshot "${file}" "${directory}" >"${target}" &
+    extraction="$!"
+    verify_archived_snapshot "${file}" "${directory}" || return
+    wait "${extraction}"
+  else
+    stream_snapshot "${file}" "${directory}" >"${target}" || reject_if_truncated "${file}" "${directory}" || return
+    checksum=$(hash_stream <"${target}") || return
+    require_snapshot_checksum "${file}" "${directory}" "${checksum}"
+  fi
+}
+
+# == encoding.sh
+# An archive may be encrypted, compressed, or both in either order. The format is detected from the content rather than
+# the file name, because files get renamed in transit.
+
+# Passes standard input through the given decoders, outermost first.
+decode_backup() {
+  local decoder="$1"
+  if (($# > 1)); then
+    decode_backup "${decoder}" | decode_backup "${@:2}"
+  elif [[ "${decoder}" == 'age' ]]; then
+    age --decrypt --identity "${SCRATCH}/identity"
+  else
+    "${decoder}" -dc
+  fi
+}
+
+# Succeeds if a decoder has succeeded, or has rejected its input or the key. Fails for any other error.
+has_decoder_answered() {
+  local status="$1" error="$2"
+  local cut_off='unexpected (end of|eof)|premature end|ends unexpectedly'
+  local damaged='invalid compressed data|corrupt|data integrity error|decoding error|trailing garbage|unknown method'
+  local foreign='not in gzip format|not a bzip2 file|unsupported (format|options)|format not recognized|not supported'
+  local encrypted='age: error: .*(identit|header|nonce|armor|payload|chunk|trailing data|secret key|passphrase)'
+  has_answered "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
+}
+
+# Succeeds if an opened archive can be decoded to its end. The decoders are added one at a time, because the failure of
+# one looks like a truncated file to the next.
+is_decodable() {
+  local file="$1" directory="$2"
+  local count error status=0
+  local -a decoders
+  read -ra decoders <"${directory}/decoders"
+  for ((count = 1; count <= ${#decoders[@]}; count++)); do
+    error=$(decode_backup "${decoders[@]:0:count}" <"${file}" 2>&1 >/dev/null) || status=$?
+    has_decoder_answered "${status}" "${error}" \
+      || report_program_failure "${decoders[count - 1]}" "${status}" "${error}" || abort
+    if ((status != 0)); then return 1; fi
+  done
+}
+
+# Writes the etcd snapshot to standard output, from an archive that has been opened in a directory.
+stream_snapshot() {
+  local file="$1" directory="$2"
+  local -a decoders
+  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
+  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
+  read -ra decoders <"${directory}/decoders"
+  if ((${#decoders[@]} > 0)); then
+    decode_backup "${decoders[@]}" <"${file}" | "${extract[@]}"
+  else
+    "${extract[@]}" <"${file}"
+  fi
+}
+
+# ==== 8. Swarm ========================================================================================================
+# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
+# etcd's data, but does not undo these changes to the Swarm.
+#
+# Sets: EXIT_HOOKS, HAS_MUTED_GOSSIP, STACK_SOURCE, SWARM_ACTION, SWARM_SETTINGS
+# State in $RUN_DIR: deploying, swarm-settings
+# State in plan-recovery/, on disk or in etcd: new-swarm, snapshots, stack.yaml
+
+# == images.sh
+# The hosts may have no registry, or Docker may have been told never to pull. See no-registry.md.
+
+has_image() {
+  local image="$1"
+  is_successful '^1 .*(no such (image|object)|invalid reference)' retry_once docker_once image inspect "${image}"
+}
+
+# Prints the image of this host's latest Control Plane container, or nothing if there is no container. This also works
+# on a Swarm worker.
+probe_own_image() {
+  local id
+  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
+  if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
+}
+
+# Gives the Control Plane's image its tag. Swarm pulls NAME:TAG@DIGEST, and Docker then knows the image only by its
+# digest. A service that is deployed without a registry asks for NAME:TAG, and would not start here. A failure is only a
+# warning, because most hosts have a registry.
+tag_own_image() {
+  local image
+  if image=$(retry_once probe_own_image); then
+    tag_image "${image}"
+  else
+    warn "could not check that the image of ${SERVICE} has its tag, which it needs without a registry: see no-registry.md"
+  fi
+}
+
+# A tag that names another image is left alone, because the operator may have pulled it for an upgrade.
+tag_image() {
+  local image="$1" tag="${1%@*}"
+  local pinned_id tagged_id
+  if [[ "${image}" != *@* ]] || ! has_tag "${image}" || ! has_image "${image}"; then return 0; fi
+  if ! has_image "${tag}"; then
+    # When: the image here has a digest, but no tag
+    # Change: docker tag <image> <its tag>
+    if run docker_once tag "${image}" "${tag}"; then
+      info "Tagged the image of ${SERVICE} as ${tag}, so that it also starts without a registry"
+    else
+      warn "could not tag the image of ${SERVICE}. Run: docker tag ${image} ${tag}"
+    fi
+    return
+  fi
+  pinned_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${image}")
+  tagged_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${tag}")
+  if [[ "${pinned_id}" != "${tagged_id}" ]]; then
+    warn "${tag} on this machine is not the image that ${SERVICE} runs, so a deploy could change its version. Unless you are upgrading, run: docker tag ${image} ${tag}"
+  fi
+}
+
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: DOCKER_INFO, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
+# State in plan-recovery/, on disk or in etcd: machine-id
+
+# == swarm/registry.sh
+
+# Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
+has_tag() {
+  local name="${1%@*}"
+  [[ "${name##*/}" == *:* ]]
+}
+
+# ==== 9. Restore ======================================================================================================
+
+# == restore.sh
+
+# Restores the snapshot into RUN_DIR/new, which appears only when it is complete and on disk.
+stage_restored_data() {
+  local -a restore_options=("$@")
+  local staging="${RUN_DIR}/half"
+  run rm -rf -- "${staging:?}"
+  # Change: etcdutl snapshot restore ${RUN_DIR}/snapshot.db ... --initial-cluster ${HOST}=${PEER_URL} ... $*
+  restore_snapshot "${RUN_DIR}/snapshot.db" "${staging}" "${restore_options[@]}"
+  set_owner "${staging}"
+  run find "${staging}" -exec sync -- '{}' +
+  run mv -T -- "${staging}" "${RUN_DIR}/new"
+}
+
+# ==== 6. Quorum =======================================================================================================
+# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
+# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
+#
+# Sets: OPTIONS, QUORUM_HOSTS, QUORUM_VERDICT, STATE_OF, TALLY
+# State in $RUN_DIR: id
+# State in plan-recovery/, on disk or in etcd: joined
+
+# == quorum.sh
+# Verifies that quorum is really lost, before a recovery creates a new cluster.
+#
+# Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
+# not answer may only be behind a network partition.
+# Rule: a recovery proceeds only if no server has a leader, too few voting members can run to elect one, and the
+# operator confirms that every unreachable server is fenced. No running server may have newer data than the data to be
+# restored.
+# Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
+# etcd data.
+
+# Exits if this host's etcd has a leader again. Saving a large snapshot takes minutes, during which a returning server
+# may have restored quorum.
+require_no_new_leader() {
+  local has_leader
+  has_leader=$(probe_leader "${CLIENT_URL}")
+  if [[ "${has_leader}" == 'yes' ]]; then
+    die 78 "${HOST} has a leader again: quorum is not lost" 'start the hosts that are still down'
+  fi
+}
+
+# ==== 9. Restore ======================================================================================================
+
+# == currency.sh
+# This host's etcd data may have missed a Patroni failover, and restoring it could then promote a former primary and
+# discard newer commits. So the data counts as current only if no failover can be missing from it. Otherwise phase 3
+# holds (blocks promotion on) every node that has replicas.
+
+record_data_currency() {
+  if [[ "${IS_DATA_CURRENT}" == 'yes' ]]; then
+    run write_file "${RUN_DIR}/current" <"${RUN_DIR}/revision"
+  elif has_marker current; then
+    # The data no longer counts as current. Phase 3 may already have trusted the recorded primaries, so it has to run
+    # again to hold their nodes.
+    run rm -f -- "${RUN_DIR}"/*-rewrite-on-*.done "${RUN_DIR}/current"
+  fi
+}
+
+# ==== 8. Swarm ========================================================================================================
+
+# == revival.sh
+
+# Makes this machine the only manager, with the network settings that it had.
+revive_swarm() {
+  local docker_root address interface listing is_revived='yes'
+  local -a settings
+  docker_root=$(get_docker_info .DockerRootDir)
+  address=$(get_docker_info .Swarm.NodeAddr)
+  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
+  interface=$(get_address_behind_nat "${address}")
+  listing=$(
+    jq_revival_addresses -r --arg address "${address}" --arg interface "${interface}" \
+      "${docker_root}/swarm/docker-state.json"
+    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # Raft keeps the others
+  )
+  mapfile -t settings <<<"${listing}"
+  # When: the Swarm has other nodes that may have survived
+  if ((${#CLIENTS[@]} > 0 || ${#SERVERS[@]} > 3)); then mute_gossip; fi
+  close_manager_connections "${docker_root}"
+  # The command is not retried: a revival that timed out may still take effect, and a second one would restart the
+  # containers again.
+  # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
+  if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
+    warn "the revival did not succeed: $(<"${SCRATCH}/output")"
+    is_revived='no'
+  fi
+  poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader \
+    || die_timed_out "timed out after $((DEADLINE_SWARM * WAIT_FACTOR)) s waiting for a Swarm leader" \
+      "make sure that ${docker_root} has room, \
+systemctl restart docker, then run this script again. The last resort is a new Swarm: docker swarm leave --force"
+  load_docker_info
+  # When: the Swarm has other nodes that may have survived
+  unmute_gossip
+  # If this revival failed, the leader may be a host on which another operator is recovering. This script would go on to
+  # stop that host's Control Plane, so check for the other recovery's mark.
+  if [[ "${is_revived}" == 'no' ]]; then require_no_foreign_mark; fi
+}
+
+# Closes the connections to the manager port, because Docker would otherwise wait 8 s for the lost nodes to close
+# theirs. Nodes that are up reconnect. This only saves time, and not every kernel supports it, so a failure is ignored.
+close_manager_connections() {
+  local docker_root="$1"
+  local port
+  port=$(jq -r '.ListenAddr // "" | (capture(":(?<port>[1-9][0-9]*)$").port // 2377)' \
+    "${docker_root}/swarm/docker-state.json")
+  # Change: ss --kill --tcp state established ... (connections to the Swarm's manager port)
+  run ss --kill --tcp state established "sport = :${port}" || true
+}
+
+# Shuts down each Postgres on this host. After a revival, Docker gives each container 10 s to stop. Without etcd,
+# Patroni hangs for all of that time, and Postgres is usually killed. A clean shutdown avoids crash recovery, and lets
+# Swarm's restart delay elapse during phases 2 to 4.
+stop_database_containers() {
+  local containers
+  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres)
+  ask_each "${containers}" stop_database_container
+}
+
+# Stops Postgres, and kills its container only if Postgres is known to have stopped. Otherwise Docker stops the
+# container. The wait is short, because the other databases are down meanwhile.
+# A fast shutdown can hang: on a replica while it looks up its lost primary, and on a primary while it archives WAL.
+# After 1 s, this uses immediate mode where that costs little: a replica only replays WAL from its last restartpoint,
+# and a primary that has written its shutdown checkpoint has no WAL to replay.
+stop_database_container() {
+  local id="$1"
+  local status=0 not_running=3
+  local is_replica='test -e /opt/pgedge/data/pgdata/standby.signal'
+  local is_shut_down='LC_ALL=C pg_controldata | grep -q "state: *shut down"'
+  local stop='for second in 1 2; do pg_ctl stop --mode fast --timeout 1 && break;'
+  stop+=" if ${is_replica} || ${is_shut_down}; then pg_ctl stop --mode immediate --timeout 1; break; fi; done"
+  # Change: docker exec ... <container> sh -c ... pg_ctl stop --mode fast ... (each Postgres on ${HOST}; immediate if a replica hangs, or a primary after its checkpoint)
+  run with_timeout 5 'docker' exec --env PGDATA=/opt/pgedge/data/pgdata "${id}" \
+    sh -c "${stop}; pg_ctl status" || status=$?
+  # Change: docker kill <container> (once its Postgres has stopped)
+  if ((status == not_running)); then run docker_once kill "${id}" || true; fi # it may have just exited
+}
+
+# == revival-addresses.jq
+
+# Reads this node's docker-state.json, and prints the options that keep its addresses in a revival, one word per line.
+# A node with no recorded address advertises $address. If $interface is set, a node that listened on all addresses
+# listens on $interface instead.
+jq_revival_addresses() {
+  jq '
+    if $interface == "" then . else .ListenAddr |= (. // "0.0.0.0:2377" | sub("^0\\.0\\.0\\.0"; $interface)) end
+    | with_entries(select(.value | IN("", "0.0.0.0:2377") | not))
+    | {
+      "--advertise-addr": (.AdvertiseAddr // .LocalAddr // $address),
+      "--listen-addr": .ListenAddr,
+      "--data-path-addr": .DataPathAddr
+    }
+    | to_entries[] | select(.value) | .key, .value' "$@"
+}
+
+# == gossip.sh
+# Keeps a revival from cutting this host's databases off from the surviving ones for up to 90 s.
+#
+# A revival restarts Docker's network agent, which announces by gossip that it is leaving. The other Swarm nodes try to
+# reconnect to a node that has left only once a minute, but to a silent node every second. So a routing rule drops the
+# announcement.
+
+# Drops Docker's outgoing gossip. This only saves time, so a failure is ignored. A reboot removes the rule.
+mute_gossip() {
+  if ! has_port_rules; then return 0; fi
+  EXIT_HOOKS+=(unmute_gossip)
+  if is_gossip_muted; then return 0; fi
+  # Change: ip rule add pref 1 ipproto udp sport 7946 blackhole (drops Docker's outgoing gossip during the revival)
+  if run ip rule add pref 1 ipproto udp sport 7946 blackhole; then HAS_MUTED_GOSSIP='yes'; fi
+}
+
+# Before 4.17, Linux ignores the protocol and port of a rule, and would drop every packet.
+has_port_rules() {
+  local release
+  release=$(uname -r) || abort
+  [[ "${release}" =~ ^([0-9]+)\.([0-9]+) ]] || return
+  ((BASH_REMATCH[1] > 4 || (BASH_REMATCH[1] == 4 && BASH_REMATCH[2] >= 17)))
+}
+
+unmute_gossip() {
+  if ! is_gossip_muted; then return 0; fi
+  # Change: ip rule del pref 1 ipproto udp sport 7946 blackhole
+  run ip rule del pref 1 ipproto udp sport 7946 blackhole
+  HAS_MUTED_GOSSIP='no'
+}
+
+# Also asks the kernel, because a script that was killed may have left the rule behind.
+is_gossip_muted() {
+  local rules
+  if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
+  rules=$(get_response 'dump terminated|not supported|does not take any arguments' ip rule list pref 1) || abort
+  [[ "${rules}" == *7946*blackhole* ]]
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/service.sh
+
+# Checks that Swarm would start the service on this machine, and with the data directory that is about to be restored.
+# The preflight checks may have been unable to read the service, because the Swarm had no leader yet.
+require_startable_service() {
+  local service container
+  service=$(docker_retry service inspect "${SERVICE}")
+  container=$(jq_describe_planned_container -c <<<"${service}")
+  require_container_as_planned "${container}"
+  require_placement_here "${service}"
+}
+
+# Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
+stop_service() {
+  # Change: docker service scale ${SERVICE}=0
+  run docker_retry service scale --detach "${SERVICE}=0"
+  wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" 'run systemctl restart docker here' stopped cancel_tasks
+  kill_containers
+}
+
+# Prints stopped if the service has no scheduled task, and otherwise scales it down again. While Swarm replaces a task,
+# it can miss that the service was scaled down, and would start the task 5 s later.
+cancel_tasks() {
+  local tasks
+  tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
+  if [[ -z "${tasks}" ]]; then
+    echo stopped
+  else
+    run docker_once service scale --detach "${SERVICE}=0" || return
+    echo scheduled
+  fi
+}
+
+# Kills the containers, because without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
+kill_containers() {
+  local containers id
+  containers=$(get_containers)
+  # Change: docker kill <container> (of ${SERVICE})
+  for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
+  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" 'run systemctl restart docker here' \
+    stopped get_service_state
+}
+
+# The mark tells other hosts that a recovery is in progress. It is a node label.
+set_recovery_mark() {
+  local recovery="$1"
+  local node
+  node=$(get_docker_info .Swarm.NodeID)
+  # Change: docker node update --availability active --label-add plan.recovery=<recovery> <node>
+  run docker_retry node update --availability active --label-add "plan.recovery=${recovery}" "${node}"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+
+set_marker() {
+  local name="$1"
+  run touch -- "${RUN_DIR}/${name}"
+  run sync -- "${RUN_DIR}"
+}
+
+# Prints a new ID for the recovery in RUN_DIR. The ID has a random suffix because the directory's name, PLAN-N, is not
+# unique: a rebuilt machine counts from 1 again.
+generate_recovery_id() {
+  local random
+  random=$(openssl rand -hex 6)
+  echo "${RUN_DIR##*/}.${PLAN_FAMILY}${random}"
+}
+
+# Begins a recovery in RUN_DIR under a new ID, or continues the one that has already begun there.
+begin_own_run() {
+  if has_marker id; then RECOVERY_ID=$(<"${RUN_DIR}/id"); else RECOVERY_ID=$(generate_recovery_id); fi
+  begin_run
+}
+
+is_current_run() { has_marker id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_abandoned; }
+
+# Creates RUN_DIR for the recovery RECOVERY_ID, unless that is done. All earlier recoveries on this host are marked as
+# superseded, so they can no longer be resumed or rolled back.
+begin_run() {
+  local directory suffix
+  if is_current_run; then return; fi
+  if has_marker id; then
+    suffix=$(openssl rand -hex 4)
+    run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
+  fi
+  for directory in plan-recovery/*-*; do # skips snapshots/, which may be a hung mount
+    if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
+      run touch -- "${directory}/superseded"
+    fi
+  done
+  run mkdir -p -- "${RUN_DIR}"
+  run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
+}
+
+# == decisions.sh
+# Remembers which hosts the operator has declared permanently lost.
+#
+# Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
+# have to say so only once.
+# Rule: the map FATE_OF has `replace` or `retire` for each permanently lost host. Every other host is expected to
+# return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry is deleted
+# when its host is back or has been removed, and all entries expire with the recovery.
+# A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
+# of a removal.
+# The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
+
+# Sets FATE_OF to the recorded decisions about lost hosts. The argument is the incident record from etcd. The caller
+# must stop if it cannot read that record, because an empty argument means that there are no decisions.
+load_decisions() {
+  local record="$1"
+  local entry entries=''
+  declare -gA FATE_OF=()
+  if is_restoring; then
+    if has_marker fates; then entries=$(<"${RUN_DIR}/fates"); fi
+  elif [[ "${record}" == open* ]]; then
+    entries="${record#open}"
+  fi
+  for entry in ${entries}; do FATE_OF["${entry%=*}"]="${entry#*=}"; done
+}
+
+save_decisions() {
+  local entries
+  entries=$(format_decisions)
+  log "Decisions: ${entries:-none}"
+  if is_restoring; then run write_file "${RUN_DIR}/fates" <<<"${entries}"; else publish_decisions; fi
+}
+
+publish_decisions() {
+  local entries
+  entries=$(format_decisions)
+  record_incident "open${entries:+ ${entries}}"
+}
+
+# Prints HOST=FATE for each entry, in the order of the inventory.
+format_decisions() {
+  local host entries=''
+  for host in "${HOSTS[@]}"; do
+    if [[ -n "${FATE_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${FATE_OF["${host}"]}"; fi
+  done
+  echo "${entries}"
+}
+
+# Adds the hosts that --also and --retire name to the decisions. --also says only that a host is lost, not whether it
+# will be replaced, so it does not overwrite an earlier `retire`.
+add_decisions_from_options() {
+  local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
+  for host in ${lost//,/ }; do FATE_OF["${host}"]="${FATE_OF["${host}"]:-replace}"; done
+  for host in ${retired//,/ }; do FATE_OF["${host}"]='retire'; done
+  unset 'FATE_OF[${HOST}]'
+}
+
+# Succeeds on the recovery host, between the first change of the recovery in RUN_DIR and the end of phase 4.
+is_restoring() { [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_in_state begun restored started && ! has_finished_start; }
+
+# == incident.sh
+# The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
+#   open HOST=FATE...                 the hosts have not been verified since the restore or the last removal. FATE is
+#                                     the operator's decision to replace or retire that host: see decisions.sh
+#   checked                           the hosts have passed verification, but the databases have not yet
+#   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
+#                                     listed with `repair:` still needs a decision from the operator
+
+record_incident() {
+  local record="$1"
+  # Change: etcdctl put plan-recovery/incident ...
+  run etcdctl_timed put plan-recovery/incident "${record}"
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/gate.sh
+
+# Prints those of the given hosts that have a Swarm service. The service of a removed host may have been deleted.
+get_deployed_hosts() {
+  local existing host
+  existing=$(get_service_names)
+  for host in "$@"; do
+    if is_listed "${SERVICE_OF["${host}"]}" "${existing}"; then echo "${host}"; fi
+  done
+}
+
+scale_down_hosts() {
+  local deployed host
+  local -a scales=()
+  deployed=$(get_deployed_hosts "$@")
+  for host in ${deployed}; do scales+=("${SERVICE_OF["${host}"]}=0"); done
+  # Change: docker service scale ${SERVICE_OF[$@]}=0
+  if ((${#scales[@]} > 0)); then run docker_retry service scale --detach "${scales[@]}"; fi
+}
+
+# ==== 5. State ========================================================================================================
+
+# == preflight-record.sh
+
+# Records what phase 1 has verified, so that phases 2 to 4 can check that it still applies. The file is named `seal`
+# because bundles from earlier releases look for that name.
+write_preflight_record() {
+  local original digest uptime survivors
+  original=$(get_original_data_dir)
+  digest=$(get_data_digest "${original}")
+  uptime=$(get_uptime)
+  survivors=$(get_surviving_servers)
+  run write_file plan-recovery/seal <<END
+plan ${PLAN}
+run ${RUN_DIR##*/}
+boot $(</proc/sys/kernel/random/boot_id)
+up ${uptime}
+data ${digest}
+survivors ${survivors}
+current ${IS_DATA_CURRENT}
+END
+}
+
+# Prints the other servers that are running, or that an earlier attempt at phase 1 has stopped.
+get_surviving_servers() {
+  local host state
+  for host in "${OTHER_SERVERS[@]}"; do
+    state="${STATE_OF["${host}"]}"
+    if [[ "${state}" == 'unreachable' ]] && has_marker id; then state=$(probe_remote_service "${host}"); fi
+    if is_one_of "${state}" running stopped; then echo "${host}"; fi
+  done | paste -sd ' '
+}
+
+# #### Checks ##########################################################################################################
+
+# ==== 4. Service ======================================================================================================
+
+# == machine.sh
+
+# Requires that this is the script's host, and that it has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  require_host_address
+  require_machine_id
+}
+
+require_host_address() {
+  local translation
+  if has_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(describe_declaring_translation "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+  fi
+  require_hairpin
+}
+
+# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
+# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
+require_machine_id() {
+  local actual='missing' recorded='none'
+  if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
+  if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
+  if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+# Prints those of the hosts that neither accept a connection nor refuse it.
+list_silent_machines() {
+  local hosts="$1"
+  ask_each "${hosts}" name_if_silent
+}
+
+name_if_silent() {
+  local host="$1"
+  if ! is_machine_answering "${API_URL_OF["${host}"]}"; then echo "${host}"; fi
+}
+
+# == swarm/service.sh
+
+require_service_manager() { require_commands 'docker'; }
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+# Prints the command that stops this host's Control Plane. Without a Swarm leader the service cannot be scaled, but
+# killing the container is then enough, because nothing restarts it.
+get_stop_command() {
+  local leader containers
+  leader=$(probe_swarm_leader)
+  containers=$(get_containers)
+  if [[ "${leader}" == 'elected' || -z "${containers}" ]]; then
+    echo "docker service scale --detach ${SERVICE}=0"
+  else
+    echo "docker kill ${containers//$'\n'/ }"
+  fi
+}
+
+get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
+
+# Requires that the Control Plane's service has the inventory's data directory and ports. On other ports, a healthy
+# cluster looks like a lost one, and another directory can be a copy that was left behind when the data was moved.
+require_service_as_planned() {
+  local container service
+  container=$(get_latest_container)
+  if [[ -z "${container}" ]]; then
+    # A stopped container may have been pruned. Only a manager with a leader can read the service instead, so phase 1
+    # checks it again in require_startable_service.
+    service=$(probe_own_service) || return 0
+    container=$(jq_describe_planned_container -c <<<"${service}")
+  fi
+  require_container_as_planned "${container}"
+}
+
+# Prints this host's service as "docker service inspect" does. It does not wait for the Swarm to find a leader.
+probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
+
+require_container_as_planned() {
+  local container="$1"
+  local sources environment config
+  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
+  if [[ "${sources}" != *'{{'* ]] && ! has_data_dir_among "${sources}"; then # Swarm fills in templates
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
+  fi
+  environment=$(jq -r '.Config.Env[]' <<<"${container}")
+  require_planned_data_dir "${container}" "${environment}"
+  config=$(get_config_path "${container}")
+  require_planned_ports "${SERVICE}" "${environment}" "${config}"
+}
+
+# Checks PGEDGE_DATA_DIR as well as the mounts. If the service mounts a parent directory and the data has moved within
+# that parent, the inventory's path is still mounted, but may contain an old copy.
+require_planned_data_dir() {
+  local container="$1" environment="$2"
+  local path mounts actual planned
+  path=$(sed -n 's/^PGEDGE_DATA_DIR=//p' <<<"${environment}" | tail -n 1)
+  if [[ "${path}" != /* || "${path}" == "${DATA_DIR}" ]]; then return 0; fi
+  mounts=$(jq -c .Mounts <<<"${container}")
+  path=$(map_container_paths "${mounts}" <<<"${path}")
+  if [[ -z "${path}" || "${path}" == *'{{'* ]]; then return 0; fi
+  actual=$(realpath -m -- "${path}")
+  planned=$(realpath -m -- "${DATA_DIR}")
+  if [[ "${actual}" != "${planned}" ]]; then
+    die 78 "${SERVICE} keeps its data in ${path}, not in ${DATA_DIR}" 'correct the inventory, and compile again'
+  fi
+}
+
+# Compares the Control Plane's ports with the inventory. The NAME=VALUE lines override the configuration file.
+require_planned_ports() {
+  local subject="$1" environment="$2" config="$3"
+  local key variable port
+  local -A planned=([http.port]="${API_URL##*:}")
+  local -A purpose=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then
+    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
+  fi
+  for key in "${!planned[@]}"; do
+    variable="PGEDGE_${key/./__}"
+    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
+    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
+    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
+      die 78 "${subject} serves ${purpose["${key}"]} on port ${port}, not ${planned["${key}"]}" \
+        'correct the inventory, and compile again'
+    fi
+  done
+}
+
+# Prints where a container's configuration file is on this host, or nothing.
+get_config_path() {
+  local container="$1"
+  local path mounts
+  if [[ "${container}" != *'"-c'* && "${container}" != *'"--config-path'* ]]; then return 0; fi # saves starting jq
+  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}") || return
+  if [[ -z "${path}" ]]; then return 0; fi
+  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
+  map_container_paths "${mounts}" <<<"${path}"
+}
+
+has_data_dir_among() {
+  local sources="$1"
+  local data_dir source resolved
+  data_dir=$(realpath -m -- "${DATA_DIR}") || abort
+  while IFS= read -r source; do
+    resolved=$(realpath -m -- "${source:-/nonexistent}") || abort
+    if [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
+  done <<<"${sources}"
+  return 1
+}
+
+# Prints `stopped` if another host's Swarm node is ready and its service is scaled to 0, and otherwise what was found
+# instead. Prints `silent` if the service cannot be read, as without a leader.
+probe_remote_service() {
+  local host="$1"
+  local replicas node_state
+  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
+    echo silent
+  elif [[ "${replicas}" != 0 ]]; then
+    echo "its replica count is ${replicas}"
+  elif node_state=$(probe_service_node "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
+    echo stopped
+  else
+    echo "its node is ${node_state:-silent}"
+  fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
+# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
+# /etc/plan-nat-addresses.
+
+list_translated_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_addresses ip_address
+  if has_address "${address}"; then return 0; fi
+  translated=$(list_translated_addresses) || abort
+  if [[ -z "${translated}" ]]; then return 1; fi
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+describe_declaring_translation() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
+# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
+# listening on loopback either, because the Control Plane is then simply stopped.
+require_hairpin() {
+  local port
+  port=$(probe_port "${API_URL}")
+  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/power-cut.sh
+
+# Requires that Docker can write its state, and that the clock fits its Swarm certificate.
+# Docker is not asked where its state is, because it may not have started, and takes 20 s to answer without a leader.
+# The argument is `revival` in the script that can revive the Swarm.
+require_sound_machine() {
+  local purpose="${1:-}"
+  local docker_root='' certificate
+  if [[ -f /etc/docker/daemon.json ]]; then
+    docker_root=$(jq -Rsr 'fromjson? | objects | ."data-root" | strings' /etc/docker/daemon.json)
+  fi
+  require_writable_directory "${docker_root:=/var/lib/docker}"
+  certificate="${docker_root}/swarm/certificates/swarm-node.crt"
+  if [[ "${purpose}" == 'revival' ]] && can_renew_by_revival "${certificate}"; then
+    warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart Docker or this machine: reviving the Swarm renews the certificate, but only while this manager is still running"
+    return
+  fi
+  require_clock_within "${certificate}" \
+    'if it is wrong, set the clock (timedatectl), systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
+}
+
+# Succeeds if the Swarm certificate has expired, but this manager is still running. A Swarm without a leader renews no
+# certificates. "docker swarm init --force-new-cluster" accepts an expired certificate, but needs a running manager, and
+# Docker cannot restart its manager with that certificate.
+can_renew_by_revival() {
+  local certificate="$1"
+  local end now DOCKER_INFO
+  if ! is_certificate "${certificate}"; then return 1; fi
+  end=$(openssl x509 -noout -enddate -in "${certificate}") || abort
+  end=$(date -d "${end#*=}" +%s) || abort
+  now=$(date +%s) || abort
+  if ((now <= end)); then return 1; fi
+  load_docker_info || abort
+  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"
+}
+
+# Swarm does not start a service that is placed by a former host name. Takes the output of "docker service inspect".
+require_placement_here() {
+  local service="$1"
+  local constraints
+  if [[ "${service}" != *node.hostname* ]]; then return 0; fi
+  constraints=$(jq -r '.[0].Spec.TaskTemplate.Placement.Constraints[]?' <<<"${service}")
+  require_host_name_in "${constraints}"
+}
+
+# Refuses if one of these placement constraints asks for another host name. Swarm ignores the case of both.
+require_host_name_in() {
+  local constraints="$1"
+  local constraint wanted current node DOCKER_INFO="${DOCKER_INFO:-}"
+  if [[ -z "${DOCKER_INFO}" ]]; then load_docker_info; fi
+  current=$(get_docker_info .Name)
+  node=$(get_docker_info .Swarm.NodeID)
+  while IFS= read -r constraint; do
+    if [[ ! "${constraint// /}" =~ ^node\.hostname==(.+) ]]; then continue; fi
+    wanted="${BASH_REMATCH[1]}"
+    if [[ "${wanted,,}" == "${current,,}" ]]; then continue; fi
+    die 78 "${SERVICE} is placed on the host name ${wanted}, but this machine is called ${current}, so it would not start" \
+      "run hostnamectl set-hostname ${wanted}; systemctl restart docker. Or, if the Swarm has a leader, keep the name and run: docker service update --detach --constraint-rm ${constraint@Q} --constraint-add node.id==${node} ${SERVICE}; then run this script again"
+  done <<<"${constraints}"
+}
+
+# == power-cut.sh
+# After a power cut, a wrong clock or a read-only disk can look like damaged data or a broken cluster. These checks
+# report the real cause first.
+
+# Requires that the clock is within the validity of a certificate. Other checks report an unreadable certificate.
+require_clock_within() {
+  local certificate="$1" fix="$2"
+  local dates first last now
+  if ! is_certificate "${certificate}"; then return 0; fi
+  dates=$(openssl x509 -noout -dates -in "${certificate}" | cut -d = -f 2)
+  first=$(date -d "${dates%$'\n'*}" +%s)
+  last=$(date -d "${dates#*$'\n'}" +%s)
+  now=$(date +%s)
+  if ((now >= first && now <= last)); then return 0; fi
+  now=$(date -u '+%b %e %T %Y GMT')
+  die 78 "the clock says ${now}, but ${certificate} is valid from ${dates/$'\n'/ to }" "${fix}"
+}
+
+require_writable_directory() {
+  local directory="$1"
+  if [[ -d "${directory}" && ! -w "${directory}" ]]; then
+    die 78 "${directory} is read-only" \
+      "check its file system (findmnt -T ${directory}, dmesg), and remount it read-write or reboot; then run this script again"
+  fi
+}
+
+# Requires that this shell has no limit on its address space, of which etcd maps about 10 GB.
+require_address_space() {
+  local limit
+  limit=$(ulimit -v)
+  if [[ "${limit}" != 'unlimited' ]] && ((limit < 16 * 1024 * 1024)); then
+    die 78 "this shell limits memory to ${limit} KiB of address space, which is too little for etcd" \
+      'run ulimit -v unlimited as root, then run this script again in that shell'
+  fi
+}
+
+# == swarm/docker.sh
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
+  # can block changes to the Swarm for minutes, so allow more time.
+  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
+  spec_before=$(get_spec_before_update "$@") || return
+  deadline=$(get_deadline "${limit}") || return
+  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
+    error=$(tail -n 1 -- "${error_file}") || return
+    now=$(get_uptime) || return
+    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
+    elif ((now >= deadline)); then
+      die_timed_out "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+# Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
+load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
+
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+
+# Prints the newest container of this host's service as JSON, or nothing if there is none.
+get_latest_container() {
+  local id container
+  for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
+    id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
+    if [[ -z "${id}" ]]; then return; fi
+    if container=$(docker_once inspect "${id}" 2>&1); then
+      jq -c '.[0]' <<<"${container}"
+      return
+    fi
+  done
+  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
+}
+
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
+
+# Prints a service's replica count. It does not wait for the Swarm to find a leader.
+probe_replicas() {
+  local service="$1"
+  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
+} 2>/dev/null
+
+# Prints all nodes as a JSON array.
+get_nodes() {
+  local listing
+  local -a ids
+  listing=$(docker_retry node ls --quiet) || return
+  mapfile -t ids <<<"${listing}"
+  docker_retry node inspect "${ids[@]}"
+}
+
+# Prints elected or none. Without a leader, Docker says so or hangs.
+probe_swarm_leader() {
+  local error status=0
+  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
+  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
+  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
+  if ! has_answered "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
+  if ((status == 0)); then echo elected; else echo none; fi
+}
+
+# == swarm/repetition.sh
+# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
+# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true) || return
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) return 1 ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  else
+    return 1
+  fi
+}
+
+# ==== 5. State ========================================================================================================
+
+# == run-directory.sh
+
+# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
+# get_recovery_state instead of testing markers.
+has_marker() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+exit_already_done() {
+  if is_guided; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
+  exit 0
+}
+
+# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
+# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
+is_own_recovery() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+# If the current recovery on this host was begun by a bundle that differs only in its timeouts, sets PLAN to that
+# bundle's value, so that this bundle continues the same recovery.
+adopt_related_plan() {
+  local directory
+  directory=$(get_current_run plan-recovery)
+  if [[ "${directory}" =~ -[0-9]+$ ]] && is_own_recovery "$(<"${directory}/id")"; then
+    directory="${directory##*/}"
+    PLAN="${directory%-*}"
+  fi
+}
+
+# Sets RUN_DIR to this plan's highest-numbered recovery on this host, or to number 1 if there is none yet.
+select_latest_run() {
+  local directory latest=1
+  adopt_related_plan
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
+      latest="${BASH_REMATCH[0]}"
+    fi
+  done
+  RUN_DIR="plan-recovery/${PLAN}-${latest}"
+}
+
+select_next_run() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
+
+# Requires that no rollback was interrupted here, and that a cluster which an unfinished recovery has started is down.
+# Sets RUN_DIR for phase 1: the recovery in progress, or a new one if the latest got as far as phase 4.
+select_run_to_prepare() {
+  local state
+  select_latest_run
+  require_no_partial_rollback
+  if is_start_interrupted && [[ -z "${OPTIONS[--from]:-}${OPTIONS[--incident]:-}" ]]; then exit_already_done; fi
+  if is_in_state started finished && load_credentials "${DATA_DIR}"; then
+    state=$(probe_server "${HOST}")
+    if [[ "${state}" == 'serving' ]]; then exit_already_done; fi
+    if is_in_state started; then require_restored_cluster_down; fi
+    warn "the cluster restored by recovery ${RUN_DIR##*-} is not serving. If a member is only restarting, wait for it instead of recovering again"
+  fi
+  if has_started || is_abandoned; then select_next_run; fi
+  if ((${OPTIONS[--incident]:-0} > ${RUN_DIR##*-})); then RUN_DIR="plan-recovery/${PLAN}-${OPTIONS[--incident]}"; fi
+}
+
+# Exits if another server is serving the cluster that this recovery has restored. The servers that have rejoined then
+# have quorum without this host, so the operator only needs to wait for this host to start, not to recover again.
+require_restored_cluster_down() {
+  local host
+  host=$(find_server_of_recovery "${RUN_DIR##*/}")
+  if [[ -n "${host}" ]]; then
+    die 75 "${host} is serving the restored cluster, but ${HOST} is not" \
+      "run this script again in a minute. If ${SERVICE} stays down, check its log"
+  fi
+}
+
+# Prints another server that has a leader and belongs to the cluster restored by the named recovery (PLAN-N), or
+# nothing.
+find_server_of_recovery() {
+  local name="$1"
+  local serving host published
+  local other_cluster='authentication failed|user name is empty|certificate|no such file'
+  survey_servers "${OTHER_SERVERS[*]}"
+  serving=$(get_other_servers_in serving)
+  for host in ${serving}; do
+    if ! published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" \
+      retry_once get_published_recovery_id 2>"${SCRATCH}/error"); then
+      # The restored cluster accepts this host's credentials, so a server that rejects them belongs to another one.
+      # A host that has no credentials cannot ask at all.
+      if has_match -iE "${other_cluster}" "${SCRATCH}/error"; then continue; fi
+      die 75 "could not read from etcd on ${host} whether it serves the restored cluster: $(<"${SCRATCH}/error")" \
+        'run this script again in a minute'
+    elif [[ "${published%.*}" == "${name}" ]]; then
+      echo "${host}"
+      return
+    fi
+  done
+}
+
+# Succeeds if phase 4 was interrupted before it opened this host's gate. No other server can have joined by then, so
+# running phase 4 again is enough, and no new recovery is needed.
+is_start_interrupted() {
+  if ! is_in_state started || ! has_marker id || has_finished_start; then return 1; fi
+  [[ ! -d "plan-recovery/joined/$(<"${RUN_DIR}/id")" ]]
+}
+
+has_finished_start() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
+
+# Requires that no rollback was interrupted on this host.
+require_no_partial_rollback() {
+  if is_in_state rolling-back; then
+    die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
+  fi
+}
+
+# Requires that no other recovery is unfinished on this host.
+# The etcd data that an unfinished recovery has moved aside may be the only complete copy.
+require_no_unfinished_recovery() {
+  local directory host command='bash recover.sh'
+  for directory in plan-recovery/*-*; do # skips snapshots/, which may be a hung mount
+    if [[ "${directory}" == "${RUN_DIR}" ]] || ! is_unfinished_run "${directory}"; then continue; fi
+    host=$(get_host_of_recovery "${directory##*/}")
+    if is_one_of "${host}" "${OTHER_SERVERS[@]}"; then command+=" --recovery-host ${host}"; fi
+    die 78 "${DATA_DIR}/${directory} belongs to an unfinished recovery" \
+      "finish it with its own bundle (${command}), or roll it back with that bundle's ${UNDO_SCRIPT}"
+  done
+}
+
+# Prints the recovery host in a recovery's name or ID, CLUSTER-HOST-DIGEST-N[.SUFFIX].
+get_host_of_recovery() {
+  local without_cluster="${1#"${CLUSTER}-"}"
+  printf '%s\n' "${without_cluster%-*-*}"
+}
+
+is_unfinished_run() {
+  local directory="$1"
+  local state
+  if [[ ! -e "${directory}/before/etcd" ]]; then return 1; fi
+  state=$(get_recovery_state "${directory}") || abort
+  if [[ "${state}" == 'cleared' ]]; then
+    # Earlier releases did not record that a host had rejoined, so its data is inspected instead. The host has not
+    # rejoined if it has no etcd WAL, or is still configured as a client.
+    [[ ! -d etcd/member/wal ]] || {
+      [[ -s generated.config.json ]] && is_true -Rs '[fromjson? | .etcd_mode?] == ["client"]' generated.config.json
+    }
+  else
+    is_one_of "${state}" restored rolling-back
+  fi
+}
+
+get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
+
+# == progress.sh
+# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
+# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
+# stage. The file names of earlier releases are recognized too.
+
+# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
+# furthest stage that the recovery has reached:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local directory="$1"
+  if [[ -e "${directory}/quorum-intact" ]]; then
+    echo quorum-intact
+  elif [[ -e "${directory}/superseded" ]]; then
+    echo superseded
+  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${directory}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${directory}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
+# superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
+    echo finished
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+    echo started
+  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
+# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
+has_opened_own_gate() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
+# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
+get_current_run() {
+  local parent="$1"
+  local directory current=''
+  for directory in "${parent}"/*-[0-9]*; do # skips snapshots/, which may be a hung mount
+    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
+    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
+  done
+  printf '%s\n' "${current}"
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}") || abort
+  is_one_of "${state}" "$@"
+}
+
+is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# Succeeds if the furthest stage of the recovery in RUN_DIR is one of these.
+has_stage() {
+  local stage
+  stage=$(get_recovery_stage "${RUN_DIR}") || abort
+  is_one_of "${stage}" "$@"
+}
+
+has_started() { has_stage started finished; }
+
+# ==== 4. Service ======================================================================================================
+
+# == credentials.sh
+
+# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
+# with them.
+require_credentials() {
+  local directory="$1" fix="$2"
+  local damage
+  damage=$(describe_damaged_credentials "${directory}")
+  if [[ -n "${damage}" ]]; then
+    die 78 "${damage}" "${fix}"
+  elif ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
+# fsync these files, so a power cut soon after a join can damage them.
+describe_damaged_credentials() {
+  local directory="$1"
+  local file damaged=''
+  if ! has_generated_config "${directory}"; then return 0; fi
+  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
+    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+  done
+  if [[ -z "${damaged}" ]]; then return 0; fi
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+}
+
+# Succeeds if a file can be read, but lacks the text with which it should end.
+is_cut_off() {
+  local file="$1" ending="$2"
+  local text
+  [[ -r "${file}" ]] || return
+  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
+  [[ ! "${text}" =~ ${ending} ]]
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  export ETCDCTL_USER=''
+  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
+  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
+    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# Requires certificates that the CA signed, that are valid now and match their keys.
+require_valid_certificates() {
+  local directory="$1"
+  local name verdict certified_key public_key set_clock='set the clock (timedatectl), then run this script again'
+  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  for name in etcd-user etcd-server; do
+    verdict=$(ask_openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt")
+    if [[ "${verdict}" != *': OK' ]]; then
+      require_clock_within "${directory}/ca.crt" "${set_clock}"
+      require_clock_within "${directory}/${name}.crt" "${set_clock}"
+      die 78 "${name}.crt is not valid: ${verdict}" "${restore}"
+    fi
+    certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
+    public_key=$(ask_openssl pkey -pubout -in "${directory}/${name}.key")
+    if [[ "${public_key}" != "${certified_key}" ]]; then
+      die 78 "${name}.key does not match ${name}.crt" "${restore}"
+    fi
+  done
+}
+
+require_certified_address() {
+  local directory="$1"
+  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  if ! covers_address "${directory}/etcd-server.crt" "${ADDRESS}"; then
+    die 78 "etcd-server.crt does not cover ${ADDRESS}" \
+      "put ${HOST}'s peer address first in the inventory, or ${restore}. If ${HOST} has moved, add --address ${ADDRESS}"
+  fi
+}
+
+# Prints the SHA-256 of a CA certificate. It identifies the cluster: the join token, stored in etcd, contains it.
+get_ca_fingerprint() {
+  local certificate="$1"
+  openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == members.sh
+
+# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
+# cannot accept a login.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints yes, no or silent: whether the member at a client URL has a leader.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || is_peer_failure || return
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo silent ;;
+  esac
+}
+
+# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
+# even without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+get_revision_from_metrics() {
+  local client_url="$1"
+  etcd_http_request 5 "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
+# even for a member that has had no leader since it started, and so does not serve its client port yet.
+get_revision_from_peer() {
+  local peer_url="$1"
+  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                   it has a leader
+#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
+#   uninitialized             it has no data
+#   unreachable               no port accepts a connection, which does not prove that it is off
+#   unknown                   a port is open, but there is no usable answer
+# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
+probe_server() {
+  local host="$1" seconds="${2:-1.3}"
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # If this host has moved, its certificate may not cover the new address yet, so it is probed on loopback.
+  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
+    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
+    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}") || return
+    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}") || return
+    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
+    if [[ -n "${listening}" ]]; then
+      probe_server_at "${api_url}" "${client_url}" "${peer_url}" || return
+      return
+    fi
+  done
+  echo unreachable
+}
+
+probe_server_at() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local has_leader api_state='silent' voters revision
+  has_leader=$(probe_leader "${client_url}") || return
+  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
+
+  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}"); then
+    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters}"
+  else
+    echo "${api_state/silent/unknown}"
+  fi
+}
+
+# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
+survey_servers() {
+  local surveyed="$1" seconds="${2:-}"
+  local answers host state revision voters
+  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
+  if [[ -z "${surveyed}" ]]; then return; fi
+  answers=$(ask_each "${surveyed}" describe_server "${seconds}")
+  while read -r host state revision voters; do
+    STATE_OF["${host}"]="${state}"
+    REVISION_OF["${host}"]="${revision:-unknown}"
+    VOTERS_OF["${host}"]="${voters}"
+    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
+  done <<<"${answers}"
+}
+
+describe_server() {
+  local seconds="$1" host="$2"
+  printf '%s ' "${host}"
+  probe_server "${host}" "${seconds}"
+}
+
+# Prints the other servers that were in the given state when they were last probed.
+get_other_servers_in() {
+  local state="$1"
+  local host
+  for host in "${OTHER_SERVERS[@]}"; do
+    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
+  done | paste -sd ' '
+}
+
+# ==== 2. Addresses ====================================================================================================
+
+# == new-addresses.sh
+
+# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
+# options. The arguments are data directories, and the first one that has a file of saved moves is used.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
+  # may move to the same new address.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's certificates and configuration may contain an outdated address. That includes the case where
+# --address gives the address that is in the inventory, which may be newer than those files.
+is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local moved_host
+  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
+  done | sort
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == api.sh
+
+# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
+# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
+    || return
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo silent ;;
+  esac
+}
+
+# == etcd-client.sh
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
+# report_failed_read can say which request has failed.
+etcdctl_within() {
+  local seconds="$1"
+  local status=0 limit="$((seconds * ${WAIT_FACTOR:-1}))s"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
+  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
+    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
+  fi
+  return "${status}"
+}
+
+# Caches the prefix of the Control Plane's etcd keys in KEY_ROOT. Otherwise each later read would need another etcd
+# request, with its own login, to look it up.
+load_key_root() {
+  KEY_ROOT=$(retry_once get_key_root) || die_timed_out "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
+}
+
+# ==== 9. Restore ======================================================================================================
+
+# == source.sh
+
+# Requires that this host has etcd's tools, valid credentials and certificates, data that can be renamed, free loopback
+# ports, and the service that the inventory describes. These phase 1 checks also hold on a healthy cluster. The
+# credentials are in a data directory or an opened backup.
+require_recoverable_host() {
+  local directory="${1:-${DATA_DIR}}"
+  local version
+  require_address_space
+  require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
+  require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
+  require_valid_certificates "${directory}/certificates"
+  # Phase 3 signs a certificate for a new address.
+  if ! is_relocating; then require_certified_address "${directory}/certificates"; fi
+  require_valid_api_certificates
+  require_renamable_data
+  require_free_loopback_ports
+  require_service_as_planned "${directory}"
+  # Rarely: a backup is restored
+  if [[ -e "${SCRATCH}/backup/running.json" ]]; then
+    version=$(get_installed_version)
+    require_version_of_backup 'this machine' "${version}"
+  fi
+}
+
+# Requires that there is data or a backup to restore, with the inventory's checksum if it gives one, and that a second
+# attempt restores the same.
+# Decides what to restore, given the inventory's choice. Sets BACKUP_FILE, CREDENTIALS_DIR and SOURCE:
+#   local      this host's etcd/, or BACKUP_FILE if there is one and it is newer
+#   backup     BACKUP_FILE
+#   restored   nothing, because phase 2 has already put a snapshot in place
+select_source() {
+  local planned_source="$1" planned_file="$2" planned_sha256="$3"
+  SOURCE='local' BACKUP_FILE='' BACKUP_VOTERS='' CREDENTIALS_DIR="${DATA_DIR}"
+  if is_data_set_aside; then
+    SOURCE='restored'
+    require_same_source
+    require_restored_data_unused
+  elif [[ -n "${OPTIONS[--from]:-}" ]]; then
+    SOURCE='backup' BACKUP_FILE="${OPTIONS[--from]}"
+  elif has_marker id && ! is_one_of "$(<"${RUN_DIR}/source")" "${DATA_DIR}/etcd" "${planned_file}"; then
+    SOURCE='backup' BACKUP_FILE=$(<"${RUN_DIR}/source") # the --from of an earlier attempt
+  elif [[ -n "${planned_file}" && "${planned_source}" == 'local' ]] && ! is_responding "${planned_file}"; then
+    warn "${planned_file} is left out, because its file system does not respond"
+  elif [[ -n "${planned_file}" ]] && ! has_been_restored; then
+    SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
+    require_checksum "${planned_file}" "${planned_sha256}"
+  elif ! has_generated_config .; then
+    require_no_running_server
+    die_with_backups "${DATA_DIR} holds no Control Plane data"
+  fi
+  # Rarely: a backup is restored
+  if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
+}
+
+# Stops the restore of a backup while another server's etcd is running: that server has newer data, and may already have
+# been recovered. This machine has no certificates, so it can only test whether the peer ports are open.
+require_no_running_server() {
+  local host listening
+  local -a peer_urls=()
+  for host in "${OTHER_SERVERS[@]}"; do peer_urls+=("${PEER_URL_OF["${host}"]}"); done
+  listening=$(get_listening 3 "${peer_urls[@]}")
+  for host in "${OTHER_SERVERS[@]}"; do
+    if is_listed "${PEER_URL_OF["${host}"]}" "${listening}"; then
+      die 75 "${DATA_DIR} holds no Control Plane data, but etcd is running on ${host}" \
+        "on ${host}, run bash recover.sh. If that host has already been recovered, run this script again in a minute"
+    fi
+  done
+}
+
+# Succeeds if an earlier recovery with this plan has started the Control Plane and was not rolled back. If quorum is
+# then lost again, this host's data is newer than the snapshot that the inventory names.
+has_been_restored() {
+  local directory stage
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if has_any_file "${directory}"/{undone,undo-on-*.done,quorum-intact}; then continue; fi
+    stage=$(get_recovery_stage "${directory}") || abort # a later attempt may have superseded it
+    if is_one_of "${stage}" started finished; then return 0; fi
+  done
+  return 1
+}
+
+require_same_source() {
+  local restored
+  restored=$(<"${RUN_DIR}/source")
+  if [[ "${OPTIONS[--from]:-${restored}}" != "${restored}" ]]; then
+    die 78 "phase 2 has already restored ${restored}" \
+      "leave out --from to continue, or roll back with ${UNDO_SCRIPT} first"
+  fi
+}
+
+require_restored_data_unused() {
+  local state stop_command
+  state=$(get_service_state)
+  if [[ "${state}" != 'stopped' ]]; then
+    stop_command=$(get_stop_command)
+    die 78 "${SERVICE} was started before phase 4" "${stop_command}, then run this script again"
+  fi
+}
+
+require_checksum() {
+  local file="$1" expected="$2"
+  local actual fix="copy the right snapshot to ${file}, or name another backup with --from FILE"
+  require_responding "${file}" "${fix}"
+  if [[ ! -f "${file}" ]]; then die 78 "${file} does not exist" "${fix}"; fi
+  if [[ -z "${expected}" ]]; then return; fi
+  actual=$(sha256sum <"${file}" | cut -d ' ' -f 1)
+  if [[ "${actual}" != "${expected}" ]]; then
+    die 78 "${file} is not the snapshot that the inventory names: its SHA-256 is ${actual}" "${fix}"
+  fi
+}
+
+# Requires that the data to restore is intact and fits on the disk, and that no server that answers has a higher
+# revision.
+require_usable_source() {
+  if [[ -n "${BACKUP_FILE}" ]]; then require_room_to_restore; fi
+  if [[ "${SOURCE}" == 'backup' ]]; then
+    require_highest_revision "${BACKUP_REVISION}"
+    require_backup_voters_fenced
+    report_backup_loss
+  elif [[ "${SOURCE}" == 'local' ]]; then
+    require_local_data
+    # If this host's revision is still unknown, prepare_snapshot makes the comparison before anything is stopped.
+    if [[ -z "${BACKUP_FILE}" && "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
+      require_highest_revision "${REVISION_OF["${HOST}"]}"
+    fi
+  fi
+}
+
+# Requires room for the snapshot and the restored data, which can be many times the size of a compressed backup.
+require_room_to_restore() {
+  local file_size snapshot_size
+  file_size=$(stat -L -c %s -- "${BACKUP_FILE}")
+  snapshot_size=$(jq '.size // 0' "${SCRATCH}/backup/manifest.json")
+  require_free_space "${BACKUP_FILE}" "$((snapshot_size > file_size ? 2 * snapshot_size / file_size + 1 : 2))"
+}
+
+# Refuses a backup that lists a voting member that is neither in the inventory nor fenced. Either the bundle or the
+# backup is out of date. If it is the bundle, that member may still be running.
+require_backup_voters_fenced() {
+  local voter
+  for voter in ${BACKUP_VOTERS}; do
+    if ! is_listed "${voter}" "${SERVERS[*]} ${OPTIONS[--fenced]:-}"; then
+      die 78 "${voter} was a voting member when the backup was taken, but is not in this bundle's inventory" \
+        "use a current bundle; or, if ${voter} is off for good, add --fenced ${voter}"
+    fi
+  done
+}
+
+# Requires that this host's etcd data is complete and belongs to this cluster, and that there is room to restore it.
+require_local_data() {
+  local fingerprint
+  if ! compgen -G 'etcd/member/wal/*.wal' >/dev/null; then die_with_backups 'etcd/ has no write-ahead log'; fi
+  fingerprint=$(get_ca_fingerprint certificates/ca.crt)
+  if [[ ! -f etcd/member/snap/db ]] || ! has_match -aF "PGEDGE-${fingerprint}" etcd/member/snap/db; then
+    die_with_backups 'etcd/member/snap/db is damaged, or belongs to a different cluster than certificates/'
+  fi
+  require_free_space etcd 3 # a copy, the snapshot and the restored data
+}
+
+report_backup_loss() {
+  local age own_revision
+  age=$(get_age_of_source)
+  info "Data loss: every Control Plane change after revision ${BACKUP_REVISION} (backup age: ${age}). Postgres data is not rolled back"
+  own_revision=$(get_own_revision)
+  if ((${own_revision:-0} > BACKUP_REVISION)); then
+    warn "this host's etcd has newer data (revision ${own_revision}), which will be set aside"
+  fi
+}
+
+get_age_of_source() {
+  local created
+  created=$(jq -r .created "${SCRATCH}/backup/manifest.json")
+  get_age "${created}"
+}
+
+# Prints the revision of this host's data, whether or not its etcd is running. Prints nothing if the revision cannot be
+# read, for example because the data is damaged.
+get_own_revision() {
+  if [[ "${REVISION_OF["${HOST}"]}" == 'unknown' ]]; then
+    get_intact_database_revision
+  else
+    echo "${REVISION_OF["${HOST}"]}"
+  fi
+}
+
+# Announces which data will be restored, and sets RESTORED_FILE to the database file, snapshot or backup that contains
+# that data.
+announce_source() {
+  local own_revision
+  if [[ "${SOURCE}" == 'restored' ]]; then
+    RESTORED_FILE="${RUN_DIR}/snapshot.db"
+    announce_consequence 'etcd' "starts from revision $(<"${RUN_DIR}/revision"), already restored from $(<"${RUN_DIR}/source")"
+    return
+  fi
+  own_revision=$(get_own_revision)
+  if [[ "${SOURCE}" == 'local' ]] && ((${BACKUP_REVISION:-0} <= ${own_revision:-0})); then
+    RESTORED_FILE='etcd/member/snap/db'
+    if [[ -n "${own_revision}" ]]; then
+      announce_consequence 'etcd' "is restored from this host's own data, at revision ${own_revision}"
+    elif [[ -f "${RESTORED_FILE}" ]] && is_in_use "${RESTORED_FILE}"; then
+      announce_consequence 'etcd' "is restored from this host's own data, whose revision could not be read from the running member"
+    else
+      announce_consequence 'etcd' 'has data here that may be DAMAGED. It is used only if a copy passes the checks'
+    fi
+    return
+  fi
+  RESTORED_FILE="${BACKUP_FILE}"
+  announce_consequence 'etcd' "is restored from ${BACKUP_FILE}, at revision ${BACKUP_REVISION}. Later changes are lost"
+  if ((${own_revision:-0} > BACKUP_REVISION)); then
+    announce_consequence "${HOST}" "has NEWER data of its own, at revision ${own_revision}, which is set aside"
+  fi
+}
+
+# Exits because this host's data cannot be used, and lists the other sources.
+# Rarely: this host's data cannot be used
+die_with_backups() {
+  local problem="$1"
+  local backups revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db" database_revision
+  backups=$(list_backups)
+  # Even without the write-ahead log, the database file lacks at most the last few changes, so it is usually newer than
+  # any backup.
+  database_revision=$(get_intact_database_revision)
+  if [[ -n "${database_revision}" ]]; then
+    info "Database file: revision ${database_revision}, intact: ${database}"
+    revision="${backups%%$'\t'*}"
+    if [[ ! "${revision}" =~ ^[0-9]+$ ]] || ((database_revision >= revision)); then best="${database}"; fi
+  fi
+  while IFS=$'\t' read -r revision created path; do
+    if [[ -z "${path}" ]]; then continue; fi
+    age=$(get_age "${created}")
+    info "Backup: revision ${revision}, age ${age}: ${path}"
+    if [[ -z "${best}" ]]; then best="${path}"; fi
+  done <<<"${backups}"
+  if [[ -n "${BACKUP_FILE:-}" ]]; then
+    info "Backup: revision ${BACKUP_REVISION}, from the inventory: ${BACKUP_FILE}"
+  fi
+  info 'If another server has intact data, recover there instead: a backup loses every change made since it was taken'
+  exit_to_ask "A backup is needed: ${problem}" --from "${best}"
+  printf -v best '%q' "${best:-FILE}"
+  die 78 "${problem}" "restore a backup: bash recover.sh --from ${best}"
+}
+
+# Prints the revision of this host's database file. Prints nothing if the file is in use or damaged, or belongs to
+# another cluster.
+get_intact_database_revision() {
+  local database='etcd/member/snap/db' fingerprint facts
+  if [[ ! -f "${database}" || ! -s "${database}" ]] || is_in_use "${database}"; then return 0; fi
+  if ! is_certificate certificates/ca.crt; then return 0; fi
+  fingerprint=$(get_ca_fingerprint certificates/ca.crt) || return
+  facts=$(get_snapshot_facts "${database}") || return
+  jq --arg ca "${fingerprint}" 'select(.ca == $ca).revision' <<<"${facts}"
+}
+
+is_in_use() {
+  local file="$1"
+  flock --shared --nonblock --conflict-exit-code 3 "${file}" true && return 1
+  has_status 3 || abort
+}
+
+# ==== 5. State ========================================================================================================
+
+# == set-aside.sh
+
+is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# ==== 7. Archives =====================================================================================================
+
+# == share.sh
+# Backups may be on a network share, which the same outage may have made unreachable.
+
+# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
+# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
+is_responding() {
+  local path="$1"
+  local status=0 killed=137
+  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
+  ((status != killed))
+} >/dev/null 2>&1
+
+require_responding() {
+  local path="$1" fix="$2"
+  if ! is_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
+}
+
+# ==== 6. Quorum =======================================================================================================
+
+# == quorum.sh
+
+# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT, QUORUM_HOSTS (the servers
+# that cause the verdict) and TALLY (the count of voting members, for messages).
+assess_survey() {
+  local host result
+  result=$(
+    for host in "${SERVERS[@]}"; do
+      echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
+    done | jq_assess_survey -Rnr
+  )
+  IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
+}
+
+# Requires that no server has a leader, and that too few voting members can run to elect one. Unreachable servers count
+# as down here, so require_fencing must also have the operator confirm that they are off.
+# `source` is `local` if this host's own etcd data is to be restored.
+require_quorum_lost() {
+  local source="$1"
+  local service_state stop_command fix
+  require_silent_former_addresses
+  require_no_leader "${SERVERS[*]}"
+
+  # If the inventory had the wrong ports, a healthy cluster would look unreachable too. So this host counts as down only
+  # if its service really is stopped.
+  if [[ "${STATE_OF["${HOST}"]}" == 'unreachable' ]]; then
+    service_state=$(get_service_state)
+    if [[ "${service_state}" != 'stopped' ]]; then
+      stop_command=$(get_stop_command)
+      die 75 "${SERVICE} is running here, but does not answer on the ports in the inventory" \
+        "if it has just started, wait a minute; otherwise correct the ports. Only if they are right and it cannot start: ${stop_command}, then run this script again"
+    fi
+    # A stopped member with intact data counts as able to run, because starting it may be enough to restore quorum.
+    if [[ "${source}" == 'local' && -d etcd/member/wal ]]; then STATE_OF["${HOST}"]='startable'; fi
+  fi
+
+  # If this host has a new address that its certificate does not cover, the old members reject it, so it cannot vote.
+  if is_certificate_outdated; then STATE_OF["${HOST}"]='moved'; fi
+
+  fix=$(get_majority_advice)
+  require_no_majority "${fix}"
+  if has_marker id && [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then
+    inform_once "Quorum lost: no other server has a leader, and this recovery has stopped ${HOST}"
+  else
+    inform_once "Quorum lost: ${TALLY}"
+  fi
+}
+
+# Prints advice for the case that enough voting members can run to elect a leader.
+get_majority_advice() {
+  local start_command advice='quorum is not lost: start them and let them reach each other'
+  if has_marker id; then
+    echo "to return to the old cluster, roll back with ${UNDO_SCRIPT}. To continue this recovery, power off the other servers and run this script again"
+    return
+  fi
+  if [[ "${STATE_OF["${HOST}"]}" == 'startable' ]]; then
+    start_command=$(get_start_command)
+    advice+=" (here: ${start_command})"
+  fi
+  advice+='. If the data here is damaged, add --from BACKUP'
+  if [[ -d plan-recovery/joined ]]; then advice+='. Power off any that has not rejoined since an earlier recovery'; fi
+  echo "${advice}"
+}
+
+# Probes the given servers, and exits if one has a leader or might have one.
+require_no_leader() {
+  local host
+  survey_servers "$@"
+  if is_one_of unknown "${STATE_OF[@]}"; then
+    sleep 2 # a server may be starting or stopping right now
+    survey_servers "$@"
+  fi
+  assess_survey
+  host="${QUORUM_HOSTS%% *}"
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
+    die 78 "${host} has a leader: continuing would cause split brain" \
+      "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run bash recover.sh --hold-promotions, because a replica may have taken over there"
+  elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
+    die 78 "${host} has a leader: quorum is not lost" \
+      "start the hosts that are down, or replace a destroyed one with bash recover.sh --replace HOST. If ${host} was recovered, run the recover.sh of its bundle here"
+  elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
+    die 75 "${host} accepts connections but does not answer, so it may have a leader" \
+      "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
+  fi
+}
+
+# Exits unless the latest probes show that too few voting members can run to elect a leader.
+require_no_majority() {
+  local fix="$1"
+  assess_survey
+  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_known_server "${QUORUM_HOSTS%% *}"; fi
+  if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
+}
+
+# Exits if a voting member is not in this bundle's inventory, because the scripts could not probe that server, ask for
+# it to be fenced, or keep it stopped.
+require_known_server() {
+  local name="$1"
+  if ! is_one_of "${name}" "${SERVERS[@]}"; then
+    die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
+      'use a current bundle, or add it to the inventory and compile again'
+  fi
+}
+
+# Requires that --fenced names only other servers.
+# The voting members listed in a backup are accepted too, because the backup may name servers that the inventory lacks.
+# So is a host that has moved, for the machine at its former address.
+require_valid_fenced_option() {
+  local backup_voters="$1"
+  local host fenced="${OPTIONS[--fenced]:-}"
+  for host in ${fenced//,/ }; do
+    if has_moved "${host}"; then continue; fi
+    if [[ "${host}" == "${HOST}" ]] || ! is_listed "${host}" "${OTHER_SERVERS[*]} ${backup_voters}"; then
+      die 64 "--fenced names ${host}, which is not one of the other servers" "choose from: ${OTHER_SERVERS[*]}"
+    fi
+  done
+}
+
+# Requires that the operator confirms that each unreachable server is off. A server that does not answer may still be
+# running behind a network partition.
+require_fencing() {
+  local source="$1"
+  local unreachable host
+  local -a unconfirmed=()
+  unreachable=$(get_servers_to_fence)
+  for host in ${unreachable}; do
+    if ! is_listed "${host}" "${OPTIONS[--fenced]:-}"; then unconfirmed+=("${host}"); fi
+  done
+  if ((${#unconfirmed[@]} == 0)); then return; fi
+  if is_dry_run && is_interviewing; then
+    request_option --fenced "${unconfirmed[*]}"
+    return
+  elif is_held_to_confirmation; then
+    announce_consequence "${unconfirmed[0]}" 'no longer answers'
+  elif is_dry_run; then
+    info "You will be asked to confirm that the unreachable servers are off, unless you add --fenced ${unreachable// /,}"
+    return
+  fi
+
+  confirm_fencing "${unconfirmed[*]}" "add --fenced ${unreachable// /,}"
+
+  # The operator may have taken minutes to answer, so the servers are probed again.
+  OPTIONS[--fenced]="${unreachable// /,}"
+  log "Confirmed: --fenced ${OPTIONS[--fenced]}"
+  require_quorum_lost "${source}"
+  require_fencing "${source}"
+}
+
+# Asks the operator to confirm that each of these servers is off by typing its name, and exits on any other answer.
+confirm_fencing() {
+  local servers="$1" retry="$2"
+  local host machine question
+  warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
+  for host in ${servers}; do
+    machine="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
+    question="Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
+    if ! ask_to_confirm "${host}" "${question}"$'\n'; then
+      die 78 "${host} is not confirmed as fenced" "power it off or isolate it, then ${retry}"
+    fi
+  done
+}
+
+# Prints the servers that the operator must confirm as fenced: the unreachable ones, and those that have just moved,
+# because the old machine may still be running at the former address. A server whose Control Plane an earlier attempt
+# has stopped is left out: it is known to be stopped, and powering it off would take its databases down.
+get_servers_to_fence() {
+  local host service_state='silent'
+  for host in "${SERVERS[@]}"; do
+    if has_moved "${host}" && ! is_listed "${host}" "${RECORDED_MOVES}"; then
+      echo "${host}"
+    elif [[ "${host}" != "${HOST}" && "${STATE_OF["${host}"]}" == 'unreachable' ]]; then
+      if has_marker id; then service_state=$(probe_remote_service "${host}"); fi
+      if [[ "${service_state}" != 'stopped' ]]; then echo "${host}"; fi
+    fi
+  done | paste -sd ' '
+}
+
+# Exits if another running server has, or might have, newer data than this revision.
+require_highest_revision() {
+  local revision="$1"
+  local running host first=''
+  if has_marker id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
+  running=$(get_other_servers_in running)
+  for host in ${running}; do
+    if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
+      die 75 "could not read the revision of ${host}, which may have newer data" \
+        "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
+    elif ((${REVISION_OF["${host}"]} > revision)); then
+      die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
+        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
+    fi
+  done
+}
+
+# ==== 2. Addresses ====================================================================================================
+
+# == former-addresses.sh
+# Finds what still uses the address that a host had before it moved.
+
+# Requires that no etcd listens at the former address of a server that has moved.
+# Every other check probes a server at its new address, and so would miss the old machine if that were still running in
+# the old cluster.
+require_silent_former_addresses() {
+  local seconds="${1:-1.3}" # allows for one lost packet
+  local host former url listening fix
+  local -A host_at=()
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}"
+    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
+    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
+    host_at["${url}"]="${host}"
+  done
+  if ((${#host_at[@]} == 0)); then return 0; fi
+  listening=$(get_listening "${seconds}" "${!host_at[@]}")
+  if [[ -n "${listening}" ]]; then
+    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
+    fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+    if [[ "${host}" == "${HOST}" ]]; then
+      fix="first check that it is another machine. $(describe_declaring_translation "${former}"), and leave out --address. Otherwise ${fix}"
+    fi
+    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
+  fi
+}
+
+# Succeeds if a certificate is valid for a host name or an IP address.
+covers_address() {
+  local certificate="$1" address="$2"
+  local verdict check='-checkhost'
+  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
+  # Before OpenSSL 3.2, the exit status does not show a mismatch.
+  verdict=$(ask_openssl x509 -noout "${check}" "${address}" -in "${certificate}") || abort
+  [[ "${verdict}" == *'does match'* ]]
+}
+
+is_certificate_outdated() { is_relocating && ! covers_address certificates/etcd-server.crt "${ADDRESS}"; }
+
+# ==== 7. Archives =====================================================================================================
+
+# == files.sh
+# The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
+# host's archive.
+
+has_archive_files() { [[ -n "${ARCHIVE_DIR:-}" ]]; }
+
+is_new_machine_view() { [[ -n "${NEW_MACHINE:-}" ]]; }
+
+# Prints where a file can be read before anything is installed, or fails.
+locate_file() {
+  local path="$1"
+  local archived="${ARCHIVE_DIR:-/nonexistent}/files${path}"
+  if ! is_new_machine_view && [[ -s "${path}" || (-e "${path}" && ! -e "${archived}") ]]; then
+    printf '%s\n' "${path}"
+  elif [[ -e "${archived}" ]]; then
+    printf '%s\n' "${archived}"
+  else
+    return 1
+  fi
+}
+
+require_file() {
+  local path="$1" user="$2"
+  if locate_file "${path}" >/dev/null; then return; fi
+  if is_new_machine_view; then
+    die 78 "the backup does not contain ${path}, which ${user} needs" \
+      'put the file on this machine or into before.files, take a backup, then run this script again'
+  fi
+  die 78 "${path}, which ${user} needs, is missing" 'copy it to this machine, then run this script again'
+}
+
+# Prints values that the opened backup has recorded about the running Control Plane, given as a jq filter. Bare
+# snapshots and archives of earlier releases have none.
+get_recorded() {
+  local filter="$1"
+  local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
+  if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
+}
+
+# Checks that the API's TLS files exist and have not expired. Otherwise the API would fail to start, or would reject the
+# scripts, and that would show only in phase 4, when the databases are already down.
+require_valid_api_certificates() {
+  local paths path file
+  paths=$(
+    printf '%s\n' "${API_TLS[@]}"
+    if has_archive_files; then get_recorded '.tlsFiles[]'; fi
+    list_tls_files 2>/dev/null || true # a new machine has no service to ask
+  )
+  while IFS= read -r path; do
+    if [[ "${path}" != /* ]]; then continue; fi
+    require_file "${path}" 'the API'
+    file=$(locate_file "${path}")
+    if has_expired_certificate "${file}"; then
+      die 78 "the API certificate ${path} has expired" \
+        "correct the clock (date), or install a renewed certificate as ${path}; then run this script again"
+    fi
+  done <<<"${paths}"
+  if has_moved "${HOST}"; then require_relocated_api_certificate "${paths}"; fi
+}
+
+# Succeeds if a certificate has expired. A file with several CAs never counts as expired, because it stays usable when
+# only some of them have.
+has_expired_certificate() {
+  local file="$1"
+  local count text
+  is_certificate "${file}" || return
+  count=$(awk '/BEGIN CERTIFICATE/ { count++ } END { print count + 0 }' "${file}") || abort
+  text=$(openssl x509 -noout -text -in "${file}") || abort
+  if ((count > 1)) && [[ "${text}" == *CA:TRUE* ]]; then return 1; fi
+  ! is_successful '^1 .*certificate will expire' openssl x509 -noout -checkend 0 -in "${file}"
+}
+
+# Checks that the API's certificate covers this host's new address. The scripts cannot reissue it, because only the
+# operator's PKI can sign it. The paths do not say which file is the server certificate, so this refuses if one file
+# covers the former address and none covers the new one.
+require_relocated_api_certificate() {
+  local paths="$1"
+  local path file outdated=''
+  while IFS= read -r path; do
+    if [[ "${path}" != /* ]]; then continue; fi
+    file=$(locate_file "${path}")
+    if covers_address "${file}" "${ADDRESS}"; then return 0; fi
+    if covers_address "${file}" "${FORMER_ADDRESS_OF["${HOST}"]}"; then outdated="${path}"; fi
+  done <<<"${paths}"
+  if [[ -n "${outdated}" ]]; then
+    die 78 "the API certificate ${outdated} does not cover ${ADDRESS}" \
+      "install one that does as ${outdated}, then run this script again"
+  fi
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/installation.sh
+# How the Control Plane is installed on this host: its version and the files that it reads.
+
+# Reads paths inside a container, and prints where its mounts put them on this host.
+map_container_paths() {
+  local mounts="$1"
+  jq -Rr --argjson mounts "${mounts}" '. as $path
+    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
+    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+}
+
+# Prints the newest container of this host's service as JSON. Unlike get_latest_container, it does not wait for Docker.
+inspect_own_container() {
+  local id
+  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
+  [[ -n "${id}" ]] && docker_once inspect "${id}" | jq -c '.[0]'
+}
+
+# Prints where the API's TLS files are on this host.
+list_tls_files() {
+  local container mounts config
+  container=$(inspect_own_container) || return
+  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
+  config=$(get_config_path "${container}") || return
+  {
+    jq -r '.Config.Env[]?' <<<"${container}" | filter_tls_variables || return
+    if [[ -n "${config}" ]]; then list_configured_files "${config}"; fi
+  } | map_container_paths "${mounts}"
+}
+
+# == configured-files.sh
+# Finds the files that the Control Plane's settings name.
+
+# Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
+filter_tls_variables() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
+
+# Prints the paths of the API's TLS files in a Control Plane configuration file.
+list_configured_files() {
+  local config="$1"
+  jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == etcd-server.sh
+
+require_free_loopback_ports() {
+  local taken
+  taken=$(get_listening 3 127.0.0.1:32379 127.0.0.1:32380)
+  if [[ -n "${taken}" ]]; then
+    die 75 "the temporary etcd needs ${taken}, where another process is listening" \
+      'stop that process (ss -ltnp lists it), then run this script again'
+  fi
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/describe-planned-container.jq
+
+# Converts the output of "docker service inspect" to the fields that "docker inspect" would print for its container.
+# The source of a volume is a name, and its files are taken to be in Docker's default place.
+jq_describe_planned_container() {
+  jq '
+    .[0].Spec.TaskTemplate.ContainerSpec
+    | {
+        Args: (.Command[1:] + .Args),
+        Config: {Env: (.Env // [])},
+        Mounts: [.Mounts[]? | select(.Source) | {
+          Source: (if .Type == "volume" then "/var/lib/docker/volumes/\(.Source)/_data" else .Source end),
+          Destination: .Target
+        }]
+      }' "$@"
+}
+
+# ==== 6. Quorum =======================================================================================================
+
+# == assess-survey.jq
+
+# Decides whether quorum is lost. Reads a line for each server, with its ID, its state and the voting members that it
+# reports. Prints VERDICT;HOSTS;TALLY.
+jq_assess_survey() {
+  jq '
+    # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+    # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a stopped
+    # member with intact data. `voters` is the list of voting members that the server reports, or null.
+
+    def quorum_size: length / 2 | floor + 1;
+    def ids_in(states): map(select(.state | IN(states)).id);
+
+    # Members can disagree about who the voting members are, so every reported list is considered. The servers in
+    # the inventory are used only if no member reports a list.
+    def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+    def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
+
+    # Counts the voting members that can run. If the reported lists differ, uses the one that is closest to having a
+    # majority, because quorum is lost only if no list has one.
+    def count_voters:
+      ids_in("running", "startable") as $can_run
+      | reported_voter_lists
+      | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
+        | .missing = .required - (.available | length))
+      | min_by(.missing);
+
+    # Gives the verdict, which is `lost` only if no other applies. `hosts` are the servers that cause the verdict.
+    def assess_quorum:
+      count_voters as $count
+      | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
+        elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
+        elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
+        elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
+        else {verdict: "lost", hosts: $count.available} end
+      | . + ($count | {required, missing,
+          tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
+    [inputs | split(" ") as [$id, $state, $voters]
+      | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
+    | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"' "$@"
+}
+
+# ==== 7. Archives =====================================================================================================
+
+# == archive.sh
+
+# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
+# their names, because the clock may have been wrong.
+list_archives() {
+  local candidate
+  for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${candidate}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${candidate}"
+    fi
+  done | sort -rn | cut -f 2-
+}
+
+# Prints etcdutl's report on a snapshot, or its error about the snapshot's content. A crash counts as such an error,
+# because the database library panics, or reads beyond the end of the file, when it meets a damaged page.
+get_snapshot_status() {
+  local file="$1" limit="$2"
+  local header='invalid database|file size too small|checksum error|version mismatch'
+  local content='integrity check failed|nil bucket|bucket key iteration|panic: |unexpected fault address'
+  get_response "^[12] .*(${header}|${content})" timeout --foreground "${limit}" \
+    etcdutl snapshot status -w json -- "${file}"
+}
+
+# Prints the manifest fields that describe a snapshot, or nothing if etcdutl finds its pages inconsistent.
+get_snapshot_facts() {
+  local file="$1" size token report
+  size=$(stat -L -c %s -- "${file}") || return
+  # The cluster's join token starts with the fingerprint of its CA.
+  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || has_status 1 || return
+  report=$(get_snapshot_status "${file}" 1h) || return
+  # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
+  jq -R --argjson size "${size}" --arg ca "${token:7:64}" 'fromjson? | objects | select(has("totalKey"))
+    | {revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}' <<<"${report}"
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/placement.sh
+
+# Prints the state of the node that a service runs on, such as ready or down.
+probe_service_node() {
+  local service="$1"
+  local node task
+  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
+  if [[ -z "${node}" ]]; then # placed by a label
+    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
+  fi
+  probe_node "${node}"
+} 2>/dev/null
+
+probe_node() {
+  local node="$1"
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
+} 2>/dev/null
+
+# ==== 9. Restore ======================================================================================================
+
+# == currency.sh
+
+# Sets IS_DATA_CURRENT to yes if the local etcd member answers that it has no leader. That answer proves that the member
+# has been running since it last had one, because a member that restarts without quorum serves no clients. A restarted
+# member may have missed failovers while it was down. Phase 1 stops etcd, so a retry uses the saved result.
+assess_data_currency() {
+  local source="$1"
+  local has_leader
+  IS_DATA_CURRENT='no'
+  if [[ "${source}" == 'backup' || -n "${OPTIONS['--hold-promotions']:-}" ]] || has_marker hold-promotions; then return 0; fi
+  has_leader=$(probe_leader "${CLIENT_URL}")
+  if [[ "${source}:${has_leader}" == 'local:no' ]] || was_data_current; then IS_DATA_CURRENT='yes'; fi
+}
+
+# Succeeds if an earlier attempt found the data current, and the revision has not grown since. Once phase 2 has set the
+# data aside, the earlier result stands.
+was_data_current() {
+  local revision
+  has_marker current || return 1
+  if is_data_set_aside; then return 0; fi
+  revision=$(get_own_revision) || abort
+  [[ -n "${revision}" ]] && ((revision <= $(<"${RUN_DIR}/current")))
+}
+
+# ==== 8. Swarm ========================================================================================================
+
+# == revival.sh
+
+# Requires that this machine manages a Swarm that has a leader or can be revived, and that no other recovery has marked,
+# or else has a stack file to create one.
+# Sets SWARM_ACTION to the way in which this machine gets a Swarm with a leader: keep, revive, create, or replace (leave
+# the Swarm and create a new one, because this machine's address has changed).
+assess_swarm() {
+  local node_state
+  load_docker_info
+  load_swarm_settings
+  node_state=$(get_docker_info .Swarm.LocalNodeState)
+  if [[ "${node_state}" == 'inactive' ]]; then
+    require_no_dormant_swarm
+    SWARM_ACTION='create'
+    # Rarely: this machine has no Swarm or no stack
+    require_stack_source 'this machine is not in a Swarm'
+    report_new_swarm_settings
+    return
+  elif has_stale_swarm_address; then
+    SWARM_ACTION='replace'
+    # Rarely: this host has moved
+    require_stack_source 'a Swarm cannot follow this machine to its new address'
+    report_new_swarm_settings
+    return
+  fi
+  require_swarm_manager
+  SWARM_ACTION=$(get_swarm_action)
+  if [[ "${SWARM_ACTION}" == 'revive' ]]; then
+    require_safe_revival
+    if is_interviewing; then return; fi # the operator's screen says so
+    if is_guided; then inform_once "Reviving the Swarm restarts this host's containers" && return; fi
+    warn "reviving the Swarm restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
+  else
+    require_no_foreign_mark
+    require_own_service
+  fi
+}
+
+# Refuses to create a Swarm while the files of the old one exist. After a failed revival, Docker can report no Swarm
+# although those files are intact. A deliberate "docker swarm leave" would have deleted them.
+require_no_dormant_swarm() {
+  local docker_root
+  docker_root=$(get_docker_info .DockerRootDir)
+  if [[ -s "${docker_root}/swarm/docker-state.json" ]]; then
+    die 75 "Docker reports no Swarm, but ${docker_root}/swarm holds one" \
+      "systemctl restart docker, then run this script again. Only if that fails, rename that directory, for a new Swarm"
+  fi
+}
+
+announce_swarm_action() {
+  case "${SWARM_ACTION}" in
+    revive)
+      announce_consequence Swarm "is revived, which restarts every container on ${HOST}"
+      announce_consequence Swarm 'also restarts the containers of any worker that takes over 30 s to reconnect'
+      ;;
+    keep) announce_consequence Swarm 'has a leader, so no database container restarts' ;;
+    *) announce_consequence Swarm "is created anew on ${HOST}. Every other host has to join it, which restarts its containers" ;;
+  esac
+}
+
+require_swarm_manager() {
+  local fields node_state is_manager error
+  local start_over='docker swarm leave --force, then run this script again: it creates a new Swarm and keeps the data'
+  fields=$(get_docker_info '.Swarm | "\(.LocalNodeState) \(.ControlAvailable) \(.Error // "")"')
+  read -r node_state is_manager error <<<"${fields}"
+  case "${node_state}:${is_manager}" in
+    active:true | pending:true) ;;
+    locked:*) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
+    pending:*)
+      die 75 'this machine is still connecting to its Swarm' \
+        "run this script again in a minute. If no manager is left: ${start_over}"
+      ;;
+    active:*)
+      die 78 'this machine is a Swarm worker' \
+        "on a manager: docker node promote. If no manager is left: ${start_over}"
+      ;;
+    *)
+      die 78 "this machine's Swarm is in state ${node_state}: ${error}" \
+        "check the clock (date), then systemctl restart docker. If that does not help: ${start_over}"
+      ;;
+  esac
+}
+
+get_swarm_action() {
+  local counts reachable others leader
+  counts=$(count_other_managers)
+  read -r reachable others <<<"${counts}"
+  if ((others == 0)); then
+    leader=$(probe_swarm_leader)
+    if [[ "${leader}" == 'elected' ]]; then echo keep; else echo revive; fi
+  elif ! is_manager_majority "${reachable}" "${others}"; then
+    echo revive
+  else
+    wait_for "${DEADLINE_SWARM}" "a Swarm leader, with ${reachable} of the ${others} other managers up" \
+      'restart Docker on each manager, or stop it on the others, so that the Swarm is revived here' elected probe_swarm_leader
+    echo keep
+  fi
+}
+
+# Prints how many of the other managers are reachable, and how many there are. This tests their ports, because for half
+# a minute after losing quorum, Docker still answers as if it had a leader.
+count_other_managers() {
+  local listing reachable
+  local -a other_managers
+  # shellcheck disable=SC2016  # a jq variable
+  listing=$(get_docker_info '.Swarm | .NodeID as $own
+    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
+  read -ra other_managers <<<"${listing}"
+  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
+  echo "${reachable} ${#other_managers[@]}"
+}
+
+is_manager_majority() {
+  local reachable="$1" others="$2"
+  ((2 * (reachable + 1) > others + 1))
+}
+
+# Requires that a Swarm which has to be revived is not autolocked, and has room for a new Raft log.
+# Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
+require_safe_revival() {
+  local docker_root free
+  docker_root=$(get_docker_info .DockerRootDir)
+  if [[ -d "${docker_root}" ]]; then free=$(df --output=avail --block-size=1M -- "${docker_root}" | tail -n 1); fi
+  if ((${free:-200} < 200)); then
+    die 75 "reviving the Swarm needs 200 MB, but ${docker_root} has ${free// /} MB free" \
+      'make room, for example by truncating a container log, then run this script again'
+  elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
+    || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
+    die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
+      'revive the Swarm yourself, unless it is autolocked: docker swarm init --force-new-cluster; then run this script again'
+  elif has_match ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
+    die 78 'this Swarm is autolocked, so it cannot be revived' \
+      'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
+  fi
+}
+
+require_no_foreign_mark() {
+  local own_node marks
+  own_node=$(get_docker_info .Swarm.NodeID)
+  marks=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
+    | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
+  if [[ -n "${marks}" ]]; then
+    die 78 "another host of this Swarm is being recovered: ${marks}" \
+      'continue with its bundle; if that recovery is over: docker node update --label-rm plan.recovery NODE'
+  fi
+}
+
+require_own_service() {
+  local existing
+  existing=$(get_service_names)
+  if has_marker deploying || ! is_listed "${SERVICE}" "${existing}"; then
+    SWARM_ACTION='create'
+    # Rarely: this machine has no Swarm or no stack
+    require_stack_source "the Swarm has no complete stack with service ${SERVICE}"
+  fi
+}
+
+# Prints the IP address for Docker to advertise, because Docker accepts no host name. Debian resolves a machine's own
+# name to loopback, so the fallback is the source address of this machine's route to a server.
+get_advertise_address() {
+  local address ip_addresses ip_address
+  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
+    ip_addresses=$(get_ip_addresses "${address}")
+    for ip_address in ${ip_addresses}; do
+      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
+      if [[ "${address}" == "${ADDRESS}" ]]; then
+        echo "${ip_address}"
+      else
+        get_source_address "${ip_address}"
+      fi
+      return
+    done
+  done
+  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
+}
+
+# Prints the address from which this machine reaches another.
+get_source_address() {
+  local ip_address="$1"
+  ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+}
+
+# == settings.sh
+# A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
+
+# Prints the settings that Docker knows now, as JSON.
+get_swarm_settings() {
+  local docker_root state=''
+  docker_root=$(get_docker_info .DockerRootDir) || return
+  if [[ -r "${docker_root}/swarm/docker-state.json" ]]; then
+    state=$(jq -Rsc 'fromjson? | objects' "${docker_root}/swarm/docker-state.json") || return
+  fi
+  jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
+}
+
+# Sets SWARM_SETTINGS by merging four sources, of which a later one overrides an earlier one: this host's newest
+# archive, the backup that is being restored, the Swarm that this recovery has left, and Docker.
+load_swarm_settings() {
+  SWARM_SETTINGS=$(
+    {
+      get_archived_swarm_settings
+      get_recorded .swarm
+      if [[ -e "${RUN_DIR:-${SCRATCH}}/swarm-settings" ]]; then cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings"; fi
+      get_swarm_settings
+    } | jq -sc add
+  )
+}
+
+get_archived_swarm_settings() {
+  local archive
+  is_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
+  archive=$(list_archives | sed -n 1p)
+  if [[ -z "${archive}" ]]; then return 0; fi
+  timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' || true
+} 2>/dev/null
+
+get_swarm_setting() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
+}
+
+# Prints the named address from the settings, but only if this machine still has that address. The settings may come
+# from a lost machine or a former network.
+get_kept_address() {
+  local name="$1"
+  local address
+  address=$(get_swarm_setting ".${name}")
+  if is_ip_address "${address}" && [[ ! "${address}" =~ ^(0\.0\.0\.0|::)$ ]] && is_own_address "${address}"; then
+    echo "${address}"
+  fi
+}
+
+# Prints the options of "docker swarm init" for a new Swarm, one word per line.
+list_new_swarm_options() {
+  local address listen_address data_path_address port listen_port
+  address=$(get_kept_address advertiseAddress)
+  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
+  listen_address=$(get_kept_address listenAddress)
+  if [[ -z "${listen_address}" ]]; then listen_address=$(get_address_behind_nat "${address}"); fi
+  data_path_address=$(get_kept_address dataPathAddress)
+  port=$(get_swarm_setting '.managerPort // 2377')
+  listen_port=$(get_swarm_setting ".listenPort // ${port}")
+
+  if ((port != listen_port)); then address=$(join_host_port "${address}" "${port}"); fi
+  printf '%s\n' --advertise-addr "${address}"
+  if [[ -n "${listen_address}" ]] || ((listen_port != 2377)); then
+    echo --listen-addr
+    join_host_port "${listen_address:-0.0.0.0}" "${listen_port}"
+  fi
+  if [[ -n "${data_path_address}" ]]; then printf '%s\n' --data-path-addr "${data_path_address}"; fi
+  jq_swarm_init_options -r <<<"${SWARM_SETTINGS}"
+}
+
+# If the given address reaches this machine through NAT, prints the local address to listen on. Docker refuses to choose
+# among several interfaces by itself.
+get_address_behind_nat() {
+  local address="$1"
+  if is_own_address "${address}" && ! has_address "${address}"; then get_source_address "${address}"; fi
+}
+
+join_host_port() {
+  local address="$1" port="$2"
+  if [[ "${address}" == *:* ]]; then echo "[${address}]:${port}"; else echo "${address}:${port}"; fi
+}
+
+report_new_swarm_settings() {
+  local options lost
+  options=$(list_new_swarm_options)
+  info "A new Swarm would get: ${options//$'\n'/ }"
+  lost=$(get_swarm_setting '.notKept | values | join(", ")')
+  if [[ -n "${lost}" ]]; then warn "a new Swarm does not keep these settings, so set them again afterwards: ${lost}"; fi
+}
+
+# == swarm-settings.jq
+
+# Reads "docker info" and then this node's docker-state.json, and prints what they say about how the Swarm was set up.
+# Only a manager with a leader reports the cluster's settings, and only the node that created it keeps some on disk.
+jq_swarm_settings() {
+  jq '
+    def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
+
+    input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster
+    | ([$swarm.RemoteManagers[]?] | sort_by(.NodeID != $swarm.NodeID)[0].Addr | endpoint // {}) as $manager
+    | ($node.ListenAddr | endpoint // {}) as $listen
+    | {
+      managerPort: $manager.port,
+      listenAddress: $listen.address,
+      listenPort: $listen.port,
+      advertiseAddress: $swarm.NodeAddr,
+      dataPathAddress: $node.DataPathAddr,
+      dataPathPort: ($cluster.DataPathPort // $node.DataPathPort),
+      addressPools: ($cluster.DefaultAddrPool // $node.DefaultAddressPool),
+      subnetSize: ($cluster.SubnetSize // $node.SubnetSize),
+      taskHistoryLimit: $cluster.Spec.Orchestration.TaskHistoryRetentionLimit,
+      heartbeat: $cluster.Spec.Dispatcher.HeartbeatPeriod,
+      certificateExpiry: $cluster.Spec.CAConfig.NodeCertExpiry,
+      snapshotInterval: $cluster.Spec.Raft.SnapshotInterval,
+      maxSnapshots: $cluster.Spec.Raft.KeepOldSnapshots,
+      notKept: (($cluster.Spec | values | [(select(.EncryptionConfig.AutoLockManagers) | "autolock"),
+        (.CAConfig.ExternalCAs[0] | values | "external CA"), (.TaskDefaults.LogDriver | values | "default log driver")]) // null)
+    }
+    | del(.dataPathPort, .subnetSize | select(. == 0)) | del(.[] | select(. == null or . == ""))' "$@"
+}
+
+# == swarm-init-options.jq
+
+# Reads a Swarm's settings, and prints the options of "docker swarm init" for the cluster-wide settings that differ from
+# Docker's defaults, one word per line.
+jq_swarm_init_options() {
+  jq '
+    def option($name; $default): values | select(. != $default) | $name, .;
+    def duration: values | "\(. / 1e6 | floor)ms";
+
+    (.dataPathPort | option("--data-path-port"; 4789)),
+    (select(.addressPools[0] and (.addressPools != ["10.0.0.0/8"] or (.subnetSize // 24) != 24))
+      | (.addressPools[] | "--default-addr-pool", .), "--default-addr-pool-mask-length", .subnetSize // 24),
+    (.taskHistoryLimit | option("--task-history-limit"; 5)),
+    (.heartbeat | duration | option("--dispatcher-heartbeat"; "5000ms")),
+    (.certificateExpiry | duration | option("--cert-expiry"; "7776000000ms")),
+    (.snapshotInterval | option("--snapshot-interval"; 10000)),
+    (.maxSnapshots | option("--max-snapshots"; 0))' "$@"
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/new-address.sh
+
+# Succeeds if this host is moving, and its Swarm node has an address that the machine no longer has. A node keeps the
+# address with which it joined, even through a revival. That address stays valid if the Swarm uses a network that has
+# not changed.
+has_stale_swarm_address() {
+  local address docker_root
+  is_relocating || return 1
+  address=$(get_docker_info .Swarm.NodeAddr) || abort
+  if [[ -z "${address}" ]]; then
+    docker_root=$(get_docker_info .DockerRootDir) || abort
+    if [[ ! -s "${docker_root}/swarm/docker-state.json" ]]; then return 1; fi
+    address=$(jq -r 'first(.AdvertiseAddr, .LocalAddr | select(. != ""))' "${docker_root}/swarm/docker-state.json") \
+      || abort
+    if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
+  fi
+  is_ip_address "${address}" && ! is_own_address "${address}"
+} 2>/dev/null
+
+# ==== 8. Swarm ========================================================================================================
+
+# == stack-checks.sh
+# Checks that a new Swarm could run this host's Control Plane from a stack file. Phase 1 and the rehearsal both use
+# these checks.
+
+# Requires that the Control Plane's service is not placed by a host name that this machine no longer has.
+# Without a leader the service cannot be read, but the check cannot wait for the revival, which takes the databases
+# down. So this refuses if the last container had another host name and the stack file also requires that name. Neither
+# is proof alone: the stack file may be outdated, and a container's host name may come from "hostname:".
+require_unchanged_host_name() {
+  local service former current file stack constraints
+  if ! is_one_of "${SWARM_ACTION}" keep revive; then return 0; fi # a new Swarm pins the service to this node
+  if [[ "${SWARM_ACTION}" == 'keep' ]]; then
+    service=$(docker_retry service inspect "${SERVICE}")
+    require_placement_here "${service}"
+    return
+  fi
+  former=$(get_latest_container | jq -r '.Config.Hostname // empty')
+  current=$(get_docker_info .Name)
+  if [[ "${former:-${current}}" == "${current}" ]]; then return 0; fi
+  file=$(get_stack_file)
+  if [[ ! -s "${file}" ]]; then
+    warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the stack file sets hostname:. If it has node.hostname==${former} instead, phase 1 will stop after the revival, until you change that constraint"
+    return
+  fi
+  stack=$(read_stack_file "${file}")
+  service=$(get_own_stack_path)
+  constraints=$(get_stack_values "${stack}" "${service}/deploy/placement/constraints")
+  if is_listed "node.hostname==${former}" "${constraints// /}"; then require_host_name_in "${constraints}"; fi
+}
+
+# == stack.sh
+
+get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
+
+# == stack-reader.sh
+# Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". The checks refuse
+# a file only for what this parser finds in it, so YAML that the parser does not understand never blocks a recovery.
+
+# Prints PATH, a tab and VALUE for each scalar of a stack file, such as /services/host-1/image. The items of a list
+# share its path. Aliases are resolved, and variables have their defaults, as in an empty environment.
+read_stack_file() {
+  local file="$1"
+  awk '
+    function get_path(   level, path) {
+      for (level = 1; level <= depth; level++) if (keys[level] != "<<") path = path "/" keys[level]
+      return path
+    }
+    function take(size,   token) { token = substr(rest, 1, size); rest = substr(rest, size + 1); return token }
+    function add(path, value, merged_key) { paths[++count] = path; values[count] = value; merged[count] = merged_key }
+    function is_overridden(entry) { return merged[entry] in explicit }
+    function add_alias(anchor,   last, entry, tail, parts) {
+      last = count
+      for (entry = 1; entry <= last; entry++) {
+        if (index(paths[entry] "/", anchor "/") != 1 || is_overridden(entry)) continue
+        tail = substr(paths[entry], length(anchor) + 1)
+        split(tail, parts, "/")
+        add(get_path() tail, values[entry], keys[depth] == "<<" ? get_path() "/" parts[2] : "-")
+      }
+    }
+    function add_key(key) {
+      while (!flow && depth && columns[depth] >= column) depth--
+      keys[++depth] = key; columns[depth] = column; explicit[get_path()]
+    }
+    function take_scalar(   text) {
+      if (match(rest, /^"([^"\\]|\\.)*"/)) { text = take(RLENGTH); gsub(/\\"/, "\"", text) }
+      else if (match(rest, /^\047([^\047]|\047\047)*\047/)) { text = take(RLENGTH); gsub(/\047\047/, "\047", text) }
+      else {
+        match(rest " ", flow ? "[],}]|:[ \t]|[ \t]#| $" : ":[ \t]|[ \t]#| $")
+        text = take(RSTART > 1 ? RSTART - 1 : 1)
+        sub(/[ \t]+$/, "", text)
+        return text
+      }
+      return substr(text, 2, length(text) - 2)
+    }
+    function interpolate(text,   result, found) {
+      while (match(text, /\$\$|\$\{[A-Za-z0-9_]+:?[-+][^}]*\}/)) {
+        found = substr(text, RSTART + 1, RLENGTH - 1)
+        result = result substr(text, 1, RSTART - 1)
+        text = substr(text, RSTART + RLENGTH)
+        if (found == "$") result = result found
+        else if (sub(/^\{[A-Za-z0-9_]+:?-/, "", found)) result = result substr(found, 1, length(found) - 1)
+      }
+      return result text
+    }
+
+    { sub(/\r$/, ""); rest = $0 }
+    /^(---|[ \t]*$)/ || (text_column && match($0, /[^ ]/) > text_column) { next }
+    {
+      text_column = 0
+      while (match(rest, /[^ \t]/)) {
+        take(RSTART - 1)
+        column = length($0) - length(rest) + 1
+        if (rest ~ /^#/) next
+        if (!flow && rest ~ /^[|>]/) { text_column = columns[depth]; next }
+        if (!flow && rest ~ /^-( |$)/) { take(1); while (depth && columns[depth] > column) depth-- }
+        else if (rest ~ /^[[{]/) { take(1); flow_depths[++flow] = depth }
+        else if (flow && rest ~ /^[]},]/) { depth = flow_depths[flow]; if (take(1) != ",") flow-- }
+        else if (match(rest, /^&[^ \t]+/)) anchors[substr(take(RLENGTH), 2)] = get_path()
+        else if (match(rest, /^\*[^] \t,}]+/)) add_alias(anchors[substr(take(RLENGTH), 2)])
+        else {
+          scalar = take_scalar()
+          if (sub(/^ *:/, "", rest)) add_key(scalar); else add(get_path(), interpolate(scalar), "-")
+        }
+      }
+    }
+    END { for (entry = 1; entry <= count; entry++) if (!is_overridden(entry)) print paths[entry] "\t" values[entry] }
+  ' "${file}"
+}
+
+# Prints the values at the paths that match an extended regular expression.
+get_stack_values() {
+  local stack="$1" pattern="$2"
+  awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
+}
+
+get_own_stack_path() { echo "/services/${SERVICE#"${STACK}_"}"; }
+
+# ==== 12. Promotion ===================================================================================================
+# A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
+# held: none of its instances is promoted until queries on Postgres itself have shown which one has the most commits.
+#
+# State in $RUN_DIR: id, new-machine
+
+# == forecast.sh
+# Tells the operator, before phase 1, what phases 3 and 4 will do with each database node.
+
+# Reports the expected outcome for each node. `restarted` is the host whose database instances the recovery will
+# restart, or empty.
+forecast_nodes() {
+  local restarted="$1"
+  local state silent off forecast lines confirmed=''
+  state=$(read_state_to_restore 2>/dev/null 3>&2) || state='{}'
+  announce_age "${state}"
+  silent=$(list_hosts_without_instances)
+  off=$(list_silent_machines "${CLIENTS[*]}")
+  forecast=$(jq_forecast_nodes -c --arg silent "${silent}" --arg off "${off}" --arg servers "${SERVERS[*]}" \
+    --arg restarted "${restarted}" --arg destroyed "${DESTROYED_HOSTS},${OPTIONS[--also]:-}" \
+    --arg current "${IS_DATA_CURRENT}" <<<"${state}")
+  lines=$(jq -r '.lines[]' <<<"${forecast}")
+  announce_consequences "${lines}"
+  if is_true .promotes <<<"${forecast}"; then add_irreversible 'promoting a replica'; fi
+  # Has recover.sh ask whether the other servers could have kept running, and so failed over, without this host. With
+  # only two servers that is impossible, because one server alone has no quorum.
+  if ((${#SERVERS[@]} > 2)) && is_true .trusts_leaders <<<"${forecast}"; then
+    if has_marker id && was_data_current; then confirmed='no'; fi
+    request_option --hold-promotions "${confirmed}"
+  fi
+}
+
+# Prints the instances, Patroni's keys and the time of this host's last heartbeat, from the data that will be restored.
+# An etcd without quorum rejects every login, so this starts a temporary etcd on a copy in memory. Fails if the data is
+# larger than 256 MB or does not fit, because a forecast is not worth delaying the recovery.
+read_state_to_restore() (
+  local file="${RESTORED_FILE}" copy="${SCRATCH}/preview" copies=1 size free
+  size=$(stat -L -c %s -- "${file}") || return
+  if [[ "${file}" == "${BACKUP_FILE}" ]]; then
+    size=$(jq ".size // ${size}" "${SCRATCH}/backup/manifest.json") || return
+    copies=2 # it has to be extracted first
+  fi
+  free=$(df -k --output=avail "${SCRATCH}" | tail -n 1) || return
+  # Besides the data, etcd reserves 128 MB for its write-ahead log.
+  if ((size > 256 * 1024 * 1024 || free < copies * size / 1024 + 160 * 1024)); then return 1; fi
+  if [[ "${file}" == "${BACKUP_FILE}" ]]; then
+    file="${copy}.db"
+    extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${file}" || return
+  fi
+  trap stop_temporary_etcd EXIT
+  IS_SNAPSHOT_VERIFIED='yes' restore_snapshot "${file}" "${copy}" || return
+  start_temporary_etcd "${copy}.log" "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" || return
+  load_key_root || return
+  { read_records && get_stored_value "/host_statuses/${HOST}"; } \
+    | jq -sc '{instances: .[0].instances, keys: .[0].patroni, written_at: .[1].updated_at}'
+)
+
+announce_age() {
+  local state="$1"
+  local written_at age='unknown'
+  if [[ "${RESTORED_FILE}" == "${BACKUP_FILE}" ]]; then
+    age=$(get_age_of_source)
+  elif is_true .written_at <<<"${state}"; then
+    written_at=$(jq -r .written_at <<<"${state}")
+    written_at=$(date -d "${written_at}" +%s)
+    age=$(get_age "${written_at}")
+  fi
+  announce_consequence 'etcd' "age of that data: ${age}"
+}
+
+# Prints the hosts whose instances cannot be assumed to run: other hosts whose Control Plane does not answer, and this
+# host if it is a new machine.
+list_hosts_without_instances() {
+  local survivors host listening
+  local -a client_urls=()
+  survivors=$(get_surviving_servers)
+  if has_generated_config . && ! has_marker new-machine; then survivors+=" ${HOST}"; fi
+  for host in "${CLIENTS[@]}"; do client_urls+=("${API_URL_OF["${host}"]}"); done
+  listening=$(get_listening 1.3 "${client_urls[@]}")
+  for host in "${HOSTS[@]}"; do
+    if ! is_listed "${host}" "${survivors}" && ! is_listed "${API_URL_OF["${host}"]}" "${listening}"; then
+      echo "${host}"
+    fi
+  done
+}
+
+# ==== 10. Databases ===================================================================================================
+# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
+# may be out of date, so evidence about the data itself comes from Postgres.
+#
+# State in plan-recovery/, on disk or in etcd: incident
+
+# == records.sh
+# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
+
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+
+# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
+# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
+# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
+# login, so it is looked up only if the first read fails.
+# shellcheck disable=SC2120  # most callers need no further prefix
+read_records() {
+  local records root
+  if ! records=$(read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null); then
+    root=$(retry_once get_key_root) || die_etcd_unreadable
+    records=$(read_records_below "${root}" "$@") || die_etcd_unreadable
+  fi
+  printf '%s\n' "${records}"
+}
+
+read_records_below() {
+  local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
+  local requests response values value
+  printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
+    plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
+  response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
+  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
+  for value in ${values//\"/}; do
+    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
+  done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
+}
+
+# == decode-records.jq
+
+# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
+# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
+# Control Plane's key prefix.
+# An instance that was removed and added again has the same id as before. A quarantine record therefore applies only if
+# its creation time matches the instance's.
+jq_decode_records() {
+  jq '
+    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
+    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
+    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
+      select(below("\($root)/hosts/") != {})
+    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
+      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
+        scope: "\(.database_id):\(.node_name)", created_at}]}
+      + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]
+        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
+      | select($record.created_at == .created_at) | . + $record]' "$@"
+}
+
+# ==== 12. Promotion ===================================================================================================
+
+# == forecast-nodes.jq
+
+# Predicts what hold_promotions and jq_decide_hold will do with each node. Reads the instances and Patroni's etcd keys,
+# or an empty object if they could not be read. $silent lists the hosts without a running Control Plane, and $off the
+# client hosts whose machine does not answer at all. Prints:
+#   lines            a line of SUBJECT OUTCOME for each node
+#   promotes         whether phase 4 may promote a replica
+#   trusts_leaders   whether the prediction relies on the restored leader keys, which are wrong after a missed failover
+jq_forecast_nodes() {
+  jq '
+    def names: unique | join(", ");
+
+    def forecast($leader; $is_paused):
+      map(.host) as $hosts | ($hosts - $silent / "\n") as $up | ($hosts - $up) as $down
+      | ($down - $destroyed / ",") as $awaited | (map(select(.id == $leader))[0].host) as $primary
+      | def keep($host): {text: ("keeps its primary on \($host)"
+          + if $host == $restarted then ", which restarts, and is down until etcd is back"
+            elif IN($restarted; $up[]) then ". Its replica on \($restarted) restarts" else "" end)};
+        def promote($condition): {promotes: true, text: ("gets a primary on \($up | join(" or "))\($condition)"
+          + if $down == [] then "" else ", without the commits that only \($down | names) has" end)};
+      if $up == [] and $awaited == [] then {text: "is down with \($down | names). It is not dropped yet"}
+      elif $up == [] then {text: "is down, and waits for \($awaited | names)"}
+      elif length == 1 then keep($up[0])
+      elif $current == "yes" and IN($primary; $up[]) then keep($primary)
+      elif $is_paused then {text: "is read-only, because its Patroni is paused"}
+      elif $awaited == [] then promote("")
+      elif $current == "yes" and $leader != "plan-recovery-hold" and ($awaited - $servers / " " - $off / "\n") == [] then
+        promote(" if that replica has caught up")
+      # The Control Plane of a client host may have exited because quorum was lost, while its Postgres still runs.
+      elif $awaited - $servers / " " == $awaited then
+        {promotes: true, text: "gets a primary if Postgres is running on \($awaited | names), and is otherwise read-only"}
+      else {text: "is read-only until it can be compared with \($awaited | names)"} end;
+
+    if .instances == null then
+      {promotes: true, trusts_leaders: ($current == "yes"), lines: [
+        "databases are not known until etcd is back. No node is dropped",
+        "databases may get a replica promoted, without the commits that only a lost primary has"]}
+    else
+      .keys as $keys | (.instances | group_by(.scope)) as $nodes
+      | [$nodes[] | .[0].scope as $scope | forecast($keys["\($scope)/leader"]; $keys["\($scope)/config"].pause)
+        + {$scope}]
+      | {promotes: any(.promotes), trusts_leaders: ($current == "yes" and any($nodes[]; length > 1)),
+        lines: map("\(.scope) \(.text)")}
+    end' "$@"
+}
+
+# #### Rarer paths #####################################################################################################
+
+# ==== 4. Service ======================================================================================================
+
+# == machine.sh
+
+record_machine_id() {
+  if [[ -n "${MACHINE_ID}" ]]; then run write_file plan-recovery/machine-id </etc/machine-id; fi
+}
+
+# == swarm/docker.sh
+
+# Succeeds if this node can show a service, network, secret or config. Only a manager with a leader can.
+has_swarm_object() {
+  local kind="$1" name="$2"
+  is_successful "^1 .*(no such (${kind}|object)| not found|not a swarm manager|does not have a leader)" \
+    retry_once docker_once "${kind}" inspect "${name}"
+}
+
+# Prints a value of a service's spec, given as a jq filter, or nothing.
+get_service_spec() {
+  local service="$1" filter="$2"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+}
+
+# == swarm/installation.sh
+
+# Prints the version that this host's service runs, or nothing if it has no container.
+get_installed_version() {
+  local image
+  image=$(get_latest_container | jq -r '.Config.Image // empty')
+  if [[ "${image%@*}" == *:* ]]; then get_image_tag "${image}"; fi
+}
+
+# Prints the tag of an image reference.
+get_image_tag() {
+  local name="${1%@*}"
+  if [[ "${name##*/}" == *:* ]]; then echo "${name##*:}"; else echo latest; fi
+}
+
+# == swarm/new-address.sh
+
+apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
+
+# The Control Plane advertises the addresses in its environment to etcd, and puts them into its certificate.
+set_service_address() {
+  local host="$1" service="$2"
+  local settings setting
+  local -a changes=()
+  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' | jq_readdress_environment -Rnr \
+    --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}")
+  if [[ -z "${settings}" ]]; then return 0; fi
+  for setting in ${settings}; do changes+=(--env-add "${setting}"); done
+  # Change: docker service update --env-add PGEDGE_<addresses>=<new address> ... ${service}
+  run docker_retry service update --detach "${changes[@]}" "${service}"
+}
+
+leave_swarm() {
+  # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
+  run docker_retry swarm leave --force
+}
+
+# == swarm/placement.sh
+
+# Prints the node ID in a service's constraints, or nothing.
+get_pinned_node() {
+  local service="$1"
+  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
+}
+
+# Pins a service to the node of a replacement machine, and drops the node that it replaces.
+pin_service() {
+  local service="$1" node="$2"
+  local old_node constraints constraint
+  local -a changes=()
+  old_node=$(get_pinned_node "${service}")
+  if [[ "${old_node}" == "${node}" ]]; then return; fi
+  constraints=$(get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]?')
+  while IFS= read -r constraint; do # a new node has none of the old one's labels, and may have another name
+    if [[ "${constraint// /}" =~ ^node\.(id|hostname|labels\..*)== ]]; then
+      changes+=(--constraint-rm "${constraint}")
+    fi
+  done <<<"${constraints}"
+  # Change: docker service update ... --constraint-add node.id==<node> ${service}
+  run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
+  if [[ -n "${old_node}" ]] && ! is_unknown_node "${old_node}"; then
+    # Irreversible: docker node demote <old node>
+    run docker_once node demote "${old_node}" || true
+    # Irreversible: docker node rm --force <old node>
+    run docker_once node rm --force "${old_node}" \
+      || warn "could not remove the former Swarm node. Run: docker node demote ${old_node}; docker node rm --force ${old_node}"
+  fi
+}
+
+# Succeeds only if Docker says that the node does not exist, as a new Swarm does for the nodes of the old one. After any
+# other error, the node may still exist.
+is_unknown_node() {
+  local node="$1"
+  local error
+  if error=$(docker_once node inspect "${node}" 2>&1 >/dev/null); then return 1; fi
+  [[ "${error,,}" == *'no such node'* || "${error}" == *"node ${node} not found"* ]]
+}
+
+# == swarm/registry.sh
+
+# Succeeds if a registry serves an image. The request goes through the Docker daemon, which has the proxy and registry
+# settings that a pull would use.
+is_in_registry() {
+  local image="$1" seconds="${2:-30}"
+  http_request "${seconds}" -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" \
+    "http://docker/distribution/${image}/json" && return 0
+  is_peer_failure || abort
+  return 1
+}
+
+# == swarm/readdress-environment.jq
+
+# Reads a Control Plane's NAME=VALUE lines, and prints those that change when it moves from $former to $address.
+jq_readdress_environment() {
+  jq '
+    ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
+      | from_entries) as $old
+    | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
+    | .PGEDGE_PEER_ADDRESSES //= [$address]
+    | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"' "$@"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == set-aside.sh
+
+# Moves files or directories from the data directory into RUN_DIR/before. If an earlier attempt has already put an entry
+# of that name there, the new one goes to RUN_DIR/attempt-N, so the original is never overwritten.
+set_aside() {
+  local name target attempt
+  for name in "$@"; do
+    if [[ ! -e "${name}" ]]; then continue; fi
+    target="${RUN_DIR}/before" attempt=0
+    while [[ -e "${target}/${name}" ]]; do
+      attempt=$((attempt + 1))
+      target="${RUN_DIR}/attempt-${attempt}"
+    done
+    run mkdir -p -- "${target}"
+    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
+    run mv -T -- "${name}" "${target}/${name}"
+  done
+}
+
+copy_atomically() {
+  local source="$1" target="$2"
+  run rm -rf -- "${RUN_DIR:?}/copying"
+  run cp -a -- "${source}" "${RUN_DIR}/copying"
+  run find "${RUN_DIR}/copying" -exec sync -- '{}' +
+  run mv -T -- "${RUN_DIR}/copying" "${target}"
+}
+
+# ==== 7. Archives =====================================================================================================
+
+# == archive.sh
+
+# Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
+has_valid_trailer() {
+  local file="$1" expected actual
+  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || abort
+  actual=$(head -c -32 -- "${file}" | hash_stream) || abort
+  [[ "${actual}" == "${expected}" ]]
+}
+
+# Waits for a job that runs `has_valid_trailer FILE || exit 3`, and succeeds if the checksum was valid.
+has_passed_trailer_check() {
+  local job="$1"
+  wait "${job}" && return 0
+  has_status 3 || abort
+  return 1
+}
+
+# Prints the voting members in a snapshot, by searching the file for their JSON records. A learner does not match,
+# because it has another field before its name. A recently removed member may still appear in a free page. That is safe:
+# at worst, the operator has to fence one more host.
+get_snapshot_voters() {
+  local file="$1"
+  local entries
+  entries=$(grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" | tr '\0' '\n') || has_status 1 || return
+  sed -n 's/.*"name":"\(.*\)"/\1/p' <<<"${entries}" | sort -u
+}
+
+# Verifies a bare snapshot, or a copy of member/snap/db, and writes a manifest for it.
+open_snapshot() {
+  local file="$1" directory="$2" size created facts voters trailer_check=''
+  size=$(stat -L -c %s -- "${file}")
+  created=$(stat -L -c %Y -- "${file}")
+  # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum.
+  if ((size % 512 == 32)); then
+    has_valid_trailer "${file}" || exit 3 &
+    trailer_check="$!"
+  elif ((size == 0 || size % 512 != 0)); then
+    reject_backup "${file}" 'is truncated, or is not a backup'
+  fi
+  facts=$(get_snapshot_facts "${file}")
+  if [[ -n "${trailer_check}" ]] && ! has_passed_trailer_check "${trailer_check}"; then
+    reject_backup "${file}" 'is damaged: its checksum does not match'
+  fi
+  if [[ -z "${facts}" ]]; then reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'; fi
+  voters=$(get_snapshot_voters "${file}")
+  jq --argjson created "${created}" --arg voters "${voters}" '. + {$created, host: null, voters: ($voters / "\n")}' \
+    <<<"${facts}" >"${directory}/manifest.json"
+}
+
+# Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
+unpack_manifest() {
+  local file="$1" archive_head="$2" directory="$3" format cluster
+  if ! is_read_by_tar tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" \
+    || ! has_listed_checksums "${directory}" <"${directory}/manifest.sha256"; then
+    reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
+  fi
+  format=$(jq -r .format "${directory}/manifest.json")
+  if [[ "${format}" != 'backup/1' ]]; then
+    die 78 "${file} has the unknown format ${format}" 'use the bundle that made this backup'
+  fi
+  cluster=$(jq -r .cluster "${directory}/manifest.json")
+  if [[ "${cluster}" != "${CLUSTER}" ]]; then
+    die 78 "${file} is a backup of cluster ${cluster}, not ${CLUSTER}" \
+      "use a backup of ${CLUSTER}, or the bundle of ${cluster}"
+  fi
+}
+
+# Verifies the files in an archive against the manifest, and extracts all of them except the snapshot.
+open_archive() {
+  local file="$1" directory="$2" checksums names size
+  local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
+  require_gnu_tar
+  read_archive_head "${file}" "${directory}"
+  size=$(stat -L -c %s -- "${file}")
+  if is_plain_archive "${directory}" && ((size % 10240 != 0)); then
+    reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'
+  fi
+  unpack_manifest "${file}" "${archive_head}" "${directory}"
+
+  checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
+  names=$(cut -c 67- <<<"${checksums}")
+  if ! is_read_by_tar tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion \
+    --verbatim-files-from -T - <<<"${names}" || ! has_listed_checksums "${directory}" <<<"${checksums}"; then
+    reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
+  fi
+  rm -- "${archive_head}"
+
+  # With --apply, a large snapshot is skipped here so that it is not read twice: extract_snapshot verifies it before
+  # anything is stopped.
+  size=$(jq '.size // 0' "${manifest}")
+  if [[ -z "${OPTIONS[--apply]:-}" ]] || ((size < 16 * 1024 * 1024)); then
+    verify_archived_snapshot "${file}" "${directory}"
+  fi
+}
+
+# Verifies a backup of any format, or exits. It writes only to the given directory: manifest.json and, from an
+# archive, certificates and configuration.
+open_backup() {
+  local file="$1" directory="$2" format version ca
+  require_responding "${file}" 'start its server, or use another copy of the backup'
+  if [[ -p "${file}" ]]; then die 78 "${file} is a pipe, but a backup is read several times" 'save it as a file'; fi
+  if [[ ! -f "${file}" ]]; then die 78 "backup ${file} not found" 'copy it to this host, or correct the path'; fi
+  mkdir -p -- "${directory}"
+  format=$(get_backup_format "${file}")
+  if [[ "${format}" == 'snapshot' ]]; then
+    open_snapshot "${file}" "${directory}"
+  else
+    open_archive "${file}" "${directory}"
+  fi
+  version=$(jq -r .storageVersion "${directory}/manifest.json")
+  if [[ ! "${version}" =~ ^3\.[56](\.|$) ]]; then
+    die 78 "${file} has etcd storage version ${version}, not 3.6" 'use a backup that no later etcd release has opened'
+  fi
+  ca=$(jq -r .ca "${directory}/manifest.json")
+  if [[ -z "${ca}" ]]; then
+    die 78 "${file} is not a Control Plane backup: it holds no join token" "use a backup of ${CLUSTER}"
+  fi
+}
+
+# == encoding.sh
+
+# Prints archive, snapshot, or the program that decodes the file.
+get_backup_format() {
+  local file="$1" magic
+  magic=$(head -c 13 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
+  case "${magic}" in
+    6d616e69666573742e6a736f6e) echo archive ;;                   # manifest.json
+    6167652d656e6372* | 2d2d2d2d2d424547494e204147) echo 'age' ;; # age-encr, -----BEGIN AG
+    1f8b*) echo 'gzip' ;;
+    28b52ffd*) echo 'zstd' ;;
+    fd377a585a*) echo 'xz' ;;
+    425a68*) echo 'bzip2' ;;
+    *) echo snapshot ;;
+  esac
+}
+
+# Requires that a key given with --identity is not empty.
+# Copies the key that --identity names into memory, because a pipe can be read only once.
+load_identity() {
+  local identity="${OPTIONS[--identity]:-}"
+  if [[ -z "${identity}" || -e "${SCRATCH}/identity" ]]; then return; fi
+  read_identity "${identity}" >"${SCRATCH}/identity"
+  if [[ ! -s "${SCRATCH}/identity" ]]; then
+    die 64 "--identity ${identity} is empty" 'check the command that prints the key; a pipe can be read only once'
+  fi
+}
+
+read_identity() {
+  local identity="$1"
+  if [[ "${identity}" == '-' && -t 0 ]]; then
+    ask_for_secret 'Paste the age private key' AGE-
+  elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
+    cat -- "${identity}"
+  else
+    die 64 "key file ${identity} not found" \
+      'correct the path after --identity. sudo does not pass on <(COMMAND), so pipe the key into --identity - instead'
+  fi
+}
+
+require_decoder() {
+  local file="$1" decoder="$2"
+  if [[ "${decoder}" == 'age' && -z "${OPTIONS[--identity]:-}" ]]; then
+    exit_to_ask "A key is needed: ${file} is encrypted" --identity -
+    die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
+  elif ! type -P "${decoder}" >/dev/null; then
+    die 69 "${decoder} is not installed, and is needed to read ${file}" \
+      "install it, or run \"${decoder} -d\" on another machine and use the resulting file"
+  elif [[ "${decoder}" == 'age' ]]; then
+    load_identity
+  fi
+}
+
+# Decodes the first 16 MiB of an archive, which contain everything except the snapshot, to head.tar in a directory.
+# Writes the names of the decoders that were needed to the file "decoders" there.
+read_archive_head() {
+  local file="$1" directory="$2"
+  local format error status size
+  local -a decoders=()
+  head -c 16M -- "${file}" >"${directory}/head.tar"
+  while true; do
+    format=$(get_backup_format "${directory}/head.tar")
+    if [[ "${format}" == 'archive' ]]; then break; fi
+    if [[ "${format}" == 'snapshot' ]] || ((${#decoders[@]} > 3)); then
+      die 78 "${file} is not a backup archive, even after ${decoders[*]}" \
+        "if it is a bare etcd snapshot, unpack it with ${decoders[0]} -d and use the resulting file"
+    fi
+    require_decoder "${file}" "${format}"
+    decoders+=("${format}")
+    status=0
+    error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || status=$?
+    size=$(stat -c %s -- "${directory}/head.tar")
+    # A decoder also fails when head has read enough.
+    if ((size < 16 * 1024 * 1024)) && ! has_decoder_answered "${status}" "${error}"; then
+      report_program_failure "${format}" "${status}" "${error}" || abort
+    fi
+    if [[ -s "${directory}/head.tar" ]]; then continue; fi
+    if [[ "${format}" != 'age' ]]; then reject_backup "${file}" "is truncated or damaged: ${error//$'\n'/ }"; fi
+    die 78 "cannot decrypt ${file} with ${OPTIONS[--identity]} (${error%%$'\n'*})" \
+      'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
+  done
+  echo "${decoders[*]}" >"${directory}/decoders"
+}
+
+# == files.sh
+
+# Selects the opened archive in a directory as the source of the files that this machine lacks.
+use_archive_files() { ARCHIVE_DIR="$1"; }
+
+# Installs the opened archive's files and mounted directories, except for those that this machine has.
+install_archived_files() {
+  local paths='' path
+  if ! has_archive_files; then return; fi
+  if [[ -d "${ARCHIVE_DIR}/files" ]]; then paths=$(find "${ARCHIVE_DIR}/files" -type f -printf '/%P\n'); fi
+  while IFS= read -r path; do
+    if [[ -z "${path}" || -s "${path}" ]]; then continue; fi
+    # Change: write <path> (each other file of the backup that is missing here)
+    run install -D -m 600 -- "${ARCHIVE_DIR}/files${path}" "${path}"
+    info "Installed ${path} from the backup"
+  done <<<"${paths}"
+  paths=$(get_recorded '.directories[]')
+  while IFS= read -r path; do
+    if [[ -z "${path}" || -e "${path}" ]]; then continue; fi
+    run mkdir -p -- "${path}"
+    warn "${SERVICE} mounts ${path}, which was missing here and has been created empty"
+  done <<<"${paths}"
+}
+
+# == version.sh
+# Compares Control Plane versions. A newer release migrates the data in etcd irreversibly, and an older release cannot
+# read the migrated data.
+
+# Prints a number that orders minor releases, or 0 for a development build.
+get_release_number() {
+  local version="$1"
+  if [[ "${version}" =~ ^v?([0-9]+)\.([0-9]+) ]]; then
+    echo "$((10#${BASH_REMATCH[1]} * 1000 + 10#${BASH_REMATCH[2]}))"
+  else
+    echo 0
+  fi
+}
+
+# Refuses a Control Plane of an older release than the one that wrote the data, and warns about any other difference.
+require_compatible_version() {
+  local subject="$1" actual="$2" origin="$3" expected="$4"
+  local actual_number expected_number
+  actual_number=$(get_release_number "${actual}")
+  expected_number=$(get_release_number "${expected}")
+  if ((expected_number == 0 || actual_number == expected_number)); then
+    return
+  elif ((actual_number == 0)); then
+    warn "could not verify that ${subject} has Control Plane ${expected}, like ${origin}: its version is ${actual}"
+  elif ((actual_number > expected_number)); then
+    warn "${subject} has Control Plane ${actual}, but ${origin} has ${expected}: starting it upgrades the data for good"
+  else
+    die 78 "${subject} has Control Plane ${actual}, but ${origin} has the newer ${expected}" \
+      "change it to ${expected}, then run this script again"
+  fi
+}
+
+require_version_of_backup() {
+  local subject="$1" actual="$2"
+  local expected
+  expected=$(get_recorded .version)
+  if [[ -n "${actual}" ]]; then require_compatible_version "${subject}" "${actual}" 'the backup' "${expected}"; fi
+}
+
+# ==== 8. Swarm ========================================================================================================
+
+# == images.sh
+
+# Prints the name under which this machine has an image that a stack file names, or nothing. The name may include a
+# digest: that of the Control Plane's last container, or the one recorded in the backup.
+find_local_image() {
+  local image="$1"
+  local own recorded candidate
+  if has_image "${image}"; then echo "${image}" && return; fi
+  own=$(retry_once probe_own_image)
+  recorded=$(get_recorded .image)
+  for candidate in ${own} ${recorded}; do
+    if ! has_tag "${candidate}" || ! is_one_of "${candidate%@*}" "${image}" "${image}:latest"; then continue; fi
+    if has_image "${candidate}"; then echo "${candidate}" && return; fi
+  done
+}
+
+# == settings.sh
+
+# Saves the Swarm's settings, then leaves the Swarm. Docker forgets the settings when it leaves, and this script may be
+# interrupted before it has created the new Swarm.
+abandon_swarm() {
+  run write_file "${RUN_DIR}/swarm-settings" <<<"${SWARM_SETTINGS}"
+  leave_swarm
+}
+
+# == stack-checks.sh
+
+require_deployable_stack() {
+  local file="$1"
+  local fix stack service services paths path environment
+  path=$(get_stack_file)
+  fix="save a corrected stack file as ${path}, then run this script again"
+  if is_new_machine_view; then fix="correct ${path}, take a backup, then run this script again"; fi
+  if has_stack_variables "${file}"; then
+    die 78 'the stack file uses environment variables, which this script does not inherit' "${fix}"
+  fi
+  stack=$(read_stack_file "${file}")
+  service=$(get_own_stack_path)
+  services=$(cut -f 1 <<<"${stack}" | sed -n 's,^\(/services/[^/]*\)/.*,\1,p')
+  if [[ -n "${services}" ]] && ! is_listed "${service}" "${services}"; then
+    die 78 "the stack file has no service ${service##*/}" "${fix}"
+  fi
+
+  paths=$(list_stack_files "${stack}")
+  while IFS= read -r path; do
+    if [[ -n "${path}" ]]; then require_file "${path}" 'the stack file'; fi
+  done <<<"${paths}"
+  require_valid_stack_syntax "${file}" "${paths}" "${fix}"
+  require_external_objects "${stack}"
+  require_mount_sources "${stack}"
+  environment=$(list_stack_environment "${stack}")
+  require_planned_environment "${environment}" "${fix}"
+  require_stack_image "${stack}"
+}
+
+# Docker can check a stack file since release 23, but only if the files that it names are installed.
+require_valid_stack_syntax() {
+  local file="$1" paths="$2" fix="$3"
+  local deployed path text error status=0 unknown_flag=125
+  deployed=$(get_stack_file)
+  while IFS= read -r path; do
+    if [[ -n "${path}" && ! -e "${path}" ]]; then return; fi
+  done <<<"${paths}"
+  deployed=$(get_existing_parent "${deployed%/*}")
+  text=$(add_stack_version "${file}")
+  error=$(cd -- "${deployed}" && docker_once stack config --compose-file - <<<"${text}" 2>&1 >/dev/null) || status="$?"
+  # Docker's messages about an invalid stack file vary, so status 1 with any message counts as a rejection.
+  check_answer "^1 .|^${unknown_flag} " 'docker stack config' "${status}" "${error}" || abort
+  if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
+}
+
+# Checks the external secrets, configs and networks that the stack file uses. They are stored in the Swarm, so a new
+# Swarm lacks them.
+require_external_objects() {
+  local stack="$1"
+  local objects kind name
+  objects=$(list_external_objects "${stack}")
+  while read -r kind name; do
+    if [[ -z "${kind}" ]]; then continue; fi
+    if is_new_machine_view || ! has_swarm_object "${kind}" "${name}"; then
+      die 78 "the stack file uses the external ${kind} ${name}, which a new Swarm does not have" \
+        "define it in the stack file (a secret or config with \"file:\"). During a recovery you can instead run docker swarm init and docker ${kind} create, then this script again"
+    fi
+  done <<<"${objects}"
+}
+
+# Swarm rejects a task whose bind mount has no source.
+require_mount_sources() {
+  local stack="$1"
+  local paths path directories
+  paths=$(list_stack_mounts "${stack}")
+  directories=$(get_recorded '.directories[]')
+  while IFS= read -r path; do
+    if [[ -z "${path}" || -S "${path}" || "${DATA_DIR}/" == "${path%/}/"* ]] || locate_file "${path}" >/dev/null; then
+      continue
+    elif has_archive_files && has_match -xF -- "${path}" <<<"${directories}"; then
+      continue
+    elif [[ -e "${path}" ]]; then
+      warn "a new machine also needs ${path}, which ${SERVICE} mounts and no backup holds"
+    else
+      require_file "${path}" "${SERVICE}"
+    fi
+  done <<<"${paths}"
+}
+
+require_planned_environment() {
+  local environment="$1" fix="$2"
+  local host_id running changed
+  host_id=$(sed -n 's/^PGEDGE_HOST_ID=//p' <<<"${environment}" | tail -n 1)
+  if [[ "${host_id:-${HOST}}" != "${HOST}" && "${host_id}" != *'{{'* ]]; then # Swarm fills in templates
+    die 78 "the stack file starts ${HOST} as ${host_id}" "${fix}"
+  fi
+  require_planned_ports 'the stack file' "${environment}" ''
+
+  # Compares the stack file with the environment that the backup recorded. The etcd mode is ignored, because gating a
+  # service sets it. The warning omits the values, which may be passwords.
+  running=$(get_recorded '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
+  if ! has_archive_files || [[ -z "${running}" ]]; then return; fi
+  changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}") || has_status 1 || abort
+  if [[ -n "${changed}" ]]; then
+    changed=$(cut -d = -f 1 <<<"${changed}" | paste -sd ' ')
+    warn "the stack file does not set ${changed} as in the Control Plane that was running"
+  fi
+}
+
+require_stack_image() {
+  local stack="$1"
+  local image running tag local_image
+  image=$(get_stack_image "${stack}")
+  if [[ -z "${image}" ]]; then return; fi
+  running=$(get_recorded .image)
+  if [[ "${running}" != *"@${image#*@}" ]]; then # the same digest is the same version
+    tag=$(get_image_tag "${image}")
+    require_version_of_backup 'the stack file' "${tag}"
+    if [[ -n "${running}" && "${running%@*}" != "${image%@*}" && "${running%@*}" != "${image}:latest" ]]; then
+      warn "the stack file has the image ${image}, but the Control Plane was running ${running%@*}"
+    fi
+  fi
+
+  local_image=$(find_local_image "${image}")
+  if { ! is_new_machine_view && [[ -n "${local_image}" ]]; } || is_in_registry "${image}"; then
+    return
+  elif [[ -n "${local_image}" ]]; then
+    warn "a new machine also needs the image ${image}, which no registry serves here without a login. Keep a copy with your backups: docker save -o image.tar ${image}"
+  elif [[ "${image}" == *@* ]]; then
+    die 69 "the image ${image} is not on this machine, and no registry serves it without a login" \
+      "run docker login and docker pull ${image}. Without a registry, use docker load, which may not restore the digest: name the same version by its tag in the stack file. Then run this script again"
+  else
+    die 69 "the image ${image} is not on this machine, and no registry serves it without a login" \
+      "run docker load -i FILE, or docker login and docker pull ${image}; then run this script again"
+  fi
+}
+
+# == stack-reader.sh
+
+# Succeeds if a stack file uses an environment variable that has no default.
+has_stack_variables() {
+  local file="$1"
+  has_match -E '^([^#$]|[$][$]|[$]\{\w+:?[-+])*[$](\{\w+(\}|:?[?])|[A-Za-z_])' -- "${file}"
+}
+
+# Prints the image of a service, by default this host's.
+get_stack_image() {
+  local stack="$1" service="${2:-${SERVICE}}"
+  get_stack_values "${stack}" "/services/${service#"${STACK}_"}/image" | tail -n 1
+}
+
+# Reads paths, and prints them as absolute ones. Relative paths start at the directory of the deployed stack file.
+resolve_stack_paths() {
+  local file path
+  file=$(get_stack_file)
+  while IFS= read -r path; do
+    if [[ "${path}" != /* ]]; then path="${file%/*}/${path}"; fi
+    realpath --canonicalize-missing --no-symlinks -- "${path}"
+  done
+}
+
+# Prints the files without which "docker stack deploy" fails.
+list_stack_files() {
+  local stack="$1"
+  get_stack_values "${stack}" '/(services/[^/]+/env_file|(secrets|configs)/[^/]+/file)' | resolve_stack_paths | sort -u
+}
+
+# Prints the paths on the host that this host's service mounts. Other sources are named volumes.
+list_stack_mounts() {
+  local stack="$1"
+  local service
+  service=$(get_own_stack_path)
+  {
+    get_stack_values "${stack}" "${service}/volumes" | sed -n 's/:.*//p'
+    get_stack_values "${stack}" "${service}/volumes/source"
+  } | sed -n '/^[./]/p' | resolve_stack_paths
+}
+
+# Prints KIND NAME for each secret, config and network that a service uses, but that the stack does not create.
+list_external_objects() {
+  local stack="$1"
+  awk -F '\t' '
+    { split($1, key, "/"); object = key[2] " " key[3] }
+    key[2] == "services" { used[key[4] " " $2]; used[key[4] " " key[5]] }
+    key[2] !~ /^(secrets|configs|networks)$/ { next }
+    key[4] == "external" && $2 != "false" { external[object] = key[3] }
+    key[4] == "name" || key[5] == "name" { names[object] = $2 }
+    END {
+      for (object in external) {
+        name = (object in names) ? names[object] : external[object]
+        if (object in used) print substr(object, 1, index(object, " ") - 2), name
+      }
+    }' <<<"${stack}" | sed -E '/^network (host|bridge|none)$/d' | sort
+}
+
+# Prints NAME=VALUE for the variables of this host's service. Of two with the same name, the later one counts.
+list_stack_environment() {
+  local stack="$1"
+  local service paths path file
+  service=$(get_own_stack_path)
+  paths=$(get_stack_values "${stack}" "${service}/env_file" | resolve_stack_paths)
+  while IFS= read -r path; do
+    if [[ -n "${path}" ]] && file=$(locate_file "${path}"); then awk '{ sub(/\r$/, "") } /^[^#]+=/' "${file}"; fi
+  done <<<"${paths}"
+  awk -F '\t' -v path="${service}/environment" '
+    $1 == path { print $2 }
+    index($1, path "/") == 1 { print substr($1, length(path) + 2) "=" $2 }' <<<"${stack}"
+}
+
+# == stack.sh
+
+require_stack_source() {
+  local reason="$1"
+  local file
+  file=$(get_stack_file)
+  find_stack_source "${file}"
+  if [[ ! -s "${STACK_SOURCE}" ]]; then
+    die 78 "${reason}, and there is no stack file to deploy" "copy it to ${file}, then run this script again"
+  fi
+  require_deployable_stack "${STACK_SOURCE}"
+}
+
+# Sets STACK_SOURCE to the stack file on this machine, or else the one in the restored backup, or else the one in the
+# latest archive that has any.
+find_stack_source() {
+  local file="$1"
+  local backups backup
+  for STACK_SOURCE in "${file}" "${SCRATCH}/backup/stack.yaml"; do
+    if [[ -s "${STACK_SOURCE}" ]]; then return; fi
+  done
+  backups=$(list_backup_files)
+  while IFS= read -r backup; do
+    if [[ "${backup}" == *.tar ]] && is_read_by_tar tar --list -f "${backup}" --occurrence stack.yaml; then
+      open_backup "${backup}" "${SCRATCH}/latest"
+      STACK_SOURCE="${SCRATCH}/latest/stack.yaml"
+      if ! has_archive_files; then use_archive_files "${SCRATCH}/latest"; fi
+      return
+    fi
+  done <<<"${backups}"
+}
+
+# Creates a Swarm with every Control Plane scaled to 0. The node stays drained until set_recovery_mark, so that no
+# Control Plane starts before its data is in place.
+create_swarm() {
+  local node_state listing node stack_file
+  local -a options
+  stack_file=$(get_stack_file)
+  pull_missing_image
+  install_archived_files
+  # When: the stack file is missing
+  # Change: write ${STACK_FILE} (from the backup)
+  if [[ ! -s "${stack_file}" ]]; then run install -D -m 600 -- "${STACK_SOURCE}" "${stack_file}"; fi
+  set_marker deploying
+  load_docker_info # this machine may have just left a Swarm
+  node_state=$(get_docker_info .Swarm.LocalNodeState)
+  if [[ "${node_state}" == 'inactive' ]]; then
+    listing=$(list_new_swarm_options)
+    mapfile -t options <<<"${listing}"
+    # Irreversible: docker swarm init --advertise-addr <address> ... (with the ports and settings of the old Swarm)
+    run docker_once swarm init "${options[@]}"
+  fi
+  wait_for "${DEADLINE_SWARM}" 'a Swarm leader' 'run systemctl restart docker here' elected probe_swarm_leader
+  load_docker_info
+  node=$(get_docker_info .Swarm.NodeID)
+  # Change: docker node update --availability drain <node>
+  run docker_retry node update --availability drain "${node}"
+  # Change: docker stack deploy --resolve-image never --compose-file - ${STACK}
+  run deploy_stack "${stack_file}"
+  scale_down_hosts "${HOSTS[@]}"
+  pin_service "${SERVICE}" "${node}"
+  run touch -- plan-recovery/new-swarm
+  run rm -- "${RUN_DIR}/deploying"
+}
+
+# Pulls the Control Plane's image now. Swarm would pull it only in phase 4, while the databases are down.
+pull_missing_image() {
+  local stack image local_image
+  stack=$(read_stack_file "${STACK_SOURCE}")
+  image=$(get_stack_image "${stack}")
+  if [[ -z "${image}" ]]; then return; fi
+  local_image=$(find_local_image "${image}")
+  if [[ -n "${local_image}" ]]; then
+    tag_image "${local_image}"
+  else
+    # When: the image is not on this machine
+    # Change: docker pull <image>
+    run with_timeout "${DEADLINE_TRANSFER}" 'docker' pull "${image}"
+  fi
+}
+
+# Deploys without resolving images, because there may be no registry. The command runs in the stack file's directory, so
+# that relative paths in the file work.
+deploy_stack() (
+  local file="$1"
+  local text
+  text=$(add_stack_version "${file}")
+  cd -- "${file%/*}/"
+  with_timeout "${DEADLINE_SWARM}" 'docker' stack deploy --resolve-image never --compose-file - "${STACK}" <<<"${text}"
+)
+
+# Prints a stack file with the version line that Docker 20.10 needs.
+add_stack_version() {
+  local file="$1"
+  cat -- "${file}"
+  if ! has_match -E '^(version| *\{? *"version") *:' -- "${file}"; then printf '\nversion: "3.8"\n'; fi
+}
+
+# ==== 9. Restore ======================================================================================================
+
+# == source.sh
+
+# Verifies BACKUP_FILE and sets BACKUP_REVISION and BACKUP_VOTERS. When an archive of this host is restored, the
+# credentials also come from the archive, because those are certain to match its snapshot.
+load_backup() {
+  local directory="${SCRATCH}/backup"
+  local summary backup_host backup_ca own_ca
+  require_etcd_tools 'etcdutl'
+  mkdir -- "${directory}"
+  open_backup "${BACKUP_FILE}" "${directory}"
+  summary=$(jq -r '"\(.revision) \(.ca) \(.host // "")"' "${directory}/manifest.json")
+  read -r BACKUP_REVISION backup_ca backup_host <<<"${summary}"
+  BACKUP_VOTERS=$(jq -r '.voters[]?' "${directory}/manifest.json")
+
+  if is_certificate certificates/ca.crt; then
+    own_ca=$(get_ca_fingerprint certificates/ca.crt)
+    if [[ "${own_ca}" != "${backup_ca}" ]]; then die_of_other_cluster; fi
+  fi
+  if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
+    CREDENTIALS_DIR="${directory}"
+    use_archive_files "${directory}"
+  elif ! has_generated_config .; then
+    die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
+      "use a backup archive of ${HOST}${backup_host:+, or restore this one as ${backup_host}}"
+  fi
+}
+
+# Exits because the backup and this machine have different CAs. The backup may still be the right one: a normal
+# installation on a new machine initializes an empty cluster with its own CA.
+die_of_other_cluster() {
+  local stop_command
+  stop_command=$(get_stop_command)
+  die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" \
+    "use a backup of this cluster. Only if this is a new machine on which an empty cluster was initialized, stop it (${stop_command}) and set it aside, as root: mkdir ${DATA_DIR@Q}/initialized && mv ${DATA_DIR@Q}/{etcd,certificates,generated.config.json,initialized}"
+}
+
+# Installs the credentials from the opened backup. Installed credentials that differ are set aside first.
+install_credentials() {
+  local name archived installed
+  record_machine_id
+  if ! has_generated_config . && [[ ! -d etcd/member ]]; then set_marker new-machine; fi
+  for name in certificates generated.config.json; do
+    archived=$(cd -- "${CREDENTIALS_DIR}" && get_checksums "${name}")
+    installed=''
+    if [[ -e "${name}" ]]; then installed=$(get_checksums "${name}"); fi
+    if [[ "${installed}" == "${archived}" ]]; then continue; fi
+    set_aside "${name}"
+    # Change: write ${name} (from the backup)
+    copy_atomically "${CREDENTIALS_DIR}/${name}" "${name}"
+  done
+  install_archived_files
+}
+
+get_checksums() {
+  local path="$1"
+  find "${path}" -type f -exec sha256sum -- '{}' + | sort
+}
+
+# #### Helpers #########################################################################################################
 
 # ==== 1. Base =========================================================================================================
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
@@ -811,7 +5282,7 @@ set_option() {
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
-    FACTOR) pattern='^[1-9][0-9]{0,3}$' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' placeholder='with a whole number from 1 to 9999' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -1236,4332 +5707,6 @@ require_no_busybox() {
     die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
       'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
   fi
-}
-
-# ==== 2. Addresses ====================================================================================================
-# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
-# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
-#
-# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
-# State in plan-recovery/, on disk or in etcd: addresses
-
-# == changes.sh
-
-# Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
-# in. If the command of a step is given, prints only the changes of that step.
-show_changes() {
-  local listing_script="$1" listed_step="${2:-}"
-  local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
-  if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
-  while IFS= read -r change; do
-    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
-    change=$(fill_in_variables "${change}")
-    print_detail "    ${change}"
-  done <<<"${listing}"
-}
-
-# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
-# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
-# conditions are already met.
-get_listed_changes() {
-  local script="$1" step_command="$2"
-  STEP_COMMAND="${step_command}" awk '
-    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
-    /^$/ { exit }
-    /^#   [a-z_]+:/ {
-      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
-      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
-    }
-    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
-}
-
-# Replaces each $name in a text, and then each ${TABLE[key]}, with the variable's value. A variable that has no value
-# yet is left as it is. The text is never run as shell code.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  # shellcheck disable=SC2016  # regular expressions
-  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
-}
-
-# == former-addresses.sh
-# Finds what still uses the address that a host had before it moved.
-
-# Requires that no etcd listens at the former address of a server that has moved.
-# Every other check probes a server at its new address, and so would miss the old machine if that were still running in
-# the old cluster.
-require_silent_former_addresses() {
-  local seconds="${1:-1.3}" # allows for one lost packet
-  local host former url listening fix
-  local -A host_at=()
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}"
-    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
-    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
-    host_at["${url}"]="${host}"
-  done
-  if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening "${seconds}" "${!host_at[@]}")
-  if [[ -n "${listening}" ]]; then
-    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
-    if [[ "${host}" == "${HOST}" ]]; then
-      fix="first check that it is another machine. $(describe_declaring_translation "${former}"), and leave out --address. Otherwise ${fix}"
-    fi
-    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
-  fi
-}
-
-# Succeeds if a certificate is valid for a host name or an IP address.
-covers_address() {
-  local certificate="$1" address="$2"
-  local verdict check='-checkhost'
-  if [[ "${address}" =~ ^[0-9.]+$|: ]]; then check='-checkip'; fi
-  # Before OpenSSL 3.2, the exit status does not show a mismatch.
-  verdict=$(ask_openssl x509 -noout "${check}" "${address}" -in "${certificate}") || abort
-  [[ "${verdict}" == *'does match'* ]]
-}
-
-is_certificate_outdated() { is_relocating && ! covers_address certificates/etcd-server.crt "${ADDRESS}"; }
-
-# == new-addresses.sh
-# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
-# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
-#
-# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
-# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
-
-# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
-# options. The arguments are data directories, and the first one that has a file of saved moves is used.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_move() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
-  fi
-  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
-  # may move to the same new address.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
-    fi
-  done
-}
-
-# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
-# script does not define are skipped.
-move_host() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
-  done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
-}
-
-record_new_addresses() {
-  local moves
-  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
-  moves=$(list_moves)
-  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
-}
-
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
-
-has_moved() {
-  local host="$1"
-  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
-}
-
-# Succeeds if this host's certificates and configuration may contain an outdated address. That includes the case where
-# --address gives the address that is in the inventory, which may be newer than those files.
-is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
-  local moved_host
-  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
-  done | sort
-}
-
-# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
-# host with its new one.
-replace_former_addresses() {
-  local line_pattern="$1"
-  local host former boundary program=''
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
-    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
-    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
-  done
-  sed -E "${program}"
-}
-
-# == translation.sh
-# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
-# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
-# /etc/plan-nat-addresses.
-
-list_translated_addresses() {
-  local address
-  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
-  while read -r address _ || [[ -n "${address}" ]]; do
-    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
-  done </etc/plan-nat-addresses
-}
-
-# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
-is_own_address() {
-  local address="$1"
-  local translated ip_addresses ip_address
-  if has_address "${address}"; then return 0; fi
-  translated=$(list_translated_addresses) || abort
-  if [[ -z "${translated}" ]]; then return 1; fi
-  ip_addresses=$(get_ip_addresses "${address}") || abort
-  for ip_address in ${ip_addresses}; do
-    if is_listed "${ip_address}" "${translated}"; then return 0; fi
-  done
-  return 1
-}
-
-describe_declaring_translation() {
-  local address="$1"
-  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
-}
-
-# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
-# listening on loopback either, because the Control Plane is then simply stopped.
-require_hairpin() {
-  local port
-  port=$(probe_port "${API_URL}")
-  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
-    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
-      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
-  fi
-}
-
-# ==== 3. Cluster ======================================================================================================
-# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
-# Credentials reach a client through its environment or a file, never as an argument.
-#
-# Sets: ETCDCTL_ENDPOINTS, ETCD_PID, EXIT_HOOKS, KEY_ROOT, REVISION_OF, STATE_OF, VOTERS_OF
-
-# == api.sh
-
-# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
-# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
-probe_api() {
-  local url="$1" seconds="${2:-5}"
-  local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
-    || return
-  case "${http_status}" in
-    200) echo serving ;;
-    409) echo uninitialized ;;
-    *) echo silent ;;
-  esac
-}
-
-# == etcd-client.sh
-
-etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
-
-# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
-# report_failed_read can say which request has failed.
-etcdctl_within() {
-  local seconds="$1"
-  local status=0 limit="$((seconds * ${WAIT_FACTOR:-1}))s"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
-  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
-    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
-  fi
-  return "${status}"
-}
-
-# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
-# and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
-get_members() {
-  etcdctl_timed member list \
-    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
-}
-
-# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
-# by looking for the key of this host's own entry.
-get_key_root() {
-  local suffix="/hosts/${HOST}"
-  local key
-  key=$(etcdctl_timed get --keys-only "${suffix}") || return
-  if [[ -z "${key}" ]]; then
-    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
-  fi
-  printf '%s\n' "${key%"${suffix}"}"
-}
-
-# Caches the prefix of the Control Plane's etcd keys in KEY_ROOT. Otherwise each later read would need another etcd
-# request, with its own login, to look it up.
-load_key_root() {
-  KEY_ROOT=$(retry_once get_key_root) || die_timed_out "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
-}
-
-# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
-get_stored_value() {
-  local key="$1"
-  local root
-  root="${KEY_ROOT-$(get_key_root)}" || return
-  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
-}
-
-# == etcd-server.sh
-
-# Starts a standalone etcd on a data directory, with the same size limits as the Control Plane's embedded etcd, and
-# points etcdctl at it. The peer port listens only on loopback, so no member of the old cluster can connect. Returns 1
-# if etcd exits; get_etcd_failure then says why.
-start_temporary_etcd() {
-  local log_file="$1" directory="$2" listen_url="$3" client_url="$4"
-  local certificates="${ETCDCTL_CACERT%/*}" megabytes
-  local -a arguments=(
-    --data-dir "${directory}" --name "${HOST}" "${@:5}"
-    --listen-client-urls "${listen_url}" --advertise-client-urls "${client_url}"
-    --listen-peer-urls 'https://127.0.0.1:32380'
-    --trusted-ca-file "${certificates}/ca.crt"
-    --cert-file "${certificates}/etcd-server.crt" --key-file "${certificates}/etcd-server.key"
-    --peer-client-cert-auth --peer-trusted-ca-file "${certificates}/ca.crt"
-    --peer-cert-file "${certificates}/etcd-server.crt" --peer-key-file "${certificates}/etcd-server.key"
-    --quota-backend-bytes 8589934592 --max-txn-ops 2048 --max-request-bytes 10485760
-    --heartbeat-interval 20 --election-timeout 200
-  )
-  megabytes=$(du -sm -- "${directory}" | cut -f 1) || abort # etcd reads its whole database before it answers
-  debug "run: etcd ${arguments[*]}"
-  etcd "${arguments[@]}" >"${log_file}" 2>&1 &
-  ETCD_PID="$!"
-  EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
-  export ETCDCTL_ENDPOINTS="${client_url}"
-  wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${log_file}" \
-    'that log says why' 'ready|exited|denied' probe_temporary_etcd
-  if [[ "${LAST_STATE}" == 'denied' ]]; then
-    die 78 "the data in ${directory} does not accept the password in generated.config.json" \
-      "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"
-  fi
-  [[ "${LAST_STATE}" == 'ready' ]]
-}
-
-probe_temporary_etcd() {
-  local error
-  if [[ ! -d "/proc/${ETCD_PID}" ]]; then
-    echo exited
-  elif ! is_listening "${ETCDCTL_ENDPOINTS}"; then
-    echo starting
-  elif error=$(etcdctl_within "$((DEADLINE_ETCD / 3 + 1))" get plan-recovery 2>&1); then
-    echo ready
-  elif is_login_denied "${error}"; then
-    echo denied
-  else
-    debug "${error}"
-    return 1
-  fi
-}
-
-# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
-# separate exit status for that.
-is_login_denied() {
-  local error="$1"
-  [[ "${error}" == *'authentication failed'* ]]
-}
-
-# Prints the first fatal error in the log of the temporary etcd, if there is one.
-get_etcd_failure() {
-  local log_file="$1"
-  jq -nRr 'first(inputs | select(test("^(panic|fatal error): ")),
-    (fromjson? | objects | select(.level | IN("panic", "fatal")) | "\(.msg): \(.error // "")"))' "${log_file}"
-}
-
-# Stops the temporary etcd with SIGKILL. That is safe, because etcd survives crashes, and faster: with watchers
-# connected, etcd takes 7 s to stop on SIGTERM.
-stop_temporary_etcd() {
-  if [[ -z "${ETCD_PID:-}" ]]; then return 0; fi
-  kill -KILL "${ETCD_PID}" || true
-  wait "${ETCD_PID}" || true
-  ETCD_PID=''
-} 2>/dev/null
-
-require_free_loopback_ports() {
-  local taken
-  taken=$(get_listening 3 127.0.0.1:32379 127.0.0.1:32380)
-  if [[ -n "${taken}" ]]; then
-    die 75 "the temporary etcd needs ${taken}, where another process is listening" \
-      'stop that process (ss -ltnp lists it), then run this script again'
-  fi
-}
-
-get_snapshot_revision() {
-  local file="$1"
-  local report
-  report=$(with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot status -w json -- "${file}") || return
-  jq -ne 'input.revision | numbers' <<<"${report}"
-}
-
-# Restores a snapshot as a new cluster whose only member is this host. The random token gives it a cluster ID that no
-# earlier restore had, even on a rebuilt machine.
-restore_snapshot() {
-  local file="$1" directory="$2"
-  local size cluster_token
-  local -a options=("${@:3}")
-  cluster_token="${PLAN}.$(openssl rand -hex 6)" || return
-  size=$(stat -L -c %s -- "${file}") || return
-  # Skips the checksum test for a snapshot that has already been verified, and for a raw copy of member/snap/db, which
-  # has no checksum. Such a copy is recognized by its size, which is a multiple of 512 bytes.
-  if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
-  run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
-    --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
-    --initial-cluster-token "${cluster_token}" "${options[@]}"
-}
-
-# == members.sh
-
-# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
-# cannot accept a login.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
-}
-
-# Prints yes, no or silent: whether the member at a client URL has a leader.
-probe_leader() {
-  local client_url="$1"
-  local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || is_peer_failure || return
-  case "${health}" in
-    *'"health":"true"'*) echo yes ;;
-    *'RAFT NO LEADER'*) echo no ;;
-    *) echo silent ;;
-  esac
-}
-
-# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
-# even without a leader.
-get_known_voters() {
-  local peer_url="$1"
-  etcd_http_request 5 --http1.1 "${peer_url}/members" \
-    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
-        | select(length > 0) | join(",")' 2>/dev/null
-}
-
-get_revision_from_metrics() {
-  local client_url="$1"
-  etcd_http_request 5 "${client_url}/metrics" \
-    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
-}
-
-# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
-# even for a member that has had no leader since it started, and so does not serve its client port yet.
-get_revision_from_peer() {
-  local peer_url="$1"
-  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
-    | jq -ne 'input.header.revision | numbers' 2>/dev/null
-}
-
-# Prints the state of a server, from the first of its addresses that answers:
-#   serving                   it has a leader
-#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
-#   uninitialized             it has no data
-#   unreachable               no port accepts a connection, which does not prove that it is off
-#   unknown                   a port is open, but there is no usable answer
-# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
-probe_server() {
-  local host="$1" seconds="${2:-1.3}"
-  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # If this host has moved, its certificate may not cover the new address yet, so it is probed on loopback.
-  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
-  for address in ${addresses}; do
-    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
-    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}") || return
-    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}") || return
-    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
-    if [[ -n "${listening}" ]]; then
-      probe_server_at "${api_url}" "${client_url}" "${peer_url}" || return
-      return
-    fi
-  done
-  echo unreachable
-}
-
-probe_server_at() {
-  local api_url="$1" client_url="$2" peer_url="$3"
-  local has_leader api_state='silent' voters revision
-  has_leader=$(probe_leader "${client_url}") || return
-  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
-
-  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
-    echo serving
-  elif voters=$(get_known_voters "${peer_url}"); then
-    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
-    fi
-    echo "running ${revision} ${voters}"
-  else
-    echo "${api_state/silent/unknown}"
-  fi
-}
-
-# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
-survey_servers() {
-  local surveyed="$1" seconds="${2:-}"
-  local answers host state revision voters
-  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
-  if [[ -z "${surveyed}" ]]; then return; fi
-  answers=$(ask_each "${surveyed}" describe_server "${seconds}")
-  while read -r host state revision voters; do
-    STATE_OF["${host}"]="${state}"
-    REVISION_OF["${host}"]="${revision:-unknown}"
-    VOTERS_OF["${host}"]="${voters}"
-    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
-  done <<<"${answers}"
-}
-
-describe_server() {
-  local seconds="$1" host="$2"
-  printf '%s ' "${host}"
-  probe_server "${host}" "${seconds}"
-}
-
-# Prints the other servers that were in the given state when they were last probed.
-get_other_servers_in() {
-  local state="$1"
-  local host
-  for host in "${OTHER_SERVERS[@]}"; do
-    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
-  done | paste -sd ' '
-}
-
-# ==== 4. Service ======================================================================================================
-# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
-# own version of these functions, and a script has only one, so later subjects need not tell them apart.
-#
-# Sets: DOCKER_INFO, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
-# State in plan-recovery/, on disk or in etcd: machine-id
-
-# == configured-files.sh
-# Finds the files that the Control Plane's settings name.
-
-# Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
-filter_tls_variables() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
-
-# Prints the paths of the API's TLS files in a Control Plane configuration file.
-list_configured_files() {
-  local config="$1"
-  jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
-}
-
-# == credentials.sh
-
-# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
-# with them.
-require_credentials() {
-  local directory="$1" fix="$2"
-  local damage
-  damage=$(describe_damaged_credentials "${directory}")
-  if [[ -n "${damage}" ]]; then
-    die 78 "${damage}" "${fix}"
-  elif ! load_credentials "${directory}"; then
-    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
-  fi
-  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
-    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
-      "run this script on ${HOST}, with its own data directory"
-  fi
-}
-
-# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
-# fsync these files, so a power cut soon after a join can damage them.
-describe_damaged_credentials() {
-  local directory="$1"
-  local file damaged=''
-  if ! has_generated_config "${directory}"; then return 0; fi
-  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
-  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
-    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
-  done
-  if [[ -z "${damaged}" ]]; then return 0; fi
-  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
-}
-
-# Succeeds if a file can be read, but lacks the text with which it should end.
-is_cut_off() {
-  local file="$1" ending="$2"
-  local text
-  [[ -r "${file}" ]] || return
-  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
-  [[ ! "${text}" =~ ${ending} ]]
-}
-
-# The password goes into the environment, because any user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  export ETCDCTL_USER=''
-  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
-  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
-    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
-# Requires certificates that the CA signed, that are valid now and match their keys.
-require_valid_certificates() {
-  local directory="$1"
-  local name verdict certified_key public_key set_clock='set the clock (timedatectl), then run this script again'
-  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
-  for name in etcd-user etcd-server; do
-    verdict=$(ask_openssl verify -CAfile "${directory}/ca.crt" "${directory}/${name}.crt")
-    if [[ "${verdict}" != *': OK' ]]; then
-      require_clock_within "${directory}/ca.crt" "${set_clock}"
-      require_clock_within "${directory}/${name}.crt" "${set_clock}"
-      die 78 "${name}.crt is not valid: ${verdict}" "${restore}"
-    fi
-    certified_key=$(openssl x509 -noout -pubkey -in "${directory}/${name}.crt")
-    public_key=$(ask_openssl pkey -pubout -in "${directory}/${name}.key")
-    if [[ "${public_key}" != "${certified_key}" ]]; then
-      die 78 "${name}.key does not match ${name}.crt" "${restore}"
-    fi
-  done
-}
-
-require_certified_address() {
-  local directory="$1"
-  local restore="restore a backup archive of ${HOST}: bash recover.sh --from FILE"
-  if ! covers_address "${directory}/etcd-server.crt" "${ADDRESS}"; then
-    die 78 "etcd-server.crt does not cover ${ADDRESS}" \
-      "put ${HOST}'s peer address first in the inventory, or ${restore}. If ${HOST} has moved, add --address ${ADDRESS}"
-  fi
-}
-
-# Prints the SHA-256 of a CA certificate. It identifies the cluster: the join token, stored in etcd, contains it.
-get_ca_fingerprint() {
-  local certificate="$1"
-  openssl x509 -in "${certificate}" -outform der | sha256sum | cut -d ' ' -f 1
-}
-
-# == machine.sh
-
-# Requires that this is the script's host, and that it has the tools that every script needs.
-require_this_machine() {
-  require_commands jq curl openssl getent ip
-  require_base_tools
-  require_service_manager
-  require_host_address
-  require_machine_id
-}
-
-require_host_address() {
-  local translation
-  if has_address "${ADDRESS}"; then return; fi
-  if ! is_own_address "${ADDRESS}"; then
-    translation=$(describe_declaring_translation "${ADDRESS}")
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
-  fi
-  require_hairpin
-}
-
-# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
-# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
-require_machine_id() {
-  local actual='missing' recorded='none'
-  if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
-  if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
-  if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
-  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
-    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
-  fi
-}
-
-record_machine_id() {
-  if [[ -n "${MACHINE_ID}" ]]; then run write_file plan-recovery/machine-id </etc/machine-id; fi
-}
-
-# Prints those of the hosts that neither accept a connection nor refuse it.
-list_silent_machines() {
-  local hosts="$1"
-  ask_each "${hosts}" name_if_silent
-}
-
-name_if_silent() {
-  local host="$1"
-  if ! is_machine_answering "${API_URL_OF["${host}"]}"; then echo "${host}"; fi
-}
-
-# == power-cut.sh
-# After a power cut, a wrong clock or a read-only disk can look like damaged data or a broken cluster. These checks
-# report the real cause first.
-
-# Requires that the clock is within the validity of a certificate. Other checks report an unreadable certificate.
-require_clock_within() {
-  local certificate="$1" fix="$2"
-  local dates first last now
-  if ! is_certificate "${certificate}"; then return 0; fi
-  dates=$(openssl x509 -noout -dates -in "${certificate}" | cut -d = -f 2)
-  first=$(date -d "${dates%$'\n'*}" +%s)
-  last=$(date -d "${dates#*$'\n'}" +%s)
-  now=$(date +%s)
-  if ((now >= first && now <= last)); then return 0; fi
-  now=$(date -u '+%b %e %T %Y GMT')
-  die 78 "the clock says ${now}, but ${certificate} is valid from ${dates/$'\n'/ to }" "${fix}"
-}
-
-require_writable_directory() {
-  local directory="$1"
-  if [[ -d "${directory}" && ! -w "${directory}" ]]; then
-    die 78 "${directory} is read-only" \
-      "check its file system (findmnt -T ${directory}, dmesg), and remount it read-write or reboot; then run this script again"
-  fi
-}
-
-# Requires that this shell has no limit on its address space, of which etcd maps about 10 GB.
-require_address_space() {
-  local limit
-  limit=$(ulimit -v)
-  if [[ "${limit}" != 'unlimited' ]] && ((limit < 16 * 1024 * 1024)); then
-    die 78 "this shell limits memory to ${limit} KiB of address space, which is too little for etcd" \
-      'run ulimit -v unlimited as root, then run this script again in that shell'
-  fi
-}
-
-# == swarm/docker.sh
-
-# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect.
-# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
-  local output error deadline now spec_before LAST_STATE reported=''
-  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
-  # can block changes to the Swarm for minutes, so allow more time.
-  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
-  spec_before=$(get_spec_before_update "$@") || return
-  deadline=$(get_deadline "${limit}") || return
-  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
-    error=$(tail -n 1 -- "${error_file}") || return
-    now=$(get_uptime) || return
-    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
-    elif ((now >= deadline)); then
-      die_timed_out "docker $* failed: ${error:-no answer}" \
-        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
-    fi
-    if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
-    fi
-    reported='yes'
-    sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
-      'done|repeatable' probe_docker_result "${spec_before}" "$@"
-    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
-  done
-  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
-}
-
-# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
-docker_once() { with_timeout 30 'docker' "$@"; }
-
-# Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
-load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
-
-get_docker_info() {
-  local filter="$1"
-  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
-}
-
-get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
-
-# Prints the newest container of this host's service as JSON, or nothing if there is none.
-get_latest_container() {
-  local id container
-  for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
-    id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
-    if [[ -z "${id}" ]]; then return; fi
-    if container=$(docker_once inspect "${id}" 2>&1); then
-      jq -c '.[0]' <<<"${container}"
-      return
-    fi
-  done
-  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
-}
-
-# Succeeds if this node can show a service, network, secret or config. Only a manager with a leader can.
-has_swarm_object() {
-  local kind="$1" name="$2"
-  is_successful "^1 .*(no such (${kind}|object)| not found|not a swarm manager|does not have a leader)" \
-    retry_once docker_once "${kind}" inspect "${name}"
-}
-
-get_service_names() { docker_retry service ls --format '{{.Name}}'; }
-
-# Prints a value of a service's spec, given as a jq filter, or nothing.
-get_service_spec() {
-  local service="$1" filter="$2"
-  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
-}
-
-# Prints a service's replica count. It does not wait for the Swarm to find a leader.
-probe_replicas() {
-  local service="$1"
-  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
-} 2>/dev/null
-
-# Prints all nodes as a JSON array.
-get_nodes() {
-  local listing
-  local -a ids
-  listing=$(docker_retry node ls --quiet) || return
-  mapfile -t ids <<<"${listing}"
-  docker_retry node inspect "${ids[@]}"
-}
-
-# Prints elected or none. Without a leader, Docker says so or hangs.
-probe_swarm_leader() {
-  local error status=0
-  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
-  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
-  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  if ! has_answered "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
-    printf '%s\n' "${error}" >&2
-    return "${status}"
-  fi
-  if ((status == 0)); then echo elected; else echo none; fi
-}
-
-# == swarm/gate.sh
-
-# Prints those of the given hosts that have a Swarm service. The service of a removed host may have been deleted.
-get_deployed_hosts() {
-  local existing host
-  existing=$(get_service_names)
-  for host in "$@"; do
-    if is_listed "${SERVICE_OF["${host}"]}" "${existing}"; then echo "${host}"; fi
-  done
-}
-
-scale_down_hosts() {
-  local deployed host
-  local -a scales=()
-  deployed=$(get_deployed_hosts "$@")
-  for host in ${deployed}; do scales+=("${SERVICE_OF["${host}"]}=0"); done
-  # Change: docker service scale ${SERVICE_OF[$@]}=0
-  if ((${#scales[@]} > 0)); then run docker_retry service scale --detach "${scales[@]}"; fi
-}
-
-# == swarm/installation.sh
-# How the Control Plane is installed on this host: its version and the files that it reads.
-
-# Reads paths inside a container, and prints where its mounts put them on this host.
-map_container_paths() {
-  local mounts="$1"
-  jq -Rr --argjson mounts "${mounts}" '. as $path
-    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
-    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
-}
-
-# Prints the newest container of this host's service as JSON. Unlike get_latest_container, it does not wait for Docker.
-inspect_own_container() {
-  local id
-  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
-  [[ -n "${id}" ]] && docker_once inspect "${id}" | jq -c '.[0]'
-}
-
-# Prints where the API's TLS files are on this host.
-list_tls_files() {
-  local container mounts config
-  container=$(inspect_own_container) || return
-  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
-  config=$(get_config_path "${container}") || return
-  {
-    jq -r '.Config.Env[]?' <<<"${container}" | filter_tls_variables || return
-    if [[ -n "${config}" ]]; then list_configured_files "${config}"; fi
-  } | map_container_paths "${mounts}"
-}
-
-# Prints the version that this host's service runs, or nothing if it has no container.
-get_installed_version() {
-  local image
-  image=$(get_latest_container | jq -r '.Config.Image // empty')
-  if [[ "${image%@*}" == *:* ]]; then get_image_tag "${image}"; fi
-}
-
-# Prints the tag of an image reference.
-get_image_tag() {
-  local name="${1%@*}"
-  if [[ "${name##*/}" == *:* ]]; then echo "${name##*:}"; else echo latest; fi
-}
-
-# == swarm/new-address.sh
-
-apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
-
-# The Control Plane advertises the addresses in its environment to etcd, and puts them into its certificate.
-set_service_address() {
-  local host="$1" service="$2"
-  local settings setting
-  local -a changes=()
-  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' | jq_readdress_environment -Rnr \
-    --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}")
-  if [[ -z "${settings}" ]]; then return 0; fi
-  for setting in ${settings}; do changes+=(--env-add "${setting}"); done
-  # Change: docker service update --env-add PGEDGE_<addresses>=<new address> ... ${service}
-  run docker_retry service update --detach "${changes[@]}" "${service}"
-}
-
-# Succeeds if this host is moving, and its Swarm node has an address that the machine no longer has. A node keeps the
-# address with which it joined, even through a revival. That address stays valid if the Swarm uses a network that has
-# not changed.
-has_stale_swarm_address() {
-  local address docker_root
-  is_relocating || return 1
-  address=$(get_docker_info .Swarm.NodeAddr) || abort
-  if [[ -z "${address}" ]]; then
-    docker_root=$(get_docker_info .DockerRootDir) || abort
-    if [[ ! -s "${docker_root}/swarm/docker-state.json" ]]; then return 1; fi
-    address=$(jq -r 'first(.AdvertiseAddr, .LocalAddr | select(. != ""))' "${docker_root}/swarm/docker-state.json") \
-      || abort
-    if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
-  fi
-  is_ip_address "${address}" && ! is_own_address "${address}"
-} 2>/dev/null
-
-leave_swarm() {
-  # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
-  run docker_retry swarm leave --force
-}
-
-# == swarm/placement.sh
-
-# Prints the node ID in a service's constraints, or nothing.
-get_pinned_node() {
-  local service="$1"
-  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
-}
-
-# Prints the state of the node that a service runs on, such as ready or down.
-probe_service_node() {
-  local service="$1"
-  local node task
-  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
-    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
-  if [[ -z "${node}" ]]; then # placed by a label
-    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
-    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
-  fi
-  probe_node "${node}"
-} 2>/dev/null
-
-probe_node() {
-  local node="$1"
-  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
-} 2>/dev/null
-
-# Pins a service to the node of a replacement machine, and drops the node that it replaces.
-pin_service() {
-  local service="$1" node="$2"
-  local old_node constraints constraint
-  local -a changes=()
-  old_node=$(get_pinned_node "${service}")
-  if [[ "${old_node}" == "${node}" ]]; then return; fi
-  constraints=$(get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]?')
-  while IFS= read -r constraint; do # a new node has none of the old one's labels, and may have another name
-    if [[ "${constraint// /}" =~ ^node\.(id|hostname|labels\..*)== ]]; then
-      changes+=(--constraint-rm "${constraint}")
-    fi
-  done <<<"${constraints}"
-  # Change: docker service update ... --constraint-add node.id==<node> ${service}
-  run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
-  if [[ -n "${old_node}" ]] && ! is_unknown_node "${old_node}"; then
-    # Irreversible: docker node demote <old node>
-    run docker_once node demote "${old_node}" || true
-    # Irreversible: docker node rm --force <old node>
-    run docker_once node rm --force "${old_node}" \
-      || warn "could not remove the former Swarm node. Run: docker node demote ${old_node}; docker node rm --force ${old_node}"
-  fi
-}
-
-# Succeeds only if Docker says that the node does not exist, as a new Swarm does for the nodes of the old one. After any
-# other error, the node may still exist.
-is_unknown_node() {
-  local node="$1"
-  local error
-  if error=$(docker_once node inspect "${node}" 2>&1 >/dev/null); then return 1; fi
-  [[ "${error,,}" == *'no such node'* || "${error}" == *"node ${node} not found"* ]]
-}
-
-# == swarm/power-cut.sh
-
-# Requires that Docker can write its state, and that the clock fits its Swarm certificate.
-# Docker is not asked where its state is, because it may not have started, and takes 20 s to answer without a leader.
-# The argument is `revival` in the script that can revive the Swarm.
-require_sound_machine() {
-  local purpose="${1:-}"
-  local docker_root='' certificate
-  if [[ -f /etc/docker/daemon.json ]]; then
-    docker_root=$(jq -Rsr 'fromjson? | objects | ."data-root" | strings' /etc/docker/daemon.json)
-  fi
-  require_writable_directory "${docker_root:=/var/lib/docker}"
-  certificate="${docker_root}/swarm/certificates/swarm-node.crt"
-  if [[ "${purpose}" == 'revival' ]] && can_renew_by_revival "${certificate}"; then
-    warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart Docker or this machine: reviving the Swarm renews the certificate, but only while this manager is still running"
-    return
-  fi
-  require_clock_within "${certificate}" \
-    'if it is wrong, set the clock (timedatectl), systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
-}
-
-# Succeeds if the Swarm certificate has expired, but this manager is still running. A Swarm without a leader renews no
-# certificates. "docker swarm init --force-new-cluster" accepts an expired certificate, but needs a running manager, and
-# Docker cannot restart its manager with that certificate.
-can_renew_by_revival() {
-  local certificate="$1"
-  local end now DOCKER_INFO
-  if ! is_certificate "${certificate}"; then return 1; fi
-  end=$(openssl x509 -noout -enddate -in "${certificate}") || abort
-  end=$(date -d "${end#*=}" +%s) || abort
-  now=$(date +%s) || abort
-  if ((now <= end)); then return 1; fi
-  load_docker_info || abort
-  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"
-}
-
-# Swarm does not start a service that is placed by a former host name. Takes the output of "docker service inspect".
-require_placement_here() {
-  local service="$1"
-  local constraints
-  if [[ "${service}" != *node.hostname* ]]; then return 0; fi
-  constraints=$(jq -r '.[0].Spec.TaskTemplate.Placement.Constraints[]?' <<<"${service}")
-  require_host_name_in "${constraints}"
-}
-
-# Refuses if one of these placement constraints asks for another host name. Swarm ignores the case of both.
-require_host_name_in() {
-  local constraints="$1"
-  local constraint wanted current node DOCKER_INFO="${DOCKER_INFO:-}"
-  if [[ -z "${DOCKER_INFO}" ]]; then load_docker_info; fi
-  current=$(get_docker_info .Name)
-  node=$(get_docker_info .Swarm.NodeID)
-  while IFS= read -r constraint; do
-    if [[ ! "${constraint// /}" =~ ^node\.hostname==(.+) ]]; then continue; fi
-    wanted="${BASH_REMATCH[1]}"
-    if [[ "${wanted,,}" == "${current,,}" ]]; then continue; fi
-    die 78 "${SERVICE} is placed on the host name ${wanted}, but this machine is called ${current}, so it would not start" \
-      "run hostnamectl set-hostname ${wanted}; systemctl restart docker. Or, if the Swarm has a leader, keep the name and run: docker service update --detach --constraint-rm ${constraint@Q} --constraint-add node.id==${node} ${SERVICE}; then run this script again"
-  done <<<"${constraints}"
-}
-
-# == swarm/registry.sh
-
-# Succeeds if a registry serves an image. The request goes through the Docker daemon, which has the proxy and registry
-# settings that a pull would use.
-is_in_registry() {
-  local image="$1" seconds="${2:-30}"
-  http_request "${seconds}" -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" \
-    "http://docker/distribution/${image}/json" && return 0
-  is_peer_failure || abort
-  return 1
-}
-
-# Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
-has_tag() {
-  local name="${1%@*}"
-  [[ "${name##*/}" == *:* ]]
-}
-
-# == swarm/repetition.sh
-# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
-# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
-
-# Prints the spec of a service if this command is an update of it that must not be repeated.
-get_spec_before_update() {
-  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
-    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
-  fi
-}
-
-# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
-probe_docker_result() {
-  local spec_before="$1" command="${*:2}" target="${*: -1}"
-  local is_done='false' name
-  if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
-  elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
-  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
-    name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
-  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
-  elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true) || return
-  fi
-  case "${is_done}" in
-    true) echo 'done' ;;
-    false) echo repeatable ;;
-    *) return 1 ;;
-  esac
-} 2>/dev/null
-
-# Prints one answer if a service exists and the other if it does not.
-probe_service_existence() {
-  local service="$1" if_present="$2" if_absent="$3"
-  local error
-  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
-    echo "${if_present}"
-  elif [[ "${error,,}" == *'no such service'* ]]; then
-    echo "${if_absent}"
-  else
-    return 1
-  fi
-}
-
-# == swarm/service.sh
-
-require_service_manager() { require_commands 'docker'; }
-
-# Prints running or stopped for this host's Control Plane.
-get_service_state() {
-  local containers
-  containers=$(get_containers) || return
-  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
-}
-
-# Prints the command that stops this host's Control Plane. Without a Swarm leader the service cannot be scaled, but
-# killing the container is then enough, because nothing restarts it.
-get_stop_command() {
-  local leader containers
-  leader=$(probe_swarm_leader)
-  containers=$(get_containers)
-  if [[ "${leader}" == 'elected' || -z "${containers}" ]]; then
-    echo "docker service scale --detach ${SERVICE}=0"
-  else
-    echo "docker kill ${containers//$'\n'/ }"
-  fi
-}
-
-get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
-
-# Requires that the Control Plane's service has the inventory's data directory and ports. On other ports, a healthy
-# cluster looks like a lost one, and another directory can be a copy that was left behind when the data was moved.
-require_service_as_planned() {
-  local container service
-  container=$(get_latest_container)
-  if [[ -z "${container}" ]]; then
-    # A stopped container may have been pruned. Only a manager with a leader can read the service instead, so phase 1
-    # checks it again in require_startable_service.
-    service=$(probe_own_service) || return 0
-    container=$(jq_describe_planned_container -c <<<"${service}")
-  fi
-  require_container_as_planned "${container}"
-}
-
-# Prints this host's service as "docker service inspect" does. It does not wait for the Swarm to find a leader.
-probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
-
-# Checks that Swarm would start the service on this machine, and with the data directory that is about to be restored.
-# The preflight checks may have been unable to read the service, because the Swarm had no leader yet.
-require_startable_service() {
-  local service container
-  service=$(docker_retry service inspect "${SERVICE}")
-  container=$(jq_describe_planned_container -c <<<"${service}")
-  require_container_as_planned "${container}"
-  require_placement_here "${service}"
-}
-
-require_container_as_planned() {
-  local container="$1"
-  local sources environment config
-  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
-  if [[ "${sources}" != *'{{'* ]] && ! has_data_dir_among "${sources}"; then # Swarm fills in templates
-    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
-  fi
-  environment=$(jq -r '.Config.Env[]' <<<"${container}")
-  require_planned_data_dir "${container}" "${environment}"
-  config=$(get_config_path "${container}")
-  require_planned_ports "${SERVICE}" "${environment}" "${config}"
-}
-
-# Checks PGEDGE_DATA_DIR as well as the mounts. If the service mounts a parent directory and the data has moved within
-# that parent, the inventory's path is still mounted, but may contain an old copy.
-require_planned_data_dir() {
-  local container="$1" environment="$2"
-  local path mounts actual planned
-  path=$(sed -n 's/^PGEDGE_DATA_DIR=//p' <<<"${environment}" | tail -n 1)
-  if [[ "${path}" != /* || "${path}" == "${DATA_DIR}" ]]; then return 0; fi
-  mounts=$(jq -c .Mounts <<<"${container}")
-  path=$(map_container_paths "${mounts}" <<<"${path}")
-  if [[ -z "${path}" || "${path}" == *'{{'* ]]; then return 0; fi
-  actual=$(realpath -m -- "${path}")
-  planned=$(realpath -m -- "${DATA_DIR}")
-  if [[ "${actual}" != "${planned}" ]]; then
-    die 78 "${SERVICE} keeps its data in ${path}, not in ${DATA_DIR}" 'correct the inventory, and compile again'
-  fi
-}
-
-# Compares the Control Plane's ports with the inventory. The NAME=VALUE lines override the configuration file.
-require_planned_ports() {
-  local subject="$1" environment="$2" config="$3"
-  local key variable port
-  local -A planned=([http.port]="${API_URL##*:}")
-  local -A purpose=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
-  if is_one_of "${HOST}" "${SERVERS[@]}"; then
-    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
-  fi
-  for key in "${!planned[@]}"; do
-    variable="PGEDGE_${key/./__}"
-    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
-    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
-    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
-      die 78 "${subject} serves ${purpose["${key}"]} on port ${port}, not ${planned["${key}"]}" \
-        'correct the inventory, and compile again'
-    fi
-  done
-}
-
-# Prints where a container's configuration file is on this host, or nothing.
-get_config_path() {
-  local container="$1"
-  local path mounts
-  if [[ "${container}" != *'"-c'* && "${container}" != *'"--config-path'* ]]; then return 0; fi # saves starting jq
-  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}") || return
-  if [[ -z "${path}" ]]; then return 0; fi
-  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
-  map_container_paths "${mounts}" <<<"${path}"
-}
-
-has_data_dir_among() {
-  local sources="$1"
-  local data_dir source resolved
-  data_dir=$(realpath -m -- "${DATA_DIR}") || abort
-  while IFS= read -r source; do
-    resolved=$(realpath -m -- "${source:-/nonexistent}") || abort
-    if [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
-  done <<<"${sources}"
-  return 1
-}
-
-# Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
-stop_service() {
-  # Change: docker service scale ${SERVICE}=0
-  run docker_retry service scale --detach "${SERVICE}=0"
-  wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" 'run systemctl restart docker here' stopped cancel_tasks
-  kill_containers
-}
-
-# Prints stopped if the service has no scheduled task, and otherwise scales it down again. While Swarm replaces a task,
-# it can miss that the service was scaled down, and would start the task 5 s later.
-cancel_tasks() {
-  local tasks
-  tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
-  if [[ -z "${tasks}" ]]; then
-    echo stopped
-  else
-    run docker_once service scale --detach "${SERVICE}=0" || return
-    echo scheduled
-  fi
-}
-
-# Kills the containers, because without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
-kill_containers() {
-  local containers id
-  containers=$(get_containers)
-  # Change: docker kill <container> (of ${SERVICE})
-  for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
-  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" 'run systemctl restart docker here' \
-    stopped get_service_state
-}
-
-# Prints `stopped` if another host's Swarm node is ready and its service is scaled to 0, and otherwise what was found
-# instead. Prints `silent` if the service cannot be read, as without a leader.
-probe_remote_service() {
-  local host="$1"
-  local replicas node_state
-  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
-    echo silent
-  elif [[ "${replicas}" != 0 ]]; then
-    echo "its replica count is ${replicas}"
-  elif node_state=$(probe_service_node "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
-    echo stopped
-  else
-    echo "its node is ${node_state:-silent}"
-  fi
-}
-
-# The mark tells other hosts that a recovery is in progress. It is a node label.
-set_recovery_mark() {
-  local recovery="$1"
-  local node
-  node=$(get_docker_info .Swarm.NodeID)
-  # Change: docker node update --availability active --label-add plan.recovery=<recovery> <node>
-  run docker_retry node update --availability active --label-add "plan.recovery=${recovery}" "${node}"
-}
-
-# == swarm/describe-planned-container.jq
-
-# Converts the output of "docker service inspect" to the fields that "docker inspect" would print for its container.
-# The source of a volume is a name, and its files are taken to be in Docker's default place.
-jq_describe_planned_container() {
-  jq '
-    .[0].Spec.TaskTemplate.ContainerSpec
-    | {
-        Args: (.Command[1:] + .Args),
-        Config: {Env: (.Env // [])},
-        Mounts: [.Mounts[]? | select(.Source) | {
-          Source: (if .Type == "volume" then "/var/lib/docker/volumes/\(.Source)/_data" else .Source end),
-          Destination: .Target
-        }]
-      }' "$@"
-}
-
-# == swarm/readdress-environment.jq
-
-# Reads a Control Plane's NAME=VALUE lines, and prints those that change when it moves from $former to $address.
-jq_readdress_environment() {
-  jq '
-    ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
-      | from_entries) as $old
-    | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
-    | .PGEDGE_PEER_ADDRESSES //= [$address]
-    | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"' "$@"
-}
-
-# ==== 5. State ========================================================================================================
-# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
-#
-# Sets: FATE_OF, PLAN, RECOVERY_ID, RUN_DIR
-# State in $RUN_DIR: attempt, before, copying, fates, id
-# State in plan-recovery/, on disk or in etcd: incident, joined, seal
-
-# == decisions.sh
-# Remembers which hosts the operator has declared permanently lost.
-#
-# Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
-# have to say so only once.
-# Rule: the map FATE_OF has `replace` or `retire` for each permanently lost host. Every other host is expected to
-# return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry is deleted
-# when its host is back or has been removed, and all entries expire with the recovery.
-# A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
-# of a removal.
-# The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
-
-# Sets FATE_OF to the recorded decisions about lost hosts. The argument is the incident record from etcd. The caller
-# must stop if it cannot read that record, because an empty argument means that there are no decisions.
-load_decisions() {
-  local record="$1"
-  local entry entries=''
-  declare -gA FATE_OF=()
-  if is_restoring; then
-    if has_marker fates; then entries=$(<"${RUN_DIR}/fates"); fi
-  elif [[ "${record}" == open* ]]; then
-    entries="${record#open}"
-  fi
-  for entry in ${entries}; do FATE_OF["${entry%=*}"]="${entry#*=}"; done
-}
-
-save_decisions() {
-  local entries
-  entries=$(format_decisions)
-  log "Decisions: ${entries:-none}"
-  if is_restoring; then run write_file "${RUN_DIR}/fates" <<<"${entries}"; else publish_decisions; fi
-}
-
-publish_decisions() {
-  local entries
-  entries=$(format_decisions)
-  record_incident "open${entries:+ ${entries}}"
-}
-
-# Prints HOST=FATE for each entry, in the order of the inventory.
-format_decisions() {
-  local host entries=''
-  for host in "${HOSTS[@]}"; do
-    if [[ -n "${FATE_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${FATE_OF["${host}"]}"; fi
-  done
-  echo "${entries}"
-}
-
-# Adds the hosts that --also and --retire name to the decisions. --also says only that a host is lost, not whether it
-# will be replaced, so it does not overwrite an earlier `retire`.
-add_decisions_from_options() {
-  local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
-  for host in ${lost//,/ }; do FATE_OF["${host}"]="${FATE_OF["${host}"]:-replace}"; done
-  for host in ${retired//,/ }; do FATE_OF["${host}"]='retire'; done
-  unset 'FATE_OF[${HOST}]'
-}
-
-# Succeeds on the recovery host, between the first change of the recovery in RUN_DIR and the end of phase 4.
-is_restoring() { [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_in_state begun restored started && ! has_finished_start; }
-
-# == incident.sh
-# The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
-#   open HOST=FATE...                 the hosts have not been verified since the restore or the last removal. FATE is
-#                                     the operator's decision to replace or retire that host: see decisions.sh
-#   checked                           the hosts have passed verification, but the databases have not yet
-#   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
-#                                     listed with `repair:` still needs a decision from the operator
-
-record_incident() {
-  local record="$1"
-  # Change: etcdctl put plan-recovery/incident ...
-  run etcdctl_timed put plan-recovery/incident "${record}"
-}
-
-# == preflight-record.sh
-
-# Records what phase 1 has verified, so that phases 2 to 4 can check that it still applies. The file is named `seal`
-# because bundles from earlier releases look for that name.
-write_preflight_record() {
-  local original digest uptime survivors
-  original=$(get_original_data_dir)
-  digest=$(get_data_digest "${original}")
-  uptime=$(get_uptime)
-  survivors=$(get_surviving_servers)
-  run write_file plan-recovery/seal <<END
-plan ${PLAN}
-run ${RUN_DIR##*/}
-boot $(</proc/sys/kernel/random/boot_id)
-up ${uptime}
-data ${digest}
-survivors ${survivors}
-current ${IS_DATA_CURRENT}
-END
-}
-
-# Prints the other servers that are running, or that an earlier attempt at phase 1 has stopped.
-get_surviving_servers() {
-  local host state
-  for host in "${OTHER_SERVERS[@]}"; do
-    state="${STATE_OF["${host}"]}"
-    if [[ "${state}" == 'unreachable' ]] && has_marker id; then state=$(probe_remote_service "${host}"); fi
-    if is_one_of "${state}" running stopped; then echo "${host}"; fi
-  done | paste -sd ' '
-}
-
-# == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
-# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
-# stage. The file names of earlier releases are recognized too.
-
-# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
-# furthest stage that the recovery has reached:
-#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
-#   superseded      a later recovery has begun
-#   rolling-back    a rollback has begun
-#   rolled-back     the rollback has finished
-get_recovery_state() {
-  local directory="$1"
-  if [[ -e "${directory}/quorum-intact" ]]; then
-    echo quorum-intact
-  elif [[ -e "${directory}/superseded" ]]; then
-    echo superseded
-  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
-    echo rolled-back
-  elif [[ -e "${directory}/undone" ]]; then
-    echo rolling-back
-  else
-    get_recovery_stage "${directory}"
-  fi
-}
-
-# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
-# superseded.
-#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
-#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
-get_recovery_stage() {
-  local directory="$1"
-  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
-    echo finished
-  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
-    echo started
-  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
-    echo rejoined
-  elif [[ -e "${directory}/cleared" ]]; then
-    echo cleared
-  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
-    echo restored
-  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
-    echo begun
-  else
-    echo none
-  fi
-}
-
-# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
-# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
-has_opened_own_gate() {
-  local directory="$1"
-  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
-}
-
-# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
-# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
-get_current_run() {
-  local parent="$1"
-  local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # skips snapshots/, which may be a hung mount
-    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
-    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
-  done
-  printf '%s\n' "${current}"
-}
-
-# Succeeds if the recovery in RUN_DIR is in one of these states.
-is_in_state() {
-  local state
-  state=$(get_recovery_state "${RUN_DIR}") || abort
-  is_one_of "${state}" "$@"
-}
-
-is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; }
-
-# Succeeds if the furthest stage of the recovery in RUN_DIR is one of these.
-has_stage() {
-  local stage
-  stage=$(get_recovery_stage "${RUN_DIR}") || abort
-  is_one_of "${stage}" "$@"
-}
-
-has_started() { has_stage started finished; }
-
-# == run-directory.sh
-# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
-
-# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
-# get_recovery_state instead of testing markers.
-has_marker() {
-  local name="$1"
-  [[ -e "${RUN_DIR}/${name}" ]]
-}
-
-set_marker() {
-  local name="$1"
-  run touch -- "${RUN_DIR}/${name}"
-  run sync -- "${RUN_DIR}"
-}
-
-exit_already_done() {
-  if is_guided; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
-  exit 0
-}
-
-# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
-# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
-is_own_recovery() {
-  local recovery_id="$1"
-  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
-}
-
-# Prints a new ID for the recovery in RUN_DIR. The ID has a random suffix because the directory's name, PLAN-N, is not
-# unique: a rebuilt machine counts from 1 again.
-generate_recovery_id() {
-  local random
-  random=$(openssl rand -hex 6)
-  echo "${RUN_DIR##*/}.${PLAN_FAMILY}${random}"
-}
-
-# If the current recovery on this host was begun by a bundle that differs only in its timeouts, sets PLAN to that
-# bundle's value, so that this bundle continues the same recovery.
-adopt_related_plan() {
-  local directory
-  directory=$(get_current_run plan-recovery)
-  if [[ "${directory}" =~ -[0-9]+$ ]] && is_own_recovery "$(<"${directory}/id")"; then
-    directory="${directory##*/}"
-    PLAN="${directory%-*}"
-  fi
-}
-
-# Sets RUN_DIR to this plan's highest-numbered recovery on this host, or to number 1 if there is none yet.
-select_latest_run() {
-  local directory latest=1
-  adopt_related_plan
-  for directory in "plan-recovery/${PLAN}"-*; do
-    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
-      latest="${BASH_REMATCH[0]}"
-    fi
-  done
-  RUN_DIR="plan-recovery/${PLAN}-${latest}"
-}
-
-select_next_run() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
-
-# Requires that no rollback was interrupted here, and that a cluster which an unfinished recovery has started is down.
-# Sets RUN_DIR for phase 1: the recovery in progress, or a new one if the latest got as far as phase 4.
-select_run_to_prepare() {
-  local state
-  select_latest_run
-  require_no_partial_rollback
-  if is_start_interrupted && [[ -z "${OPTIONS[--from]:-}${OPTIONS[--incident]:-}" ]]; then exit_already_done; fi
-  if is_in_state started finished && load_credentials "${DATA_DIR}"; then
-    state=$(probe_server "${HOST}")
-    if [[ "${state}" == 'serving' ]]; then exit_already_done; fi
-    if is_in_state started; then require_restored_cluster_down; fi
-    warn "the cluster restored by recovery ${RUN_DIR##*-} is not serving. If a member is only restarting, wait for it instead of recovering again"
-  fi
-  if has_started || is_abandoned; then select_next_run; fi
-  if ((${OPTIONS[--incident]:-0} > ${RUN_DIR##*-})); then RUN_DIR="plan-recovery/${PLAN}-${OPTIONS[--incident]}"; fi
-}
-
-# Exits if another server is serving the cluster that this recovery has restored. The servers that have rejoined then
-# have quorum without this host, so the operator only needs to wait for this host to start, not to recover again.
-require_restored_cluster_down() {
-  local host
-  host=$(find_server_of_recovery "${RUN_DIR##*/}")
-  if [[ -n "${host}" ]]; then
-    die 75 "${host} is serving the restored cluster, but ${HOST} is not" \
-      "run this script again in a minute. If ${SERVICE} stays down, check its log"
-  fi
-}
-
-# Prints another server that has a leader and belongs to the cluster restored by the named recovery (PLAN-N), or
-# nothing.
-find_server_of_recovery() {
-  local name="$1"
-  local serving host published
-  local other_cluster='authentication failed|user name is empty|certificate|no such file'
-  survey_servers "${OTHER_SERVERS[*]}"
-  serving=$(get_other_servers_in serving)
-  for host in ${serving}; do
-    if ! published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" \
-      retry_once get_published_recovery_id 2>"${SCRATCH}/error"); then
-      # The restored cluster accepts this host's credentials, so a server that rejects them belongs to another one.
-      # A host that has no credentials cannot ask at all.
-      if has_match -iE "${other_cluster}" "${SCRATCH}/error"; then continue; fi
-      die 75 "could not read from etcd on ${host} whether it serves the restored cluster: $(<"${SCRATCH}/error")" \
-        'run this script again in a minute'
-    elif [[ "${published%.*}" == "${name}" ]]; then
-      echo "${host}"
-      return
-    fi
-  done
-}
-
-# Succeeds if phase 4 was interrupted before it opened this host's gate. No other server can have joined by then, so
-# running phase 4 again is enough, and no new recovery is needed.
-is_start_interrupted() {
-  if ! is_in_state started || ! has_marker id || has_finished_start; then return 1; fi
-  [[ ! -d "plan-recovery/joined/$(<"${RUN_DIR}/id")" ]]
-}
-
-has_finished_start() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
-
-# Requires that no rollback was interrupted on this host.
-require_no_partial_rollback() {
-  if is_in_state rolling-back; then
-    die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
-  fi
-}
-
-# Requires that no other recovery is unfinished on this host.
-# The etcd data that an unfinished recovery has moved aside may be the only complete copy.
-require_no_unfinished_recovery() {
-  local directory host command='bash recover.sh'
-  for directory in plan-recovery/*-*; do # skips snapshots/, which may be a hung mount
-    if [[ "${directory}" == "${RUN_DIR}" ]] || ! is_unfinished_run "${directory}"; then continue; fi
-    host=$(get_host_of_recovery "${directory##*/}")
-    if is_one_of "${host}" "${OTHER_SERVERS[@]}"; then command+=" --recovery-host ${host}"; fi
-    die 78 "${DATA_DIR}/${directory} belongs to an unfinished recovery" \
-      "finish it with its own bundle (${command}), or roll it back with that bundle's ${UNDO_SCRIPT}"
-  done
-}
-
-# Prints the recovery host in a recovery's name or ID, CLUSTER-HOST-DIGEST-N[.SUFFIX].
-get_host_of_recovery() {
-  local without_cluster="${1#"${CLUSTER}-"}"
-  printf '%s\n' "${without_cluster%-*-*}"
-}
-
-is_unfinished_run() {
-  local directory="$1"
-  local state
-  if [[ ! -e "${directory}/before/etcd" ]]; then return 1; fi
-  state=$(get_recovery_state "${directory}") || abort
-  if [[ "${state}" == 'cleared' ]]; then
-    # Earlier releases did not record that a host had rejoined, so its data is inspected instead. The host has not
-    # rejoined if it has no etcd WAL, or is still configured as a client.
-    [[ ! -d etcd/member/wal ]] || {
-      [[ -s generated.config.json ]] && is_true -Rs '[fromjson? | .etcd_mode?] == ["client"]' generated.config.json
-    }
-  else
-    is_one_of "${state}" restored rolling-back
-  fi
-}
-
-# Begins a recovery in RUN_DIR under a new ID, or continues the one that has already begun there.
-begin_own_run() {
-  if has_marker id; then RECOVERY_ID=$(<"${RUN_DIR}/id"); else RECOVERY_ID=$(generate_recovery_id); fi
-  begin_run
-}
-
-is_current_run() { has_marker id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_abandoned; }
-
-# Creates RUN_DIR for the recovery RECOVERY_ID, unless that is done. All earlier recoveries on this host are marked as
-# superseded, so they can no longer be resumed or rolled back.
-begin_run() {
-  local directory suffix
-  if is_current_run; then return; fi
-  if has_marker id; then
-    suffix=$(openssl rand -hex 4)
-    run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
-  fi
-  for directory in plan-recovery/*-*; do # skips snapshots/, which may be a hung mount
-    if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
-      run touch -- "${directory}/superseded"
-    fi
-  done
-  run mkdir -p -- "${RUN_DIR}"
-  run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
-}
-
-get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
-
-# == set-aside.sh
-# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
-
-# Moves files or directories from the data directory into RUN_DIR/before. If an earlier attempt has already put an entry
-# of that name there, the new one goes to RUN_DIR/attempt-N, so the original is never overwritten.
-set_aside() {
-  local name target attempt
-  for name in "$@"; do
-    if [[ ! -e "${name}" ]]; then continue; fi
-    target="${RUN_DIR}/before" attempt=0
-    while [[ -e "${target}/${name}" ]]; do
-      attempt=$((attempt + 1))
-      target="${RUN_DIR}/attempt-${attempt}"
-    done
-    run mkdir -p -- "${target}"
-    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
-    run mv -T -- "${name}" "${target}/${name}"
-  done
-}
-
-copy_atomically() {
-  local source="$1" target="$2"
-  run rm -rf -- "${RUN_DIR:?}/copying"
-  run cp -a -- "${source}" "${RUN_DIR}/copying"
-  run find "${RUN_DIR}/copying" -exec sync -- '{}' +
-  run mv -T -- "${RUN_DIR}/copying" "${target}"
-}
-
-# Prints a digest of the names, inodes, sizes and modification times of the files in an etcd data directory. Renaming
-# the directory does not change the digest, but writing, replacing or deleting a file does.
-get_data_digest() {
-  local directory="$1"
-  if [[ -d "${directory}/member" ]]; then
-    find "${directory}/member" -ignore_readdir_race -type f -printf '%f %i %s %T@\n'
-  fi | sort | sha256sum
-}
-
-is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
-
-# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
-get_original_data_dir() {
-  if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
-}
-
-# Gives a restored directory the owner from the inventory, or the owner, mode and SELinux label of the original.
-set_owner() {
-  local directory="$1"
-  local original
-  original=$(get_original_data_dir)
-  # Change: {chown,chmod,chcon} ... ${directory} (gives the restored data its owner and permissions)
-  if [[ "${OWNER}" != 'reference' ]]; then
-    run chown -R "${OWNER}" -- "${directory}"
-  elif [[ -e "${original}" ]]; then
-    run chown -R --reference="${original}" -- "${directory}"
-    run chmod --reference="${original}" -- "${directory}"
-    if [[ -e /sys/fs/selinux/enforce ]]; then run chcon -R --reference="${original}" -- "${directory}"; fi
-  fi
-}
-
-# ==== 6. Quorum =======================================================================================================
-# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
-# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
-#
-# Sets: OPTIONS, QUORUM_HOSTS, QUORUM_VERDICT, STATE_OF, TALLY
-# State in $RUN_DIR: id
-# State in plan-recovery/, on disk or in etcd: joined
-
-# == quorum.sh
-# Verifies that quorum is really lost, before a recovery creates a new cluster.
-#
-# Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
-# not answer may only be behind a network partition.
-# Rule: a recovery proceeds only if no server has a leader, too few voting members can run to elect one, and the
-# operator confirms that every unreachable server is fenced. No running server may have newer data than the data to be
-# restored.
-# Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
-# etcd data.
-
-# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT, QUORUM_HOSTS (the servers
-# that cause the verdict) and TALLY (the count of voting members, for messages).
-assess_survey() {
-  local host result
-  result=$(
-    for host in "${SERVERS[@]}"; do
-      echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
-    done | jq_assess_survey -Rnr
-  )
-  IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
-}
-
-# Requires that no server has a leader, and that too few voting members can run to elect one. Unreachable servers count
-# as down here, so require_fencing must also have the operator confirm that they are off.
-# `source` is `local` if this host's own etcd data is to be restored.
-require_quorum_lost() {
-  local source="$1"
-  local service_state stop_command fix
-  require_silent_former_addresses
-  require_no_leader "${SERVERS[*]}"
-
-  # If the inventory had the wrong ports, a healthy cluster would look unreachable too. So this host counts as down only
-  # if its service really is stopped.
-  if [[ "${STATE_OF["${HOST}"]}" == 'unreachable' ]]; then
-    service_state=$(get_service_state)
-    if [[ "${service_state}" != 'stopped' ]]; then
-      stop_command=$(get_stop_command)
-      die 75 "${SERVICE} is running here, but does not answer on the ports in the inventory" \
-        "if it has just started, wait a minute; otherwise correct the ports. Only if they are right and it cannot start: ${stop_command}, then run this script again"
-    fi
-    # A stopped member with intact data counts as able to run, because starting it may be enough to restore quorum.
-    if [[ "${source}" == 'local' && -d etcd/member/wal ]]; then STATE_OF["${HOST}"]='startable'; fi
-  fi
-
-  # If this host has a new address that its certificate does not cover, the old members reject it, so it cannot vote.
-  if is_certificate_outdated; then STATE_OF["${HOST}"]='moved'; fi
-
-  fix=$(get_majority_advice)
-  require_no_majority "${fix}"
-  if has_marker id && [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then
-    inform_once "Quorum lost: no other server has a leader, and this recovery has stopped ${HOST}"
-  else
-    inform_once "Quorum lost: ${TALLY}"
-  fi
-}
-
-# Prints advice for the case that enough voting members can run to elect a leader.
-get_majority_advice() {
-  local start_command advice='quorum is not lost: start them and let them reach each other'
-  if has_marker id; then
-    echo "to return to the old cluster, roll back with ${UNDO_SCRIPT}. To continue this recovery, power off the other servers and run this script again"
-    return
-  fi
-  if [[ "${STATE_OF["${HOST}"]}" == 'startable' ]]; then
-    start_command=$(get_start_command)
-    advice+=" (here: ${start_command})"
-  fi
-  advice+='. If the data here is damaged, add --from BACKUP'
-  if [[ -d plan-recovery/joined ]]; then advice+='. Power off any that has not rejoined since an earlier recovery'; fi
-  echo "${advice}"
-}
-
-# Exits if this host's etcd has a leader again. Saving a large snapshot takes minutes, during which a returning server
-# may have restored quorum.
-require_no_new_leader() {
-  local has_leader
-  has_leader=$(probe_leader "${CLIENT_URL}")
-  if [[ "${has_leader}" == 'yes' ]]; then
-    die 78 "${HOST} has a leader again: quorum is not lost" 'start the hosts that are still down'
-  fi
-}
-
-# Probes the given servers, and exits if one has a leader or might have one.
-require_no_leader() {
-  local host
-  survey_servers "$@"
-  if is_one_of unknown "${STATE_OF[@]}"; then
-    sleep 2 # a server may be starting or stopping right now
-    survey_servers "$@"
-  fi
-  assess_survey
-  host="${QUORUM_HOSTS%% *}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
-    die 78 "${host} has a leader: continuing would cause split brain" \
-      "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run bash recover.sh --hold-promotions, because a replica may have taken over there"
-  elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
-    die 78 "${host} has a leader: quorum is not lost" \
-      "start the hosts that are down, or replace a destroyed one with bash recover.sh --replace HOST. If ${host} was recovered, run the recover.sh of its bundle here"
-  elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
-    die 75 "${host} accepts connections but does not answer, so it may have a leader" \
-      "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
-  fi
-}
-
-# Exits unless the latest probes show that too few voting members can run to elect a leader.
-require_no_majority() {
-  local fix="$1"
-  assess_survey
-  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_known_server "${QUORUM_HOSTS%% *}"; fi
-  if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
-}
-
-# Exits if a voting member is not in this bundle's inventory, because the scripts could not probe that server, ask for
-# it to be fenced, or keep it stopped.
-require_known_server() {
-  local name="$1"
-  if ! is_one_of "${name}" "${SERVERS[@]}"; then
-    die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
-      'use a current bundle, or add it to the inventory and compile again'
-  fi
-}
-
-# Requires that --fenced names only other servers.
-# The voting members listed in a backup are accepted too, because the backup may name servers that the inventory lacks.
-# So is a host that has moved, for the machine at its former address.
-require_valid_fenced_option() {
-  local backup_voters="$1"
-  local host fenced="${OPTIONS[--fenced]:-}"
-  for host in ${fenced//,/ }; do
-    if has_moved "${host}"; then continue; fi
-    if [[ "${host}" == "${HOST}" ]] || ! is_listed "${host}" "${OTHER_SERVERS[*]} ${backup_voters}"; then
-      die 64 "--fenced names ${host}, which is not one of the other servers" "choose from: ${OTHER_SERVERS[*]}"
-    fi
-  done
-}
-
-# Requires that the operator confirms that each unreachable server is off. A server that does not answer may still be
-# running behind a network partition.
-require_fencing() {
-  local source="$1"
-  local unreachable host
-  local -a unconfirmed=()
-  unreachable=$(get_servers_to_fence)
-  for host in ${unreachable}; do
-    if ! is_listed "${host}" "${OPTIONS[--fenced]:-}"; then unconfirmed+=("${host}"); fi
-  done
-  if ((${#unconfirmed[@]} == 0)); then return; fi
-  if is_dry_run && is_interviewing; then
-    request_option --fenced "${unconfirmed[*]}"
-    return
-  elif is_held_to_confirmation; then
-    announce_consequence "${unconfirmed[0]}" 'no longer answers'
-  elif is_dry_run; then
-    info "You will be asked to confirm that the unreachable servers are off, unless you add --fenced ${unreachable// /,}"
-    return
-  fi
-
-  confirm_fencing "${unconfirmed[*]}" "add --fenced ${unreachable// /,}"
-
-  # The operator may have taken minutes to answer, so the servers are probed again.
-  OPTIONS[--fenced]="${unreachable// /,}"
-  log "Confirmed: --fenced ${OPTIONS[--fenced]}"
-  require_quorum_lost "${source}"
-  require_fencing "${source}"
-}
-
-# Asks the operator to confirm that each of these servers is off by typing its name, and exits on any other answer.
-confirm_fencing() {
-  local servers="$1" retry="$2"
-  local host machine question
-  warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
-  for host in ${servers}; do
-    machine="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
-    question="Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
-    if ! ask_to_confirm "${host}" "${question}"$'\n'; then
-      die 78 "${host} is not confirmed as fenced" "power it off or isolate it, then ${retry}"
-    fi
-  done
-}
-
-# Prints the servers that the operator must confirm as fenced: the unreachable ones, and those that have just moved,
-# because the old machine may still be running at the former address. A server whose Control Plane an earlier attempt
-# has stopped is left out: it is known to be stopped, and powering it off would take its databases down.
-get_servers_to_fence() {
-  local host service_state='silent'
-  for host in "${SERVERS[@]}"; do
-    if has_moved "${host}" && ! is_listed "${host}" "${RECORDED_MOVES}"; then
-      echo "${host}"
-    elif [[ "${host}" != "${HOST}" && "${STATE_OF["${host}"]}" == 'unreachable' ]]; then
-      if has_marker id; then service_state=$(probe_remote_service "${host}"); fi
-      if [[ "${service_state}" != 'stopped' ]]; then echo "${host}"; fi
-    fi
-  done | paste -sd ' '
-}
-
-# Exits if another running server has, or might have, newer data than this revision.
-require_highest_revision() {
-  local revision="$1"
-  local running host first=''
-  if has_marker id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
-  running=$(get_other_servers_in running)
-  for host in ${running}; do
-    if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
-      die 75 "could not read the revision of ${host}, which may have newer data" \
-        "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
-    elif ((${REVISION_OF["${host}"]} > revision)); then
-      die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
-        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
-    fi
-  done
-}
-
-# == assess-survey.jq
-
-# Decides whether quorum is lost. Reads a line for each server, with its ID, its state and the voting members that it
-# reports. Prints VERDICT;HOSTS;TALLY.
-jq_assess_survey() {
-  jq '
-    # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
-    # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a stopped
-    # member with intact data. `voters` is the list of voting members that the server reports, or null.
-
-    def quorum_size: length / 2 | floor + 1;
-    def ids_in(states): map(select(.state | IN(states)).id);
-
-    # Members can disagree about who the voting members are, so every reported list is considered. The servers in
-    # the inventory are used only if no member reports a list.
-    def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
-    def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
-
-    # Counts the voting members that can run. If the reported lists differ, uses the one that is closest to having a
-    # majority, because quorum is lost only if no list has one.
-    def count_voters:
-      ids_in("running", "startable") as $can_run
-      | reported_voter_lists
-      | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
-        | .missing = .required - (.available | length))
-      | min_by(.missing);
-
-    # Gives the verdict, which is `lost` only if no other applies. `hosts` are the servers that cause the verdict.
-    def assess_quorum:
-      count_voters as $count
-      | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
-        elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
-        elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
-        elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
-        else {verdict: "lost", hosts: $count.available} end
-      | . + ($count | {required, missing,
-          tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
-    [inputs | split(" ") as [$id, $state, $voters]
-      | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
-    | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"' "$@"
-}
-
-# ==== 7. Archives =====================================================================================================
-# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
-# it is known to be complete and to belong to this cluster.
-#
-# Sets: ARCHIVE_DIR
-# State in plan-recovery/, on disk or in etcd: snapshots
-
-# == archive.sh
-# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db.
-# A bare etcd snapshot is a backup too, but holds no certificates or configuration.
-
-# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
-# their names, because the clock may have been wrong.
-list_archives() {
-  local candidate
-  for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
-    if [[ "${candidate}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
-      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${candidate}"
-    fi
-  done | sort -rn | cut -f 2-
-}
-
-# Prints the paths of the local backups, newest first. A bare snapshot has no sequence number, so its modification time
-# decides whether it comes before or after the archives.
-list_backup_files() {
-  local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
-  local -a newer=() older=()
-  if ! is_responding "${directory}"; then
-    warn "the backups in ${directory} are left out, because its file system does not respond"
-    return 0
-  fi
-  if [[ ! -d "${directory}" ]]; then return 0; fi
-  archives=$(list_archives)
-  snapshots=$(find -L "${directory}" -maxdepth 1 -type f -name '*.db' -printf '%T@\t%p\n' | sort -rn | cut -f 2-)
-  while IFS= read -r file; do
-    if [[ "${file}" -nt "${archives%%$'\n'*}" ]]; then
-      newer+=("${file}")
-    else
-      older+=("${file}")
-    fi
-  done <<<"${snapshots}"
-  printf '%s\n' "${newer[@]}" "${archives}" "${older[@]}" | sed '/^$/d'
-}
-
-# Prints the revision, creation time and path of each local backup, newest first, without verifying it.
-list_backups() {
-  local files file revision created summary
-  files=$(list_backup_files)
-  if [[ -z "${files}" ]]; then return 0; fi
-  while IFS= read -r file; do
-    if [[ "${file}" == *.db ]]; then
-      # etcdutl reads the whole file, which takes too long for a list of large snapshots.
-      revision=$(timeout 5 etcdutl snapshot status -w json -- "${file}" | jq -r .revision) || revision=''
-      created=$(stat -L -c %Y -- "${file}") || created=''
-    else
-      summary=$(timeout 5 tar -xOf "${file}" --occurrence manifest.json | jq -r '[.revision, .created] | @tsv') \
-        || summary=''
-      read -r revision created <<<"${summary}"
-    fi
-    printf '%s\t%s\t%s\n' "${revision:-unknown}" "${created:-unknown}" "${file}"
-  done <<<"${files}" 2>/dev/null
-}
-
-# Prints the SHA-256 of standard input. openssl is several times faster than sha256sum on most hosts.
-hash_stream() {
-  openssl dgst -sha256 -r | cut -d ' ' -f 1
-}
-
-# Exits because a backup is unusable.
-reject_backup() {
-  local file="$1" problem="$2"
-  die 78 "${file} ${problem}" 'copy the file again, or use another backup'
-}
-
-# Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
-has_valid_trailer() {
-  local file="$1" expected actual
-  expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || abort
-  actual=$(head -c -32 -- "${file}" | hash_stream) || abort
-  [[ "${actual}" == "${expected}" ]]
-}
-
-# Waits for a job that runs `has_valid_trailer FILE || exit 3`, and succeeds if the checksum was valid.
-has_passed_trailer_check() {
-  local job="$1"
-  wait "${job}" && return 0
-  has_status 3 || abort
-  return 1
-}
-
-# Prints etcdutl's report on a snapshot, or its error about the snapshot's content. A crash counts as such an error,
-# because the database library panics, or reads beyond the end of the file, when it meets a damaged page.
-get_snapshot_status() {
-  local file="$1" limit="$2"
-  local header='invalid database|file size too small|checksum error|version mismatch'
-  local content='integrity check failed|nil bucket|bucket key iteration|panic: |unexpected fault address'
-  get_response "^[12] .*(${header}|${content})" timeout --foreground "${limit}" \
-    etcdutl snapshot status -w json -- "${file}"
-}
-
-# Prints the manifest fields that describe a snapshot, or nothing if etcdutl finds its pages inconsistent.
-get_snapshot_facts() {
-  local file="$1" size token report
-  size=$(stat -L -c %s -- "${file}") || return
-  # The cluster's join token starts with the fingerprint of its CA.
-  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || has_status 1 || return
-  report=$(get_snapshot_status "${file}" 1h) || return
-  # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
-  jq -R --argjson size "${size}" --arg ca "${token:7:64}" 'fromjson? | objects | select(has("totalKey"))
-    | {revision, keys: .totalKey, storageVersion: ((.version | select(. != "")) // "3.5"), $size, $ca}' <<<"${report}"
-}
-
-# Prints the voting members in a snapshot, by searching the file for their JSON records. A learner does not match,
-# because it has another field before its name. A recently removed member may still appear in a free page. That is safe:
-# at worst, the operator has to fence one more host.
-get_snapshot_voters() {
-  local file="$1"
-  local entries
-  entries=$(grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" | tr '\0' '\n') || has_status 1 || return
-  sed -n 's/.*"name":"\(.*\)"/\1/p' <<<"${entries}" | sort -u
-}
-
-# Verifies a bare snapshot, or a copy of member/snap/db, and writes a manifest for it.
-open_snapshot() {
-  local file="$1" directory="$2" size created facts voters trailer_check=''
-  size=$(stat -L -c %s -- "${file}")
-  created=$(stat -L -c %Y -- "${file}")
-  # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum.
-  if ((size % 512 == 32)); then
-    has_valid_trailer "${file}" || exit 3 &
-    trailer_check="$!"
-  elif ((size == 0 || size % 512 != 0)); then
-    reject_backup "${file}" 'is truncated, or is not a backup'
-  fi
-  facts=$(get_snapshot_facts "${file}")
-  if [[ -n "${trailer_check}" ]] && ! has_passed_trailer_check "${trailer_check}"; then
-    reject_backup "${file}" 'is damaged: its checksum does not match'
-  fi
-  if [[ -z "${facts}" ]]; then reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'; fi
-  voters=$(get_snapshot_voters "${file}")
-  jq --argjson created "${created}" --arg voters "${voters}" '. + {$created, host: null, voters: ($voters / "\n")}' \
-    <<<"${facts}" >"${directory}/manifest.json"
-}
-
-# Runs a command that ends in tar, and fails if tar finds the archive malformed, cut off, or without a wanted member.
-is_read_by_tar() {
-  local malformed='not look like a tar archive|skipping to next header|malformed|archive (contains|value|octal|base-256)'
-  is_successful "^2 .*(${malformed}|unexpected eof in archive|not found in archive)" "$@"
-}
-
-# Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
-unpack_manifest() {
-  local file="$1" archive_head="$2" directory="$3" format cluster
-  if ! is_read_by_tar tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" \
-    || ! has_listed_checksums "${directory}" <"${directory}/manifest.sha256"; then
-    reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
-  fi
-  format=$(jq -r .format "${directory}/manifest.json")
-  if [[ "${format}" != 'backup/1' ]]; then
-    die 78 "${file} has the unknown format ${format}" 'use the bundle that made this backup'
-  fi
-  cluster=$(jq -r .cluster "${directory}/manifest.json")
-  if [[ "${cluster}" != "${CLUSTER}" ]]; then
-    die 78 "${file} is a backup of cluster ${cluster}, not ${CLUSTER}" \
-      "use a backup of ${CLUSTER}, or the bundle of ${cluster}"
-  fi
-}
-
-# Verifies the files in an archive against the manifest, and extracts all of them except the snapshot.
-open_archive() {
-  local file="$1" directory="$2" checksums names size
-  local archive_head="${directory}/head.tar" manifest="${directory}/manifest.json"
-  require_gnu_tar
-  read_archive_head "${file}" "${directory}"
-  size=$(stat -L -c %s -- "${file}")
-  if is_plain_archive "${directory}" && ((size % 10240 != 0)); then
-    reject_backup "${file}" 'is truncated: it ends in the middle of a tar record'
-  fi
-  unpack_manifest "${file}" "${archive_head}" "${directory}"
-
-  checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
-  names=$(cut -c 67- <<<"${checksums}")
-  if ! is_read_by_tar tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion \
-    --verbatim-files-from -T - <<<"${names}" || ! has_listed_checksums "${directory}" <<<"${checksums}"; then
-    reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
-  fi
-  rm -- "${archive_head}"
-
-  # With --apply, a large snapshot is skipped here so that it is not read twice: extract_snapshot verifies it before
-  # anything is stopped.
-  size=$(jq '.size // 0' "${manifest}")
-  if [[ -z "${OPTIONS[--apply]:-}" ]] || ((size < 16 * 1024 * 1024)); then
-    verify_archived_snapshot "${file}" "${directory}"
-  fi
-}
-
-is_plain_archive() {
-  local directory="$1"
-  [[ -z "$(<"${directory}/decoders")" ]]
-}
-
-verify_archived_snapshot() {
-  local file="$1" directory="$2"
-  local checksum
-  checksum=$(stream_snapshot "${file}" "${directory}" 2>/dev/null | hash_stream) \
-    || reject_if_truncated "${file}" "${directory}" || abort
-  require_snapshot_checksum "${file}" "${directory}" "${checksum}"
-}
-
-# Call this after reading an archive has failed. The fault may lie with the destination, such as a full disk, so this
-# reads the archive again without writing anything, and rejects it only if that fails too. Otherwise it returns the
-# status of the original failure.
-reject_if_truncated() {
-  local status="$?" file="$1" directory="$2"
-  if ! is_decodable "${file}" "${directory}" || ! is_read_by_tar discard_snapshot "${file}" "${directory}"; then
-    reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
-  fi
-  return "${status}"
-}
-
-discard_snapshot() { stream_snapshot "$@" >/dev/null; }
-
-require_snapshot_checksum() {
-  local file="$1" directory="$2" actual="$3"
-  local expected
-  expected=$(jq -r '.files."snapshot.db"' "${directory}/manifest.json") || return
-  if [[ "${actual}" != "${expected}" ]]; then
-    reject_backup "${file}" 'is damaged: the snapshot checksum does not match'
-  fi
-}
-
-# Verifies a backup of any format, or exits. It writes only to the given directory: manifest.json and, from an
-# archive, certificates and configuration.
-open_backup() {
-  local file="$1" directory="$2" format version ca
-  require_responding "${file}" 'start its server, or use another copy of the backup'
-  if [[ -p "${file}" ]]; then die 78 "${file} is a pipe, but a backup is read several times" 'save it as a file'; fi
-  if [[ ! -f "${file}" ]]; then die 78 "backup ${file} not found" 'copy it to this host, or correct the path'; fi
-  mkdir -p -- "${directory}"
-  format=$(get_backup_format "${file}")
-  if [[ "${format}" == 'snapshot' ]]; then
-    open_snapshot "${file}" "${directory}"
-  else
-    open_archive "${file}" "${directory}"
-  fi
-  version=$(jq -r .storageVersion "${directory}/manifest.json")
-  if [[ ! "${version}" =~ ^3\.[56](\.|$) ]]; then
-    die 78 "${file} has etcd storage version ${version}, not 3.6" 'use a backup that no later etcd release has opened'
-  fi
-  ca=$(jq -r .ca "${directory}/manifest.json")
-  if [[ -z "${ca}" ]]; then
-    die 78 "${file} is not a Control Plane backup: it holds no join token" "use a backup of ${CLUSTER}"
-  fi
-}
-
-# Writes the verified etcd snapshot of a backup that has been opened in a directory.
-extract_snapshot() {
-  local file="$1" directory="$2" target="$3"
-  local extraction checksum
-  if [[ ! -e "${directory}/decoders" ]]; then # a bare snapshot
-    cp -T --reflink=auto -- "${file}" "${target}"
-  elif is_plain_archive "${directory}"; then # two readers at once are faster, unless each has to decode
-    stream_snapshot "${file}" "${directory}" >"${target}" &
-    extraction="$!"
-    verify_archived_snapshot "${file}" "${directory}" || return
-    wait "${extraction}"
-  else
-    stream_snapshot "${file}" "${directory}" >"${target}" || reject_if_truncated "${file}" "${directory}" || return
-    checksum=$(hash_stream <"${target}") || return
-    require_snapshot_checksum "${file}" "${directory}" "${checksum}"
-  fi
-}
-
-# == encoding.sh
-# An archive may be encrypted, compressed, or both in either order. The format is detected from the content rather than
-# the file name, because files get renamed in transit.
-
-# Prints archive, snapshot, or the program that decodes the file.
-get_backup_format() {
-  local file="$1" magic
-  magic=$(head -c 13 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
-  case "${magic}" in
-    6d616e69666573742e6a736f6e) echo archive ;;                   # manifest.json
-    6167652d656e6372* | 2d2d2d2d2d424547494e204147) echo 'age' ;; # age-encr, -----BEGIN AG
-    1f8b*) echo 'gzip' ;;
-    28b52ffd*) echo 'zstd' ;;
-    fd377a585a*) echo 'xz' ;;
-    425a68*) echo 'bzip2' ;;
-    *) echo snapshot ;;
-  esac
-}
-
-# Requires that a key given with --identity is not empty.
-# Copies the key that --identity names into memory, because a pipe can be read only once.
-load_identity() {
-  local identity="${OPTIONS[--identity]:-}"
-  if [[ -z "${identity}" || -e "${SCRATCH}/identity" ]]; then return; fi
-  read_identity "${identity}" >"${SCRATCH}/identity"
-  if [[ ! -s "${SCRATCH}/identity" ]]; then
-    die 64 "--identity ${identity} is empty" 'check the command that prints the key; a pipe can be read only once'
-  fi
-}
-
-read_identity() {
-  local identity="$1"
-  if [[ "${identity}" == '-' && -t 0 ]]; then
-    ask_for_secret 'Paste the age private key' AGE-
-  elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
-    cat -- "${identity}"
-  else
-    die 64 "key file ${identity} not found" \
-      'correct the path after --identity. sudo does not pass on <(COMMAND), so pipe the key into --identity - instead'
-  fi
-}
-
-require_decoder() {
-  local file="$1" decoder="$2"
-  if [[ "${decoder}" == 'age' && -z "${OPTIONS[--identity]:-}" ]]; then
-    exit_to_ask "A key is needed: ${file} is encrypted" --identity -
-    die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
-  elif ! type -P "${decoder}" >/dev/null; then
-    die 69 "${decoder} is not installed, and is needed to read ${file}" \
-      "install it, or run \"${decoder} -d\" on another machine and use the resulting file"
-  elif [[ "${decoder}" == 'age' ]]; then
-    load_identity
-  fi
-}
-
-# Passes standard input through the given decoders, outermost first.
-decode_backup() {
-  local decoder="$1"
-  if (($# > 1)); then
-    decode_backup "${decoder}" | decode_backup "${@:2}"
-  elif [[ "${decoder}" == 'age' ]]; then
-    age --decrypt --identity "${SCRATCH}/identity"
-  else
-    "${decoder}" -dc
-  fi
-}
-
-# Succeeds if a decoder has succeeded, or has rejected its input or the key. Fails for any other error.
-has_decoder_answered() {
-  local status="$1" error="$2"
-  local cut_off='unexpected (end of|eof)|premature end|ends unexpectedly'
-  local damaged='invalid compressed data|corrupt|data integrity error|decoding error|trailing garbage|unknown method'
-  local foreign='not in gzip format|not a bzip2 file|unsupported (format|options)|format not recognized|not supported'
-  local encrypted='age: error: .*(identit|header|nonce|armor|payload|chunk|trailing data|secret key|passphrase)'
-  has_answered "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
-}
-
-# Succeeds if an opened archive can be decoded to its end. The decoders are added one at a time, because the failure of
-# one looks like a truncated file to the next.
-is_decodable() {
-  local file="$1" directory="$2"
-  local count error status=0
-  local -a decoders
-  read -ra decoders <"${directory}/decoders"
-  for ((count = 1; count <= ${#decoders[@]}; count++)); do
-    error=$(decode_backup "${decoders[@]:0:count}" <"${file}" 2>&1 >/dev/null) || status=$?
-    has_decoder_answered "${status}" "${error}" \
-      || report_program_failure "${decoders[count - 1]}" "${status}" "${error}" || abort
-    if ((status != 0)); then return 1; fi
-  done
-}
-
-# Decodes the first 16 MiB of an archive, which contain everything except the snapshot, to head.tar in a directory.
-# Writes the names of the decoders that were needed to the file "decoders" there.
-read_archive_head() {
-  local file="$1" directory="$2"
-  local format error status size
-  local -a decoders=()
-  head -c 16M -- "${file}" >"${directory}/head.tar"
-  while true; do
-    format=$(get_backup_format "${directory}/head.tar")
-    if [[ "${format}" == 'archive' ]]; then break; fi
-    if [[ "${format}" == 'snapshot' ]] || ((${#decoders[@]} > 3)); then
-      die 78 "${file} is not a backup archive, even after ${decoders[*]}" \
-        "if it is a bare etcd snapshot, unpack it with ${decoders[0]} -d and use the resulting file"
-    fi
-    require_decoder "${file}" "${format}"
-    decoders+=("${format}")
-    status=0
-    error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || status=$?
-    size=$(stat -c %s -- "${directory}/head.tar")
-    # A decoder also fails when head has read enough.
-    if ((size < 16 * 1024 * 1024)) && ! has_decoder_answered "${status}" "${error}"; then
-      report_program_failure "${format}" "${status}" "${error}" || abort
-    fi
-    if [[ -s "${directory}/head.tar" ]]; then continue; fi
-    if [[ "${format}" != 'age' ]]; then reject_backup "${file}" "is truncated or damaged: ${error//$'\n'/ }"; fi
-    die 78 "cannot decrypt ${file} with ${OPTIONS[--identity]} (${error%%$'\n'*})" \
-      'use a private key that matches before.recipients; if this one does, the file is truncated or damaged'
-  done
-  echo "${decoders[*]}" >"${directory}/decoders"
-}
-
-# Writes the etcd snapshot to standard output, from an archive that has been opened in a directory.
-stream_snapshot() {
-  local file="$1" directory="$2"
-  local -a decoders
-  # With --ignore-zeros, tar reads to the very end, so age gets to authenticate all of the file.
-  local -a extract=(tar -xO --blocking-factor 160 --read-full-records --ignore-zeros -f - snapshot.db)
-  read -ra decoders <"${directory}/decoders"
-  if ((${#decoders[@]} > 0)); then
-    decode_backup "${decoders[@]}" <"${file}" | "${extract[@]}"
-  else
-    "${extract[@]}" <"${file}"
-  fi
-}
-
-# == files.sh
-# The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
-# host's archive.
-
-# Selects the opened archive in a directory as the source of the files that this machine lacks.
-use_archive_files() { ARCHIVE_DIR="$1"; }
-
-has_archive_files() { [[ -n "${ARCHIVE_DIR:-}" ]]; }
-
-is_new_machine_view() { [[ -n "${NEW_MACHINE:-}" ]]; }
-
-# Prints where a file can be read before anything is installed, or fails.
-locate_file() {
-  local path="$1"
-  local archived="${ARCHIVE_DIR:-/nonexistent}/files${path}"
-  if ! is_new_machine_view && [[ -s "${path}" || (-e "${path}" && ! -e "${archived}") ]]; then
-    printf '%s\n' "${path}"
-  elif [[ -e "${archived}" ]]; then
-    printf '%s\n' "${archived}"
-  else
-    return 1
-  fi
-}
-
-require_file() {
-  local path="$1" user="$2"
-  if locate_file "${path}" >/dev/null; then return; fi
-  if is_new_machine_view; then
-    die 78 "the backup does not contain ${path}, which ${user} needs" \
-      'put the file on this machine or into before.files, take a backup, then run this script again'
-  fi
-  die 78 "${path}, which ${user} needs, is missing" 'copy it to this machine, then run this script again'
-}
-
-# Prints values that the opened backup has recorded about the running Control Plane, given as a jq filter. Bare
-# snapshots and archives of earlier releases have none.
-get_recorded() {
-  local filter="$1"
-  local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
-  if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
-}
-
-# Checks that the API's TLS files exist and have not expired. Otherwise the API would fail to start, or would reject the
-# scripts, and that would show only in phase 4, when the databases are already down.
-require_valid_api_certificates() {
-  local paths path file
-  paths=$(
-    printf '%s\n' "${API_TLS[@]}"
-    if has_archive_files; then get_recorded '.tlsFiles[]'; fi
-    list_tls_files 2>/dev/null || true # a new machine has no service to ask
-  )
-  while IFS= read -r path; do
-    if [[ "${path}" != /* ]]; then continue; fi
-    require_file "${path}" 'the API'
-    file=$(locate_file "${path}")
-    if has_expired_certificate "${file}"; then
-      die 78 "the API certificate ${path} has expired" \
-        "correct the clock (date), or install a renewed certificate as ${path}; then run this script again"
-    fi
-  done <<<"${paths}"
-  if has_moved "${HOST}"; then require_relocated_api_certificate "${paths}"; fi
-}
-
-# Succeeds if a certificate has expired. A file with several CAs never counts as expired, because it stays usable when
-# only some of them have.
-has_expired_certificate() {
-  local file="$1"
-  local count text
-  is_certificate "${file}" || return
-  count=$(awk '/BEGIN CERTIFICATE/ { count++ } END { print count + 0 }' "${file}") || abort
-  text=$(openssl x509 -noout -text -in "${file}") || abort
-  if ((count > 1)) && [[ "${text}" == *CA:TRUE* ]]; then return 1; fi
-  ! is_successful '^1 .*certificate will expire' openssl x509 -noout -checkend 0 -in "${file}"
-}
-
-# Installs the opened archive's files and mounted directories, except for those that this machine has.
-install_archived_files() {
-  local paths='' path
-  if ! has_archive_files; then return; fi
-  if [[ -d "${ARCHIVE_DIR}/files" ]]; then paths=$(find "${ARCHIVE_DIR}/files" -type f -printf '/%P\n'); fi
-  while IFS= read -r path; do
-    if [[ -z "${path}" || -s "${path}" ]]; then continue; fi
-    # Change: write <path> (each other file of the backup that is missing here)
-    run install -D -m 600 -- "${ARCHIVE_DIR}/files${path}" "${path}"
-    info "Installed ${path} from the backup"
-  done <<<"${paths}"
-  paths=$(get_recorded '.directories[]')
-  while IFS= read -r path; do
-    if [[ -z "${path}" || -e "${path}" ]]; then continue; fi
-    run mkdir -p -- "${path}"
-    warn "${SERVICE} mounts ${path}, which was missing here and has been created empty"
-  done <<<"${paths}"
-}
-
-# Checks that the API's certificate covers this host's new address. The scripts cannot reissue it, because only the
-# operator's PKI can sign it. The paths do not say which file is the server certificate, so this refuses if one file
-# covers the former address and none covers the new one.
-require_relocated_api_certificate() {
-  local paths="$1"
-  local path file outdated=''
-  while IFS= read -r path; do
-    if [[ "${path}" != /* ]]; then continue; fi
-    file=$(locate_file "${path}")
-    if covers_address "${file}" "${ADDRESS}"; then return 0; fi
-    if covers_address "${file}" "${FORMER_ADDRESS_OF["${HOST}"]}"; then outdated="${path}"; fi
-  done <<<"${paths}"
-  if [[ -n "${outdated}" ]]; then
-    die 78 "the API certificate ${outdated} does not cover ${ADDRESS}" \
-      "install one that does as ${outdated}, then run this script again"
-  fi
-}
-
-# == share.sh
-# Backups may be on a network share, which the same outage may have made unreachable.
-
-# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
-# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
-is_responding() {
-  local path="$1"
-  local status=0 killed=137
-  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
-  ((status != killed))
-} >/dev/null 2>&1
-
-require_responding() {
-  local path="$1" fix="$2"
-  if ! is_responding "${path}"; then die 75 "the file system of ${path} does not respond" "${fix}"; fi
-}
-
-# == version.sh
-# Compares Control Plane versions. A newer release migrates the data in etcd irreversibly, and an older release cannot
-# read the migrated data.
-
-# Prints a number that orders minor releases, or 0 for a development build.
-get_release_number() {
-  local version="$1"
-  if [[ "${version}" =~ ^v?([0-9]+)\.([0-9]+) ]]; then
-    echo "$((10#${BASH_REMATCH[1]} * 1000 + 10#${BASH_REMATCH[2]}))"
-  else
-    echo 0
-  fi
-}
-
-# Refuses a Control Plane of an older release than the one that wrote the data, and warns about any other difference.
-require_compatible_version() {
-  local subject="$1" actual="$2" origin="$3" expected="$4"
-  local actual_number expected_number
-  actual_number=$(get_release_number "${actual}")
-  expected_number=$(get_release_number "${expected}")
-  if ((expected_number == 0 || actual_number == expected_number)); then
-    return
-  elif ((actual_number == 0)); then
-    warn "could not verify that ${subject} has Control Plane ${expected}, like ${origin}: its version is ${actual}"
-  elif ((actual_number > expected_number)); then
-    warn "${subject} has Control Plane ${actual}, but ${origin} has ${expected}: starting it upgrades the data for good"
-  else
-    die 78 "${subject} has Control Plane ${actual}, but ${origin} has the newer ${expected}" \
-      "change it to ${expected}, then run this script again"
-  fi
-}
-
-require_version_of_backup() {
-  local subject="$1" actual="$2"
-  local expected
-  expected=$(get_recorded .version)
-  if [[ -n "${actual}" ]]; then require_compatible_version "${subject}" "${actual}" 'the backup' "${expected}"; fi
-}
-
-# ==== 8. Swarm ========================================================================================================
-# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
-# etcd's data, but does not undo these changes to the Swarm.
-#
-# Sets: EXIT_HOOKS, HAS_MUTED_GOSSIP, STACK_SOURCE, SWARM_ACTION, SWARM_SETTINGS
-# State in $RUN_DIR: deploying, swarm-settings
-# State in plan-recovery/, on disk or in etcd: new-swarm, snapshots, stack.yaml
-
-# == gossip.sh
-# Keeps a revival from cutting this host's databases off from the surviving ones for up to 90 s.
-#
-# A revival restarts Docker's network agent, which announces by gossip that it is leaving. The other Swarm nodes try to
-# reconnect to a node that has left only once a minute, but to a silent node every second. So a routing rule drops the
-# announcement.
-
-# Drops Docker's outgoing gossip. This only saves time, so a failure is ignored. A reboot removes the rule.
-mute_gossip() {
-  if ! has_port_rules; then return 0; fi
-  EXIT_HOOKS+=(unmute_gossip)
-  if is_gossip_muted; then return 0; fi
-  # Change: ip rule add pref 1 ipproto udp sport 7946 blackhole (drops Docker's outgoing gossip during the revival)
-  if run ip rule add pref 1 ipproto udp sport 7946 blackhole; then HAS_MUTED_GOSSIP='yes'; fi
-}
-
-# Before 4.17, Linux ignores the protocol and port of a rule, and would drop every packet.
-has_port_rules() {
-  local release
-  release=$(uname -r) || abort
-  [[ "${release}" =~ ^([0-9]+)\.([0-9]+) ]] || return
-  ((BASH_REMATCH[1] > 4 || (BASH_REMATCH[1] == 4 && BASH_REMATCH[2] >= 17)))
-}
-
-unmute_gossip() {
-  if ! is_gossip_muted; then return 0; fi
-  # Change: ip rule del pref 1 ipproto udp sport 7946 blackhole
-  run ip rule del pref 1 ipproto udp sport 7946 blackhole
-  HAS_MUTED_GOSSIP='no'
-}
-
-# Also asks the kernel, because a script that was killed may have left the rule behind.
-is_gossip_muted() {
-  local rules
-  if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
-  rules=$(get_response 'dump terminated|not supported|does not take any arguments' ip rule list pref 1) || abort
-  [[ "${rules}" == *7946*blackhole* ]]
-}
-
-# == images.sh
-# The hosts may have no registry, or Docker may have been told never to pull. See no-registry.md.
-
-has_image() {
-  local image="$1"
-  is_successful '^1 .*(no such (image|object)|invalid reference)' retry_once docker_once image inspect "${image}"
-}
-
-# Prints the image of this host's latest Control Plane container, or nothing if there is no container. This also works
-# on a Swarm worker.
-probe_own_image() {
-  local id
-  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
-  if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
-}
-
-# Gives the Control Plane's image its tag. Swarm pulls NAME:TAG@DIGEST, and Docker then knows the image only by its
-# digest. A service that is deployed without a registry asks for NAME:TAG, and would not start here. A failure is only a
-# warning, because most hosts have a registry.
-tag_own_image() {
-  local image
-  if image=$(retry_once probe_own_image); then
-    tag_image "${image}"
-  else
-    warn "could not check that the image of ${SERVICE} has its tag, which it needs without a registry: see no-registry.md"
-  fi
-}
-
-# A tag that names another image is left alone, because the operator may have pulled it for an upgrade.
-tag_image() {
-  local image="$1" tag="${1%@*}"
-  local pinned_id tagged_id
-  if [[ "${image}" != *@* ]] || ! has_tag "${image}" || ! has_image "${image}"; then return 0; fi
-  if ! has_image "${tag}"; then
-    # When: the image here has a digest, but no tag
-    # Change: docker tag <image> <its tag>
-    if run docker_once tag "${image}" "${tag}"; then
-      info "Tagged the image of ${SERVICE} as ${tag}, so that it also starts without a registry"
-    else
-      warn "could not tag the image of ${SERVICE}. Run: docker tag ${image} ${tag}"
-    fi
-    return
-  fi
-  pinned_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${image}")
-  tagged_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${tag}")
-  if [[ "${pinned_id}" != "${tagged_id}" ]]; then
-    warn "${tag} on this machine is not the image that ${SERVICE} runs, so a deploy could change its version. Unless you are upgrading, run: docker tag ${image} ${tag}"
-  fi
-}
-
-# Prints the name under which this machine has an image that a stack file names, or nothing. The name may include a
-# digest: that of the Control Plane's last container, or the one recorded in the backup.
-find_local_image() {
-  local image="$1"
-  local own recorded candidate
-  if has_image "${image}"; then echo "${image}" && return; fi
-  own=$(retry_once probe_own_image)
-  recorded=$(get_recorded .image)
-  for candidate in ${own} ${recorded}; do
-    if ! has_tag "${candidate}" || ! is_one_of "${candidate%@*}" "${image}" "${image}:latest"; then continue; fi
-    if has_image "${candidate}"; then echo "${candidate}" && return; fi
-  done
-}
-
-# == revival.sh
-
-# Requires that this machine manages a Swarm that has a leader or can be revived, and that no other recovery has marked,
-# or else has a stack file to create one.
-# Sets SWARM_ACTION to the way in which this machine gets a Swarm with a leader: keep, revive, create, or replace (leave
-# the Swarm and create a new one, because this machine's address has changed).
-assess_swarm() {
-  local node_state
-  load_docker_info
-  load_swarm_settings
-  node_state=$(get_docker_info .Swarm.LocalNodeState)
-  if [[ "${node_state}" == 'inactive' ]]; then
-    require_no_dormant_swarm
-    SWARM_ACTION='create'
-    # Rarely: this machine has no Swarm or no stack
-    require_stack_source 'this machine is not in a Swarm'
-    report_new_swarm_settings
-    return
-  elif has_stale_swarm_address; then
-    SWARM_ACTION='replace'
-    # Rarely: this host has moved
-    require_stack_source 'a Swarm cannot follow this machine to its new address'
-    report_new_swarm_settings
-    return
-  fi
-  require_swarm_manager
-  SWARM_ACTION=$(get_swarm_action)
-  if [[ "${SWARM_ACTION}" == 'revive' ]]; then
-    require_safe_revival
-    if is_interviewing; then return; fi # the operator's screen says so
-    if is_guided; then inform_once "Reviving the Swarm restarts this host's containers" && return; fi
-    warn "reviving the Swarm restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
-  else
-    require_no_foreign_mark
-    require_own_service
-  fi
-}
-
-# Refuses to create a Swarm while the files of the old one exist. After a failed revival, Docker can report no Swarm
-# although those files are intact. A deliberate "docker swarm leave" would have deleted them.
-require_no_dormant_swarm() {
-  local docker_root
-  docker_root=$(get_docker_info .DockerRootDir)
-  if [[ -s "${docker_root}/swarm/docker-state.json" ]]; then
-    die 75 "Docker reports no Swarm, but ${docker_root}/swarm holds one" \
-      "systemctl restart docker, then run this script again. Only if that fails, rename that directory, for a new Swarm"
-  fi
-}
-
-announce_swarm_action() {
-  case "${SWARM_ACTION}" in
-    revive)
-      announce_consequence Swarm "is revived, which restarts every container on ${HOST}"
-      announce_consequence Swarm 'also restarts the containers of any worker that takes over 30 s to reconnect'
-      ;;
-    keep) announce_consequence Swarm 'has a leader, so no database container restarts' ;;
-    *) announce_consequence Swarm "is created anew on ${HOST}. Every other host has to join it, which restarts its containers" ;;
-  esac
-}
-
-require_swarm_manager() {
-  local fields node_state is_manager error
-  local start_over='docker swarm leave --force, then run this script again: it creates a new Swarm and keeps the data'
-  fields=$(get_docker_info '.Swarm | "\(.LocalNodeState) \(.ControlAvailable) \(.Error // "")"')
-  read -r node_state is_manager error <<<"${fields}"
-  case "${node_state}:${is_manager}" in
-    active:true | pending:true) ;;
-    locked:*) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
-    pending:*)
-      die 75 'this machine is still connecting to its Swarm' \
-        "run this script again in a minute. If no manager is left: ${start_over}"
-      ;;
-    active:*)
-      die 78 'this machine is a Swarm worker' \
-        "on a manager: docker node promote. If no manager is left: ${start_over}"
-      ;;
-    *)
-      die 78 "this machine's Swarm is in state ${node_state}: ${error}" \
-        "check the clock (date), then systemctl restart docker. If that does not help: ${start_over}"
-      ;;
-  esac
-}
-
-get_swarm_action() {
-  local counts reachable others leader
-  counts=$(count_other_managers)
-  read -r reachable others <<<"${counts}"
-  if ((others == 0)); then
-    leader=$(probe_swarm_leader)
-    if [[ "${leader}" == 'elected' ]]; then echo keep; else echo revive; fi
-  elif ! is_manager_majority "${reachable}" "${others}"; then
-    echo revive
-  else
-    wait_for "${DEADLINE_SWARM}" "a Swarm leader, with ${reachable} of the ${others} other managers up" \
-      'restart Docker on each manager, or stop it on the others, so that the Swarm is revived here' elected probe_swarm_leader
-    echo keep
-  fi
-}
-
-# Prints how many of the other managers are reachable, and how many there are. This tests their ports, because for half
-# a minute after losing quorum, Docker still answers as if it had a leader.
-count_other_managers() {
-  local listing reachable
-  local -a other_managers
-  # shellcheck disable=SC2016  # a jq variable
-  listing=$(get_docker_info '.Swarm | .NodeID as $own
-    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
-  read -ra other_managers <<<"${listing}"
-  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
-  echo "${reachable} ${#other_managers[@]}"
-}
-
-is_manager_majority() {
-  local reachable="$1" others="$2"
-  ((2 * (reachable + 1) > others + 1))
-}
-
-# Requires that a Swarm which has to be revived is not autolocked, and has room for a new Raft log.
-# Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
-require_safe_revival() {
-  local docker_root free
-  docker_root=$(get_docker_info .DockerRootDir)
-  if [[ -d "${docker_root}" ]]; then free=$(df --output=avail --block-size=1M -- "${docker_root}" | tail -n 1); fi
-  if ((${free:-200} < 200)); then
-    die 75 "reviving the Swarm needs 200 MB, but ${docker_root} has ${free// /} MB free" \
-      'make room, for example by truncating a container log, then run this script again'
-  elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
-    || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
-    die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
-      'revive the Swarm yourself, unless it is autolocked: docker swarm init --force-new-cluster; then run this script again'
-  elif has_match ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
-    die 78 'this Swarm is autolocked, so it cannot be revived' \
-      'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
-  fi
-}
-
-require_no_foreign_mark() {
-  local own_node marks
-  own_node=$(get_docker_info .Swarm.NodeID)
-  marks=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
-    | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
-  if [[ -n "${marks}" ]]; then
-    die 78 "another host of this Swarm is being recovered: ${marks}" \
-      'continue with its bundle; if that recovery is over: docker node update --label-rm plan.recovery NODE'
-  fi
-}
-
-require_own_service() {
-  local existing
-  existing=$(get_service_names)
-  if has_marker deploying || ! is_listed "${SERVICE}" "${existing}"; then
-    SWARM_ACTION='create'
-    # Rarely: this machine has no Swarm or no stack
-    require_stack_source "the Swarm has no complete stack with service ${SERVICE}"
-  fi
-}
-
-# Makes this machine the only manager, with the network settings that it had.
-revive_swarm() {
-  local docker_root address interface listing is_revived='yes'
-  local -a settings
-  docker_root=$(get_docker_info .DockerRootDir)
-  address=$(get_docker_info .Swarm.NodeAddr)
-  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
-  interface=$(get_address_behind_nat "${address}")
-  listing=$(
-    jq_revival_addresses -r --arg address "${address}" --arg interface "${interface}" \
-      "${docker_root}/swarm/docker-state.json"
-    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # Raft keeps the others
-  )
-  mapfile -t settings <<<"${listing}"
-  # When: the Swarm has other nodes that may have survived
-  if ((${#CLIENTS[@]} > 0 || ${#SERVERS[@]} > 3)); then mute_gossip; fi
-  close_manager_connections "${docker_root}"
-  # The command is not retried: a revival that timed out may still take effect, and a second one would restart the
-  # containers again.
-  # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
-  if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
-    warn "the revival did not succeed: $(<"${SCRATCH}/output")"
-    is_revived='no'
-  fi
-  poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader \
-    || die_timed_out "timed out after $((DEADLINE_SWARM * WAIT_FACTOR)) s waiting for a Swarm leader" \
-      "make sure that ${docker_root} has room, \
-systemctl restart docker, then run this script again. The last resort is a new Swarm: docker swarm leave --force"
-  load_docker_info
-  # When: the Swarm has other nodes that may have survived
-  unmute_gossip
-  # If this revival failed, the leader may be a host on which another operator is recovering. This script would go on to
-  # stop that host's Control Plane, so check for the other recovery's mark.
-  if [[ "${is_revived}" == 'no' ]]; then require_no_foreign_mark; fi
-}
-
-# Closes the connections to the manager port, because Docker would otherwise wait 8 s for the lost nodes to close
-# theirs. Nodes that are up reconnect. This only saves time, and not every kernel supports it, so a failure is ignored.
-close_manager_connections() {
-  local docker_root="$1"
-  local port
-  port=$(jq -r '.ListenAddr // "" | (capture(":(?<port>[1-9][0-9]*)$").port // 2377)' \
-    "${docker_root}/swarm/docker-state.json")
-  # Change: ss --kill --tcp state established ... (connections to the Swarm's manager port)
-  run ss --kill --tcp state established "sport = :${port}" || true
-}
-
-# Shuts down each Postgres on this host. After a revival, Docker gives each container 10 s to stop. Without etcd,
-# Patroni hangs for all of that time, and Postgres is usually killed. A clean shutdown avoids crash recovery, and lets
-# Swarm's restart delay elapse during phases 2 to 4.
-stop_database_containers() {
-  local containers
-  containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres)
-  ask_each "${containers}" stop_database_container
-}
-
-# Stops Postgres, and kills its container only if Postgres is known to have stopped. Otherwise Docker stops the
-# container. The wait is short, because the other databases are down meanwhile.
-# A fast shutdown can hang: on a replica while it looks up its lost primary, and on a primary while it archives WAL.
-# After 1 s, this uses immediate mode where that costs little: a replica only replays WAL from its last restartpoint,
-# and a primary that has written its shutdown checkpoint has no WAL to replay.
-stop_database_container() {
-  local id="$1"
-  local status=0 not_running=3
-  local is_replica='test -e /opt/pgedge/data/pgdata/standby.signal'
-  local is_shut_down='LC_ALL=C pg_controldata | grep -q "state: *shut down"'
-  local stop='for second in 1 2; do pg_ctl stop --mode fast --timeout 1 && break;'
-  stop+=" if ${is_replica} || ${is_shut_down}; then pg_ctl stop --mode immediate --timeout 1; break; fi; done"
-  # Change: docker exec ... <container> sh -c ... pg_ctl stop --mode fast ... (each Postgres on ${HOST}; immediate if a replica hangs, or a primary after its checkpoint)
-  run with_timeout 5 'docker' exec --env PGDATA=/opt/pgedge/data/pgdata "${id}" \
-    sh -c "${stop}; pg_ctl status" || status=$?
-  # Change: docker kill <container> (once its Postgres has stopped)
-  if ((status == not_running)); then run docker_once kill "${id}" || true; fi # it may have just exited
-}
-
-# Prints the IP address for Docker to advertise, because Docker accepts no host name. Debian resolves a machine's own
-# name to loopback, so the fallback is the source address of this machine's route to a server.
-get_advertise_address() {
-  local address ip_addresses ip_address
-  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
-    ip_addresses=$(get_ip_addresses "${address}")
-    for ip_address in ${ip_addresses}; do
-      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
-      if [[ "${address}" == "${ADDRESS}" ]]; then
-        echo "${ip_address}"
-      else
-        get_source_address "${ip_address}"
-      fi
-      return
-    done
-  done
-  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
-}
-
-# Prints the address from which this machine reaches another.
-get_source_address() {
-  local ip_address="$1"
-  ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
-}
-
-# == settings.sh
-# A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
-
-# Prints the settings that Docker knows now, as JSON.
-get_swarm_settings() {
-  local docker_root state=''
-  docker_root=$(get_docker_info .DockerRootDir) || return
-  if [[ -r "${docker_root}/swarm/docker-state.json" ]]; then
-    state=$(jq -Rsc 'fromjson? | objects' "${docker_root}/swarm/docker-state.json") || return
-  fi
-  jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
-}
-
-# Sets SWARM_SETTINGS by merging four sources, of which a later one overrides an earlier one: this host's newest
-# archive, the backup that is being restored, the Swarm that this recovery has left, and Docker.
-load_swarm_settings() {
-  SWARM_SETTINGS=$(
-    {
-      get_archived_swarm_settings
-      get_recorded .swarm
-      if [[ -e "${RUN_DIR:-${SCRATCH}}/swarm-settings" ]]; then cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings"; fi
-      get_swarm_settings
-    } | jq -sc add
-  )
-}
-
-get_archived_swarm_settings() {
-  local archive
-  is_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
-  archive=$(list_archives | sed -n 1p)
-  if [[ -z "${archive}" ]]; then return 0; fi
-  timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' || true
-} 2>/dev/null
-
-get_swarm_setting() {
-  local filter="$1"
-  jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
-}
-
-# Saves the Swarm's settings, then leaves the Swarm. Docker forgets the settings when it leaves, and this script may be
-# interrupted before it has created the new Swarm.
-abandon_swarm() {
-  run write_file "${RUN_DIR}/swarm-settings" <<<"${SWARM_SETTINGS}"
-  leave_swarm
-}
-
-# Prints the named address from the settings, but only if this machine still has that address. The settings may come
-# from a lost machine or a former network.
-get_kept_address() {
-  local name="$1"
-  local address
-  address=$(get_swarm_setting ".${name}")
-  if is_ip_address "${address}" && [[ ! "${address}" =~ ^(0\.0\.0\.0|::)$ ]] && is_own_address "${address}"; then
-    echo "${address}"
-  fi
-}
-
-# Prints the options of "docker swarm init" for a new Swarm, one word per line.
-list_new_swarm_options() {
-  local address listen_address data_path_address port listen_port
-  address=$(get_kept_address advertiseAddress)
-  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
-  listen_address=$(get_kept_address listenAddress)
-  if [[ -z "${listen_address}" ]]; then listen_address=$(get_address_behind_nat "${address}"); fi
-  data_path_address=$(get_kept_address dataPathAddress)
-  port=$(get_swarm_setting '.managerPort // 2377')
-  listen_port=$(get_swarm_setting ".listenPort // ${port}")
-
-  if ((port != listen_port)); then address=$(join_host_port "${address}" "${port}"); fi
-  printf '%s\n' --advertise-addr "${address}"
-  if [[ -n "${listen_address}" ]] || ((listen_port != 2377)); then
-    echo --listen-addr
-    join_host_port "${listen_address:-0.0.0.0}" "${listen_port}"
-  fi
-  if [[ -n "${data_path_address}" ]]; then printf '%s\n' --data-path-addr "${data_path_address}"; fi
-  jq_swarm_init_options -r <<<"${SWARM_SETTINGS}"
-}
-
-# If the given address reaches this machine through NAT, prints the local address to listen on. Docker refuses to choose
-# among several interfaces by itself.
-get_address_behind_nat() {
-  local address="$1"
-  if is_own_address "${address}" && ! has_address "${address}"; then get_source_address "${address}"; fi
-}
-
-join_host_port() {
-  local address="$1" port="$2"
-  if [[ "${address}" == *:* ]]; then echo "[${address}]:${port}"; else echo "${address}:${port}"; fi
-}
-
-report_new_swarm_settings() {
-  local options lost
-  options=$(list_new_swarm_options)
-  info "A new Swarm would get: ${options//$'\n'/ }"
-  lost=$(get_swarm_setting '.notKept | values | join(", ")')
-  if [[ -n "${lost}" ]]; then warn "a new Swarm does not keep these settings, so set them again afterwards: ${lost}"; fi
-}
-
-# == stack-checks.sh
-# Checks that a new Swarm could run this host's Control Plane from a stack file. Phase 1 and the rehearsal both use
-# these checks.
-
-require_deployable_stack() {
-  local file="$1"
-  local fix stack service services paths path environment
-  path=$(get_stack_file)
-  fix="save a corrected stack file as ${path}, then run this script again"
-  if is_new_machine_view; then fix="correct ${path}, take a backup, then run this script again"; fi
-  if has_stack_variables "${file}"; then
-    die 78 'the stack file uses environment variables, which this script does not inherit' "${fix}"
-  fi
-  stack=$(read_stack_file "${file}")
-  service=$(get_own_stack_path)
-  services=$(cut -f 1 <<<"${stack}" | sed -n 's,^\(/services/[^/]*\)/.*,\1,p')
-  if [[ -n "${services}" ]] && ! is_listed "${service}" "${services}"; then
-    die 78 "the stack file has no service ${service##*/}" "${fix}"
-  fi
-
-  paths=$(list_stack_files "${stack}")
-  while IFS= read -r path; do
-    if [[ -n "${path}" ]]; then require_file "${path}" 'the stack file'; fi
-  done <<<"${paths}"
-  require_valid_stack_syntax "${file}" "${paths}" "${fix}"
-  require_external_objects "${stack}"
-  require_mount_sources "${stack}"
-  environment=$(list_stack_environment "${stack}")
-  require_planned_environment "${environment}" "${fix}"
-  require_stack_image "${stack}"
-}
-
-# Docker can check a stack file since release 23, but only if the files that it names are installed.
-require_valid_stack_syntax() {
-  local file="$1" paths="$2" fix="$3"
-  local deployed path text error status=0 unknown_flag=125
-  deployed=$(get_stack_file)
-  while IFS= read -r path; do
-    if [[ -n "${path}" && ! -e "${path}" ]]; then return; fi
-  done <<<"${paths}"
-  deployed=$(get_existing_parent "${deployed%/*}")
-  text=$(add_stack_version "${file}")
-  error=$(cd -- "${deployed}" && docker_once stack config --compose-file - <<<"${text}" 2>&1 >/dev/null) || status="$?"
-  # Docker's messages about an invalid stack file vary, so status 1 with any message counts as a rejection.
-  check_answer "^1 .|^${unknown_flag} " 'docker stack config' "${status}" "${error}" || abort
-  if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
-}
-
-# Checks the external secrets, configs and networks that the stack file uses. They are stored in the Swarm, so a new
-# Swarm lacks them.
-require_external_objects() {
-  local stack="$1"
-  local objects kind name
-  objects=$(list_external_objects "${stack}")
-  while read -r kind name; do
-    if [[ -z "${kind}" ]]; then continue; fi
-    if is_new_machine_view || ! has_swarm_object "${kind}" "${name}"; then
-      die 78 "the stack file uses the external ${kind} ${name}, which a new Swarm does not have" \
-        "define it in the stack file (a secret or config with \"file:\"). During a recovery you can instead run docker swarm init and docker ${kind} create, then this script again"
-    fi
-  done <<<"${objects}"
-}
-
-# Swarm rejects a task whose bind mount has no source.
-require_mount_sources() {
-  local stack="$1"
-  local paths path directories
-  paths=$(list_stack_mounts "${stack}")
-  directories=$(get_recorded '.directories[]')
-  while IFS= read -r path; do
-    if [[ -z "${path}" || -S "${path}" || "${DATA_DIR}/" == "${path%/}/"* ]] || locate_file "${path}" >/dev/null; then
-      continue
-    elif has_archive_files && has_match -xF -- "${path}" <<<"${directories}"; then
-      continue
-    elif [[ -e "${path}" ]]; then
-      warn "a new machine also needs ${path}, which ${SERVICE} mounts and no backup holds"
-    else
-      require_file "${path}" "${SERVICE}"
-    fi
-  done <<<"${paths}"
-}
-
-require_planned_environment() {
-  local environment="$1" fix="$2"
-  local host_id running changed
-  host_id=$(sed -n 's/^PGEDGE_HOST_ID=//p' <<<"${environment}" | tail -n 1)
-  if [[ "${host_id:-${HOST}}" != "${HOST}" && "${host_id}" != *'{{'* ]]; then # Swarm fills in templates
-    die 78 "the stack file starts ${HOST} as ${host_id}" "${fix}"
-  fi
-  require_planned_ports 'the stack file' "${environment}" ''
-
-  # Compares the stack file with the environment that the backup recorded. The etcd mode is ignored, because gating a
-  # service sets it. The warning omits the values, which may be passwords.
-  running=$(get_recorded '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
-  if ! has_archive_files || [[ -z "${running}" ]]; then return; fi
-  changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}") || has_status 1 || abort
-  if [[ -n "${changed}" ]]; then
-    changed=$(cut -d = -f 1 <<<"${changed}" | paste -sd ' ')
-    warn "the stack file does not set ${changed} as in the Control Plane that was running"
-  fi
-}
-
-require_stack_image() {
-  local stack="$1"
-  local image running tag local_image
-  image=$(get_stack_image "${stack}")
-  if [[ -z "${image}" ]]; then return; fi
-  running=$(get_recorded .image)
-  if [[ "${running}" != *"@${image#*@}" ]]; then # the same digest is the same version
-    tag=$(get_image_tag "${image}")
-    require_version_of_backup 'the stack file' "${tag}"
-    if [[ -n "${running}" && "${running%@*}" != "${image%@*}" && "${running%@*}" != "${image}:latest" ]]; then
-      warn "the stack file has the image ${image}, but the Control Plane was running ${running%@*}"
-    fi
-  fi
-
-  local_image=$(find_local_image "${image}")
-  if { ! is_new_machine_view && [[ -n "${local_image}" ]]; } || is_in_registry "${image}"; then
-    return
-  elif [[ -n "${local_image}" ]]; then
-    warn "a new machine also needs the image ${image}, which no registry serves here without a login. Keep a copy with your backups: docker save -o image.tar ${image}"
-  elif [[ "${image}" == *@* ]]; then
-    die 69 "the image ${image} is not on this machine, and no registry serves it without a login" \
-      "run docker login and docker pull ${image}. Without a registry, use docker load, which may not restore the digest: name the same version by its tag in the stack file. Then run this script again"
-  else
-    die 69 "the image ${image} is not on this machine, and no registry serves it without a login" \
-      "run docker load -i FILE, or docker login and docker pull ${image}; then run this script again"
-  fi
-}
-
-# Requires that the Control Plane's service is not placed by a host name that this machine no longer has.
-# Without a leader the service cannot be read, but the check cannot wait for the revival, which takes the databases
-# down. So this refuses if the last container had another host name and the stack file also requires that name. Neither
-# is proof alone: the stack file may be outdated, and a container's host name may come from "hostname:".
-require_unchanged_host_name() {
-  local service former current file stack constraints
-  if ! is_one_of "${SWARM_ACTION}" keep revive; then return 0; fi # a new Swarm pins the service to this node
-  if [[ "${SWARM_ACTION}" == 'keep' ]]; then
-    service=$(docker_retry service inspect "${SERVICE}")
-    require_placement_here "${service}"
-    return
-  fi
-  former=$(get_latest_container | jq -r '.Config.Hostname // empty')
-  current=$(get_docker_info .Name)
-  if [[ "${former:-${current}}" == "${current}" ]]; then return 0; fi
-  file=$(get_stack_file)
-  if [[ ! -s "${file}" ]]; then
-    warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the stack file sets hostname:. If it has node.hostname==${former} instead, phase 1 will stop after the revival, until you change that constraint"
-    return
-  fi
-  stack=$(read_stack_file "${file}")
-  service=$(get_own_stack_path)
-  constraints=$(get_stack_values "${stack}" "${service}/deploy/placement/constraints")
-  if is_listed "node.hostname==${former}" "${constraints// /}"; then require_host_name_in "${constraints}"; fi
-}
-
-# == stack-reader.sh
-# Reads stack files with awk, because hosts have no YAML tool and Docker 20.10 has no "stack config". The checks refuse
-# a file only for what this parser finds in it, so YAML that the parser does not understand never blocks a recovery.
-
-# Prints PATH, a tab and VALUE for each scalar of a stack file, such as /services/host-1/image. The items of a list
-# share its path. Aliases are resolved, and variables have their defaults, as in an empty environment.
-read_stack_file() {
-  local file="$1"
-  awk '
-    function get_path(   level, path) {
-      for (level = 1; level <= depth; level++) if (keys[level] != "<<") path = path "/" keys[level]
-      return path
-    }
-    function take(size,   token) { token = substr(rest, 1, size); rest = substr(rest, size + 1); return token }
-    function add(path, value, merged_key) { paths[++count] = path; values[count] = value; merged[count] = merged_key }
-    function is_overridden(entry) { return merged[entry] in explicit }
-    function add_alias(anchor,   last, entry, tail, parts) {
-      last = count
-      for (entry = 1; entry <= last; entry++) {
-        if (index(paths[entry] "/", anchor "/") != 1 || is_overridden(entry)) continue
-        tail = substr(paths[entry], length(anchor) + 1)
-        split(tail, parts, "/")
-        add(get_path() tail, values[entry], keys[depth] == "<<" ? get_path() "/" parts[2] : "-")
-      }
-    }
-    function add_key(key) {
-      while (!flow && depth && columns[depth] >= column) depth--
-      keys[++depth] = key; columns[depth] = column; explicit[get_path()]
-    }
-    function take_scalar(   text) {
-      if (match(rest, /^"([^"\\]|\\.)*"/)) { text = take(RLENGTH); gsub(/\\"/, "\"", text) }
-      else if (match(rest, /^\047([^\047]|\047\047)*\047/)) { text = take(RLENGTH); gsub(/\047\047/, "\047", text) }
-      else {
-        match(rest " ", flow ? "[],}]|:[ \t]|[ \t]#| $" : ":[ \t]|[ \t]#| $")
-        text = take(RSTART > 1 ? RSTART - 1 : 1)
-        sub(/[ \t]+$/, "", text)
-        return text
-      }
-      return substr(text, 2, length(text) - 2)
-    }
-    function interpolate(text,   result, found) {
-      while (match(text, /\$\$|\$\{[A-Za-z0-9_]+:?[-+][^}]*\}/)) {
-        found = substr(text, RSTART + 1, RLENGTH - 1)
-        result = result substr(text, 1, RSTART - 1)
-        text = substr(text, RSTART + RLENGTH)
-        if (found == "$") result = result found
-        else if (sub(/^\{[A-Za-z0-9_]+:?-/, "", found)) result = result substr(found, 1, length(found) - 1)
-      }
-      return result text
-    }
-
-    { sub(/\r$/, ""); rest = $0 }
-    /^(---|[ \t]*$)/ || (text_column && match($0, /[^ ]/) > text_column) { next }
-    {
-      text_column = 0
-      while (match(rest, /[^ \t]/)) {
-        take(RSTART - 1)
-        column = length($0) - length(rest) + 1
-        if (rest ~ /^#/) next
-        if (!flow && rest ~ /^[|>]/) { text_column = columns[depth]; next }
-        if (!flow && rest ~ /^-( |$)/) { take(1); while (depth && columns[depth] > column) depth-- }
-        else if (rest ~ /^[[{]/) { take(1); flow_depths[++flow] = depth }
-        else if (flow && rest ~ /^[]},]/) { depth = flow_depths[flow]; if (take(1) != ",") flow-- }
-        else if (match(rest, /^&[^ \t]+/)) anchors[substr(take(RLENGTH), 2)] = get_path()
-        else if (match(rest, /^\*[^] \t,}]+/)) add_alias(anchors[substr(take(RLENGTH), 2)])
-        else {
-          scalar = take_scalar()
-          if (sub(/^ *:/, "", rest)) add_key(scalar); else add(get_path(), interpolate(scalar), "-")
-        }
-      }
-    }
-    END { for (entry = 1; entry <= count; entry++) if (!is_overridden(entry)) print paths[entry] "\t" values[entry] }
-  ' "${file}"
-}
-
-# Succeeds if a stack file uses an environment variable that has no default.
-has_stack_variables() {
-  local file="$1"
-  has_match -E '^([^#$]|[$][$]|[$]\{\w+:?[-+])*[$](\{\w+(\}|:?[?])|[A-Za-z_])' -- "${file}"
-}
-
-# Prints the values at the paths that match an extended regular expression.
-get_stack_values() {
-  local stack="$1" pattern="$2"
-  awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
-}
-
-get_own_stack_path() { echo "/services/${SERVICE#"${STACK}_"}"; }
-
-# Prints the image of a service, by default this host's.
-get_stack_image() {
-  local stack="$1" service="${2:-${SERVICE}}"
-  get_stack_values "${stack}" "/services/${service#"${STACK}_"}/image" | tail -n 1
-}
-
-# Reads paths, and prints them as absolute ones. Relative paths start at the directory of the deployed stack file.
-resolve_stack_paths() {
-  local file path
-  file=$(get_stack_file)
-  while IFS= read -r path; do
-    if [[ "${path}" != /* ]]; then path="${file%/*}/${path}"; fi
-    realpath --canonicalize-missing --no-symlinks -- "${path}"
-  done
-}
-
-# Prints the files without which "docker stack deploy" fails.
-list_stack_files() {
-  local stack="$1"
-  get_stack_values "${stack}" '/(services/[^/]+/env_file|(secrets|configs)/[^/]+/file)' | resolve_stack_paths | sort -u
-}
-
-# Prints the paths on the host that this host's service mounts. Other sources are named volumes.
-list_stack_mounts() {
-  local stack="$1"
-  local service
-  service=$(get_own_stack_path)
-  {
-    get_stack_values "${stack}" "${service}/volumes" | sed -n 's/:.*//p'
-    get_stack_values "${stack}" "${service}/volumes/source"
-  } | sed -n '/^[./]/p' | resolve_stack_paths
-}
-
-# Prints KIND NAME for each secret, config and network that a service uses, but that the stack does not create.
-list_external_objects() {
-  local stack="$1"
-  awk -F '\t' '
-    { split($1, key, "/"); object = key[2] " " key[3] }
-    key[2] == "services" { used[key[4] " " $2]; used[key[4] " " key[5]] }
-    key[2] !~ /^(secrets|configs|networks)$/ { next }
-    key[4] == "external" && $2 != "false" { external[object] = key[3] }
-    key[4] == "name" || key[5] == "name" { names[object] = $2 }
-    END {
-      for (object in external) {
-        name = (object in names) ? names[object] : external[object]
-        if (object in used) print substr(object, 1, index(object, " ") - 2), name
-      }
-    }' <<<"${stack}" | sed -E '/^network (host|bridge|none)$/d' | sort
-}
-
-# Prints NAME=VALUE for the variables of this host's service. Of two with the same name, the later one counts.
-list_stack_environment() {
-  local stack="$1"
-  local service paths path file
-  service=$(get_own_stack_path)
-  paths=$(get_stack_values "${stack}" "${service}/env_file" | resolve_stack_paths)
-  while IFS= read -r path; do
-    if [[ -n "${path}" ]] && file=$(locate_file "${path}"); then awk '{ sub(/\r$/, "") } /^[^#]+=/' "${file}"; fi
-  done <<<"${paths}"
-  awk -F '\t' -v path="${service}/environment" '
-    $1 == path { print $2 }
-    index($1, path "/") == 1 { print substr($1, length(path) + 2) "=" $2 }' <<<"${stack}"
-}
-
-# == stack.sh
-
-require_stack_source() {
-  local reason="$1"
-  local file
-  file=$(get_stack_file)
-  find_stack_source "${file}"
-  if [[ ! -s "${STACK_SOURCE}" ]]; then
-    die 78 "${reason}, and there is no stack file to deploy" "copy it to ${file}, then run this script again"
-  fi
-  require_deployable_stack "${STACK_SOURCE}"
-}
-
-# Sets STACK_SOURCE to the stack file on this machine, or else the one in the restored backup, or else the one in the
-# latest archive that has any.
-find_stack_source() {
-  local file="$1"
-  local backups backup
-  for STACK_SOURCE in "${file}" "${SCRATCH}/backup/stack.yaml"; do
-    if [[ -s "${STACK_SOURCE}" ]]; then return; fi
-  done
-  backups=$(list_backup_files)
-  while IFS= read -r backup; do
-    if [[ "${backup}" == *.tar ]] && is_read_by_tar tar --list -f "${backup}" --occurrence stack.yaml; then
-      open_backup "${backup}" "${SCRATCH}/latest"
-      STACK_SOURCE="${SCRATCH}/latest/stack.yaml"
-      if ! has_archive_files; then use_archive_files "${SCRATCH}/latest"; fi
-      return
-    fi
-  done <<<"${backups}"
-}
-
-get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
-
-# Creates a Swarm with every Control Plane scaled to 0. The node stays drained until set_recovery_mark, so that no
-# Control Plane starts before its data is in place.
-create_swarm() {
-  local node_state listing node stack_file
-  local -a options
-  stack_file=$(get_stack_file)
-  pull_missing_image
-  install_archived_files
-  # When: the stack file is missing
-  # Change: write ${STACK_FILE} (from the backup)
-  if [[ ! -s "${stack_file}" ]]; then run install -D -m 600 -- "${STACK_SOURCE}" "${stack_file}"; fi
-  set_marker deploying
-  load_docker_info # this machine may have just left a Swarm
-  node_state=$(get_docker_info .Swarm.LocalNodeState)
-  if [[ "${node_state}" == 'inactive' ]]; then
-    listing=$(list_new_swarm_options)
-    mapfile -t options <<<"${listing}"
-    # Irreversible: docker swarm init --advertise-addr <address> ... (with the ports and settings of the old Swarm)
-    run docker_once swarm init "${options[@]}"
-  fi
-  wait_for "${DEADLINE_SWARM}" 'a Swarm leader' 'run systemctl restart docker here' elected probe_swarm_leader
-  load_docker_info
-  node=$(get_docker_info .Swarm.NodeID)
-  # Change: docker node update --availability drain <node>
-  run docker_retry node update --availability drain "${node}"
-  # Change: docker stack deploy --resolve-image never --compose-file - ${STACK}
-  run deploy_stack "${stack_file}"
-  scale_down_hosts "${HOSTS[@]}"
-  pin_service "${SERVICE}" "${node}"
-  run touch -- plan-recovery/new-swarm
-  run rm -- "${RUN_DIR}/deploying"
-}
-
-# Pulls the Control Plane's image now. Swarm would pull it only in phase 4, while the databases are down.
-pull_missing_image() {
-  local stack image local_image
-  stack=$(read_stack_file "${STACK_SOURCE}")
-  image=$(get_stack_image "${stack}")
-  if [[ -z "${image}" ]]; then return; fi
-  local_image=$(find_local_image "${image}")
-  if [[ -n "${local_image}" ]]; then
-    tag_image "${local_image}"
-  else
-    # When: the image is not on this machine
-    # Change: docker pull <image>
-    run with_timeout "${DEADLINE_TRANSFER}" 'docker' pull "${image}"
-  fi
-}
-
-# Deploys without resolving images, because there may be no registry. The command runs in the stack file's directory, so
-# that relative paths in the file work.
-deploy_stack() (
-  local file="$1"
-  local text
-  text=$(add_stack_version "${file}")
-  cd -- "${file%/*}/"
-  with_timeout "${DEADLINE_SWARM}" 'docker' stack deploy --resolve-image never --compose-file - "${STACK}" <<<"${text}"
-)
-
-# Prints a stack file with the version line that Docker 20.10 needs.
-add_stack_version() {
-  local file="$1"
-  cat -- "${file}"
-  if ! has_match -E '^(version| *\{? *"version") *:' -- "${file}"; then printf '\nversion: "3.8"\n'; fi
-}
-
-# == revival-addresses.jq
-
-# Reads this node's docker-state.json, and prints the options that keep its addresses in a revival, one word per line.
-# A node with no recorded address advertises $address. If $interface is set, a node that listened on all addresses
-# listens on $interface instead.
-jq_revival_addresses() {
-  jq '
-    if $interface == "" then . else .ListenAddr |= (. // "0.0.0.0:2377" | sub("^0\\.0\\.0\\.0"; $interface)) end
-    | with_entries(select(.value | IN("", "0.0.0.0:2377") | not))
-    | {
-      "--advertise-addr": (.AdvertiseAddr // .LocalAddr // $address),
-      "--listen-addr": .ListenAddr,
-      "--data-path-addr": .DataPathAddr
-    }
-    | to_entries[] | select(.value) | .key, .value' "$@"
-}
-
-# == swarm-init-options.jq
-
-# Reads a Swarm's settings, and prints the options of "docker swarm init" for the cluster-wide settings that differ from
-# Docker's defaults, one word per line.
-jq_swarm_init_options() {
-  jq '
-    def option($name; $default): values | select(. != $default) | $name, .;
-    def duration: values | "\(. / 1e6 | floor)ms";
-
-    (.dataPathPort | option("--data-path-port"; 4789)),
-    (select(.addressPools[0] and (.addressPools != ["10.0.0.0/8"] or (.subnetSize // 24) != 24))
-      | (.addressPools[] | "--default-addr-pool", .), "--default-addr-pool-mask-length", .subnetSize // 24),
-    (.taskHistoryLimit | option("--task-history-limit"; 5)),
-    (.heartbeat | duration | option("--dispatcher-heartbeat"; "5000ms")),
-    (.certificateExpiry | duration | option("--cert-expiry"; "7776000000ms")),
-    (.snapshotInterval | option("--snapshot-interval"; 10000)),
-    (.maxSnapshots | option("--max-snapshots"; 0))' "$@"
-}
-
-# == swarm-settings.jq
-
-# Reads "docker info" and then this node's docker-state.json, and prints what they say about how the Swarm was set up.
-# Only a manager with a leader reports the cluster's settings, and only the node that created it keeps some on disk.
-jq_swarm_settings() {
-  jq '
-    def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
-
-    input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster
-    | ([$swarm.RemoteManagers[]?] | sort_by(.NodeID != $swarm.NodeID)[0].Addr | endpoint // {}) as $manager
-    | ($node.ListenAddr | endpoint // {}) as $listen
-    | {
-      managerPort: $manager.port,
-      listenAddress: $listen.address,
-      listenPort: $listen.port,
-      advertiseAddress: $swarm.NodeAddr,
-      dataPathAddress: $node.DataPathAddr,
-      dataPathPort: ($cluster.DataPathPort // $node.DataPathPort),
-      addressPools: ($cluster.DefaultAddrPool // $node.DefaultAddressPool),
-      subnetSize: ($cluster.SubnetSize // $node.SubnetSize),
-      taskHistoryLimit: $cluster.Spec.Orchestration.TaskHistoryRetentionLimit,
-      heartbeat: $cluster.Spec.Dispatcher.HeartbeatPeriod,
-      certificateExpiry: $cluster.Spec.CAConfig.NodeCertExpiry,
-      snapshotInterval: $cluster.Spec.Raft.SnapshotInterval,
-      maxSnapshots: $cluster.Spec.Raft.KeepOldSnapshots,
-      notKept: (($cluster.Spec | values | [(select(.EncryptionConfig.AutoLockManagers) | "autolock"),
-        (.CAConfig.ExternalCAs[0] | values | "external CA"), (.TaskDefaults.LogDriver | values | "default log driver")]) // null)
-    }
-    | del(.dataPathPort, .subnetSize | select(. == 0)) | del(.[] | select(. == null or . == ""))' "$@"
-}
-
-# ==== 9. Restore ======================================================================================================
-# Chooses the data to recover from, this host's own or a backup, and restores it beside the original. A snapshot of
-# this host's data is taken from a copy, so the original stays as it is.
-#
-# Sets: BACKUP_FILE, BACKUP_REVISION, BACKUP_VOTERS, COPIED_DIGEST, CREDENTIALS_DIR, ETCD_PID, EXIT_HOOKS,
-#   IS_DATA_CURRENT, IS_SNAPSHOT_VERIFIED, RESTORED_FILE, SOURCE
-# State in $RUN_DIR: copy, current, etcd.log, half, hold-promotions, id, new, new-machine, revision, saving.db,
-#   snapshot.db, source
-# State in plan-recovery/, on disk or in etcd: seal
-
-# == currency.sh
-# This host's etcd data may have missed a Patroni failover, and restoring it could then promote a former primary and
-# discard newer commits. So the data counts as current only if no failover can be missing from it. Otherwise phase 3
-# holds (blocks promotion on) every node that has replicas.
-
-# Sets IS_DATA_CURRENT to yes if the local etcd member answers that it has no leader. That answer proves that the member
-# has been running since it last had one, because a member that restarts without quorum serves no clients. A restarted
-# member may have missed failovers while it was down. Phase 1 stops etcd, so a retry uses the saved result.
-assess_data_currency() {
-  local source="$1"
-  local has_leader
-  IS_DATA_CURRENT='no'
-  if [[ "${source}" == 'backup' || -n "${OPTIONS['--hold-promotions']:-}" ]] || has_marker hold-promotions; then return 0; fi
-  has_leader=$(probe_leader "${CLIENT_URL}")
-  if [[ "${source}:${has_leader}" == 'local:no' ]] || was_data_current; then IS_DATA_CURRENT='yes'; fi
-}
-
-# Succeeds if an earlier attempt found the data current, and the revision has not grown since. Once phase 2 has set the
-# data aside, the earlier result stands.
-was_data_current() {
-  local revision
-  has_marker current || return 1
-  if is_data_set_aside; then return 0; fi
-  revision=$(get_own_revision) || abort
-  [[ -n "${revision}" ]] && ((revision <= $(<"${RUN_DIR}/current")))
-}
-
-record_data_currency() {
-  if [[ "${IS_DATA_CURRENT}" == 'yes' ]]; then
-    run write_file "${RUN_DIR}/current" <"${RUN_DIR}/revision"
-  elif has_marker current; then
-    # The data no longer counts as current. Phase 3 may already have trusted the recorded primaries, so it has to run
-    # again to hold their nodes.
-    run rm -f -- "${RUN_DIR}"/*-rewrite-on-*.done "${RUN_DIR}/current"
-  fi
-}
-
-# == restore.sh
-
-# Restores the snapshot into RUN_DIR/new, which appears only when it is complete and on disk.
-stage_restored_data() {
-  local -a restore_options=("$@")
-  local staging="${RUN_DIR}/half"
-  run rm -rf -- "${staging:?}"
-  # Change: etcdutl snapshot restore ${RUN_DIR}/snapshot.db ... --initial-cluster ${HOST}=${PEER_URL} ... $*
-  restore_snapshot "${RUN_DIR}/snapshot.db" "${staging}" "${restore_options[@]}"
-  set_owner "${staging}"
-  run find "${staging}" -exec sync -- '{}' +
-  run mv -T -- "${staging}" "${RUN_DIR}/new"
-}
-
-# == salvage.sh
-
-# Writes a snapshot of this host's etcd data to a file. etcd cannot save a snapshot without quorum, so a temporary
-# one-member etcd applies the write-ahead log to a copy of the data. A snapshot is just the resulting database file
-# followed by its SHA-256, and appending the checksum is much faster than "etcdctl snapshot save".
-salvage_snapshot() {
-  local file="$1"
-  local copy="${RUN_DIR}/copy"
-  copy_idle_data "${copy}"
-  # Change: etcd --data-dir ${copy} ... --force-new-cluster ... (on a copy of etcd/, on loopback only)
-  until start_temporary_etcd "${RUN_DIR}/etcd.log" "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" \
-    --force-new-cluster; do
-    skip_newest_raft_snapshot "${copy}"
-  done
-  if [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then require_known_stored_servers; fi
-  require_no_own_corruption
-  shut_down_temporary_etcd
-  run mv -T -- "${copy}/member/snap/db" "${file}"
-  run append_checksum "${file}"
-  run rm -rf -- "${copy:?}"
-}
-
-# Stops the temporary etcd cleanly, so that it flushes every change to the database file. After a clean shutdown, etcd
-# sends itself SIGTERM again, so status 143 also means success.
-shut_down_temporary_etcd() {
-  local status=0 terminated=143
-  kill -TERM "${ETCD_PID}" 2>/dev/null || true
-  wait_for "${DEADLINE_TRANSFER}" 'the temporary etcd to shut down' \
-    'restore a backup instead: bash recover.sh --from FILE' exited probe_process "${ETCD_PID}"
-  wait "${ETCD_PID}" 2>/dev/null || status=$?
-  ETCD_PID=''
-  if ((status != 0 && status != terminated)); then
-    die 75 "the temporary etcd did not shut down cleanly: status ${status}" \
-      "check ${DATA_DIR}/${RUN_DIR}/etcd.log and the free disk space, then run this script again"
-  fi
-}
-
-probe_process() {
-  local pid="$1"
-  if [[ -d "/proc/${pid}" ]]; then echo running; else echo exited; fi
-}
-
-append_checksum() {
-  local file="$1"
-  openssl dgst -sha256 -binary -out "${SCRATCH}/checksum" "${file}" && cat -- "${SCRATCH}/checksum" >>"${file}" \
-    && sync -- "${file}"
-}
-
-# Copies etcd/, and retries if the data changed during the copy. The member can keep running, because without a leader
-# it writes nothing unless it restarts. Sets COPIED_DIGEST to the digest of the copied data.
-copy_idle_data() {
-  local copy="$1"
-  local digest stop_command
-  for _ in 1 2 3; do
-    COPIED_DIGEST=$(get_data_digest etcd)
-    run rm -rf -- "${copy:?}"
-    run cp -a --reflink=auto -- etcd "${copy}"
-    digest=$(get_data_digest etcd)
-    if [[ "${digest}" == "${COPIED_DIGEST}" ]]; then return; fi
-  done
-  stop_command=$(get_stop_command)
-  die 75 'etcd/ kept changing while it was being copied' \
-    "run this script again; if it happens again, stop the Control Plane first: ${stop_command}"
-}
-
-# Handles a failed start of the temporary etcd. After a power cut, the database file can be older than the newest Raft
-# snapshot, and etcd refuses to start. Renaming that snapshot in the copy makes etcd replay its write-ahead log instead.
-# Any other failure ends the script.
-skip_newest_raft_snapshot() {
-  local copy="$1"
-  local failure newest
-  failure=$(get_etcd_failure "${RUN_DIR}/etcd.log")
-  if [[ -z "${failure}" ]]; then
-    die 75 'the temporary etcd exited without reporting an error' \
-      "check ${DATA_DIR}/${RUN_DIR}/etcd.log and the free memory, then run this script again"
-  elif is_fault_of_machine "${failure}"; then
-    die 75 "the temporary etcd lacks memory or another resource: ${failure}" \
-      'check free -m, df and ulimit -a, then run this script again. This says nothing about the data'
-  elif is_access_failure "${failure}" || [[ "${failure}" == *'address already in use'* ]]; then
-    die 75 "the temporary etcd failed: ${failure}" 'correct the cause, then run this script again'
-  fi
-  newest=$(find "${copy}/member/snap" -name '*.snap' | sort | tail -n 1)
-  if [[ -z "${newest}" || "${failure}" != *snapshot* ]]; then
-    die_with_backups "etcd cannot read this host's data: ${failure}"
-  fi
-  info "etcd reports: ${failure}. Retrying on the copy without ${newest##*/}"
-  run mv -- "${newest}" "${newest}.aside"
-}
-
-# Looks for servers that the inventory lacks. If this host's etcd was not running, the preflight checks could not ask it
-# for the voting members, so this reads the Control Plane's host entries from the temporary etcd.
-require_known_stored_servers() {
-  local root keys key mode
-  root=$(get_key_root)
-  keys=$(etcdctl_timed get --prefix --keys-only "${root}/hosts/")
-  for key in ${keys}; do
-    if is_one_of "${key##*/}" "${HOSTS[@]}"; then continue; fi
-    mode=$(get_stored_value "/hosts/${key##*/}" | jq -r '.etcd_mode')
-    if [[ "${mode}" != 'client' ]]; then require_known_server "${key##*/}"; fi
-  done
-}
-
-# Refuses data for which etcd has raised a CORRUPT alarm. The check cannot wait: an alarm names a member by its ID,
-# which the restore changes, and phase 3 disarms every alarm.
-require_no_own_corruption() {
-  local alarms member
-  if ! alarms=$(retry_once etcdctl_timed alarm list); then
-    shut_down_temporary_etcd # which reports it if etcd has died
-    die 75 'could not list the alarms of the temporary etcd' 'run this script again'
-  fi
-  if [[ "${alarms}" != *CORRUPT* ]]; then return 0; fi
-  member=$(get_members | awk '{ print $1 }')
-  printf -v member '%u' "0x${member}"
-  if [[ "${alarms}" == *"memberID:${member} alarm:CORRUPT"* ]]; then
-    die 78 "etcd has a CORRUPT alarm about the data of ${HOST}" \
-      'recover on another server, or restore a backup from before the alarm: bash recover.sh --from FILE'
-  fi
-}
-
-report_salvage_loss() {
-  local revision="$1"
-  local discarded backups backup_revision path
-  discarded=$(sed -n 's/.*discarding uncommitted.*entries":\([0-9]*\).*/\1/p' "${RUN_DIR}/etcd.log")
-  info "At risk: any change after revision ${revision} that only the lost servers committed (unconfirmed log entries here: ${discarded:-0})"
-  backups=$(list_backups)
-  IFS=$'\t' read -r backup_revision _ path <<<"${backups}"
-  if [[ "${backup_revision}" =~ ^[0-9]+$ ]] && ((backup_revision > revision)); then
-    warn "${path} has a higher revision (${backup_revision}). To restore it instead, use --from"
-  fi
-}
-
-# If the cluster briefly regained quorum between the copy and the stop, the snapshot is out of date.
-refresh_stale_snapshot() {
-  local digest revision
-  digest=$(get_data_digest etcd)
-  if [[ "${digest}" == "${COPIED_DIGEST}" ]]; then return; fi
-  if revision=$(get_snapshot_revision etcd/member/snap/db) && ((revision <= $(<"${RUN_DIR}/revision"))); then return; fi
-  info 'etcd/ has changed since it was copied: saving the snapshot again'
-  # Rarely: etcd/ has changed since it was copied
-  prepare_snapshot
-}
-
-# == source.sh
-
-# Requires that this host has etcd's tools, valid credentials and certificates, data that can be renamed, free loopback
-# ports, and the service that the inventory describes. These phase 1 checks also hold on a healthy cluster. The
-# credentials are in a data directory or an opened backup.
-require_recoverable_host() {
-  local directory="${1:-${DATA_DIR}}"
-  local version
-  require_address_space
-  require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
-  require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
-  require_valid_certificates "${directory}/certificates"
-  # Phase 3 signs a certificate for a new address.
-  if ! is_relocating; then require_certified_address "${directory}/certificates"; fi
-  require_valid_api_certificates
-  require_renamable_data
-  require_free_loopback_ports
-  require_service_as_planned "${directory}"
-  # Rarely: a backup is restored
-  if [[ -e "${SCRATCH}/backup/running.json" ]]; then
-    version=$(get_installed_version)
-    require_version_of_backup 'this machine' "${version}"
-  fi
-}
-
-# Requires that there is data or a backup to restore, with the inventory's checksum if it gives one, and that a second
-# attempt restores the same.
-# Decides what to restore, given the inventory's choice. Sets BACKUP_FILE, CREDENTIALS_DIR and SOURCE:
-#   local      this host's etcd/, or BACKUP_FILE if there is one and it is newer
-#   backup     BACKUP_FILE
-#   restored   nothing, because phase 2 has already put a snapshot in place
-select_source() {
-  local planned_source="$1" planned_file="$2" planned_sha256="$3"
-  SOURCE='local' BACKUP_FILE='' BACKUP_VOTERS='' CREDENTIALS_DIR="${DATA_DIR}"
-  if is_data_set_aside; then
-    SOURCE='restored'
-    require_same_source
-    require_restored_data_unused
-  elif [[ -n "${OPTIONS[--from]:-}" ]]; then
-    SOURCE='backup' BACKUP_FILE="${OPTIONS[--from]}"
-  elif has_marker id && ! is_one_of "$(<"${RUN_DIR}/source")" "${DATA_DIR}/etcd" "${planned_file}"; then
-    SOURCE='backup' BACKUP_FILE=$(<"${RUN_DIR}/source") # the --from of an earlier attempt
-  elif [[ -n "${planned_file}" && "${planned_source}" == 'local' ]] && ! is_responding "${planned_file}"; then
-    warn "${planned_file} is left out, because its file system does not respond"
-  elif [[ -n "${planned_file}" ]] && ! has_been_restored; then
-    SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
-    require_checksum "${planned_file}" "${planned_sha256}"
-  elif ! has_generated_config .; then
-    require_no_running_server
-    die_with_backups "${DATA_DIR} holds no Control Plane data"
-  fi
-  # Rarely: a backup is restored
-  if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
-}
-
-# Stops the restore of a backup while another server's etcd is running: that server has newer data, and may already have
-# been recovered. This machine has no certificates, so it can only test whether the peer ports are open.
-require_no_running_server() {
-  local host listening
-  local -a peer_urls=()
-  for host in "${OTHER_SERVERS[@]}"; do peer_urls+=("${PEER_URL_OF["${host}"]}"); done
-  listening=$(get_listening 3 "${peer_urls[@]}")
-  for host in "${OTHER_SERVERS[@]}"; do
-    if is_listed "${PEER_URL_OF["${host}"]}" "${listening}"; then
-      die 75 "${DATA_DIR} holds no Control Plane data, but etcd is running on ${host}" \
-        "on ${host}, run bash recover.sh. If that host has already been recovered, run this script again in a minute"
-    fi
-  done
-}
-
-# Succeeds if an earlier recovery with this plan has started the Control Plane and was not rolled back. If quorum is
-# then lost again, this host's data is newer than the snapshot that the inventory names.
-has_been_restored() {
-  local directory stage
-  for directory in "plan-recovery/${PLAN}"-*; do
-    if has_any_file "${directory}"/{undone,undo-on-*.done,quorum-intact}; then continue; fi
-    stage=$(get_recovery_stage "${directory}") || abort # a later attempt may have superseded it
-    if is_one_of "${stage}" started finished; then return 0; fi
-  done
-  return 1
-}
-
-require_same_source() {
-  local restored
-  restored=$(<"${RUN_DIR}/source")
-  if [[ "${OPTIONS[--from]:-${restored}}" != "${restored}" ]]; then
-    die 78 "phase 2 has already restored ${restored}" \
-      "leave out --from to continue, or roll back with ${UNDO_SCRIPT} first"
-  fi
-}
-
-require_restored_data_unused() {
-  local state stop_command
-  state=$(get_service_state)
-  if [[ "${state}" != 'stopped' ]]; then
-    stop_command=$(get_stop_command)
-    die 78 "${SERVICE} was started before phase 4" "${stop_command}, then run this script again"
-  fi
-}
-
-require_checksum() {
-  local file="$1" expected="$2"
-  local actual fix="copy the right snapshot to ${file}, or name another backup with --from FILE"
-  require_responding "${file}" "${fix}"
-  if [[ ! -f "${file}" ]]; then die 78 "${file} does not exist" "${fix}"; fi
-  if [[ -z "${expected}" ]]; then return; fi
-  actual=$(sha256sum <"${file}" | cut -d ' ' -f 1)
-  if [[ "${actual}" != "${expected}" ]]; then
-    die 78 "${file} is not the snapshot that the inventory names: its SHA-256 is ${actual}" "${fix}"
-  fi
-}
-
-# Verifies BACKUP_FILE and sets BACKUP_REVISION and BACKUP_VOTERS. When an archive of this host is restored, the
-# credentials also come from the archive, because those are certain to match its snapshot.
-load_backup() {
-  local directory="${SCRATCH}/backup"
-  local summary backup_host backup_ca own_ca
-  require_etcd_tools 'etcdutl'
-  mkdir -- "${directory}"
-  open_backup "${BACKUP_FILE}" "${directory}"
-  summary=$(jq -r '"\(.revision) \(.ca) \(.host // "")"' "${directory}/manifest.json")
-  read -r BACKUP_REVISION backup_ca backup_host <<<"${summary}"
-  BACKUP_VOTERS=$(jq -r '.voters[]?' "${directory}/manifest.json")
-
-  if is_certificate certificates/ca.crt; then
-    own_ca=$(get_ca_fingerprint certificates/ca.crt)
-    if [[ "${own_ca}" != "${backup_ca}" ]]; then die_of_other_cluster; fi
-  fi
-  if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
-    CREDENTIALS_DIR="${directory}"
-    use_archive_files "${directory}"
-  elif ! has_generated_config .; then
-    die 78 "neither this machine nor ${BACKUP_FILE} has ${HOST}'s credentials" \
-      "use a backup archive of ${HOST}${backup_host:+, or restore this one as ${backup_host}}"
-  fi
-}
-
-# Exits because the backup and this machine have different CAs. The backup may still be the right one: a normal
-# installation on a new machine initializes an empty cluster with its own CA.
-die_of_other_cluster() {
-  local stop_command
-  stop_command=$(get_stop_command)
-  die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" \
-    "use a backup of this cluster. Only if this is a new machine on which an empty cluster was initialized, stop it (${stop_command}) and set it aside, as root: mkdir ${DATA_DIR@Q}/initialized && mv ${DATA_DIR@Q}/{etcd,certificates,generated.config.json,initialized}"
-}
-
-# Requires that the data to restore is intact and fits on the disk, and that no server that answers has a higher
-# revision.
-require_usable_source() {
-  if [[ -n "${BACKUP_FILE}" ]]; then require_room_to_restore; fi
-  if [[ "${SOURCE}" == 'backup' ]]; then
-    require_highest_revision "${BACKUP_REVISION}"
-    require_backup_voters_fenced
-    report_backup_loss
-  elif [[ "${SOURCE}" == 'local' ]]; then
-    require_local_data
-    # If this host's revision is still unknown, prepare_snapshot makes the comparison before anything is stopped.
-    if [[ -z "${BACKUP_FILE}" && "${REVISION_OF["${HOST}"]}" != 'unknown' ]]; then
-      require_highest_revision "${REVISION_OF["${HOST}"]}"
-    fi
-  fi
-}
-
-# Requires room for the snapshot and the restored data, which can be many times the size of a compressed backup.
-require_room_to_restore() {
-  local file_size snapshot_size
-  file_size=$(stat -L -c %s -- "${BACKUP_FILE}")
-  snapshot_size=$(jq '.size // 0' "${SCRATCH}/backup/manifest.json")
-  require_free_space "${BACKUP_FILE}" "$((snapshot_size > file_size ? 2 * snapshot_size / file_size + 1 : 2))"
-}
-
-# Refuses a backup that lists a voting member that is neither in the inventory nor fenced. Either the bundle or the
-# backup is out of date. If it is the bundle, that member may still be running.
-require_backup_voters_fenced() {
-  local voter
-  for voter in ${BACKUP_VOTERS}; do
-    if ! is_listed "${voter}" "${SERVERS[*]} ${OPTIONS[--fenced]:-}"; then
-      die 78 "${voter} was a voting member when the backup was taken, but is not in this bundle's inventory" \
-        "use a current bundle; or, if ${voter} is off for good, add --fenced ${voter}"
-    fi
-  done
-}
-
-# Requires that this host's etcd data is complete and belongs to this cluster, and that there is room to restore it.
-require_local_data() {
-  local fingerprint
-  if ! compgen -G 'etcd/member/wal/*.wal' >/dev/null; then die_with_backups 'etcd/ has no write-ahead log'; fi
-  fingerprint=$(get_ca_fingerprint certificates/ca.crt)
-  if [[ ! -f etcd/member/snap/db ]] || ! has_match -aF "PGEDGE-${fingerprint}" etcd/member/snap/db; then
-    die_with_backups 'etcd/member/snap/db is damaged, or belongs to a different cluster than certificates/'
-  fi
-  require_free_space etcd 3 # a copy, the snapshot and the restored data
-}
-
-report_backup_loss() {
-  local age own_revision
-  age=$(get_age_of_source)
-  info "Data loss: every Control Plane change after revision ${BACKUP_REVISION} (backup age: ${age}). Postgres data is not rolled back"
-  own_revision=$(get_own_revision)
-  if ((${own_revision:-0} > BACKUP_REVISION)); then
-    warn "this host's etcd has newer data (revision ${own_revision}), which will be set aside"
-  fi
-}
-
-get_age_of_source() {
-  local created
-  created=$(jq -r .created "${SCRATCH}/backup/manifest.json")
-  get_age "${created}"
-}
-
-# Prints the revision of this host's data, whether or not its etcd is running. Prints nothing if the revision cannot be
-# read, for example because the data is damaged.
-get_own_revision() {
-  if [[ "${REVISION_OF["${HOST}"]}" == 'unknown' ]]; then
-    get_intact_database_revision
-  else
-    echo "${REVISION_OF["${HOST}"]}"
-  fi
-}
-
-# Announces which data will be restored, and sets RESTORED_FILE to the database file, snapshot or backup that contains
-# that data.
-announce_source() {
-  local own_revision
-  if [[ "${SOURCE}" == 'restored' ]]; then
-    RESTORED_FILE="${RUN_DIR}/snapshot.db"
-    announce_consequence 'etcd' "starts from revision $(<"${RUN_DIR}/revision"), already restored from $(<"${RUN_DIR}/source")"
-    return
-  fi
-  own_revision=$(get_own_revision)
-  if [[ "${SOURCE}" == 'local' ]] && ((${BACKUP_REVISION:-0} <= ${own_revision:-0})); then
-    RESTORED_FILE='etcd/member/snap/db'
-    if [[ -n "${own_revision}" ]]; then
-      announce_consequence 'etcd' "is restored from this host's own data, at revision ${own_revision}"
-    elif [[ -f "${RESTORED_FILE}" ]] && is_in_use "${RESTORED_FILE}"; then
-      announce_consequence 'etcd' "is restored from this host's own data, whose revision could not be read from the running member"
-    else
-      announce_consequence 'etcd' 'has data here that may be DAMAGED. It is used only if a copy passes the checks'
-    fi
-    return
-  fi
-  RESTORED_FILE="${BACKUP_FILE}"
-  announce_consequence 'etcd' "is restored from ${BACKUP_FILE}, at revision ${BACKUP_REVISION}. Later changes are lost"
-  if ((${own_revision:-0} > BACKUP_REVISION)); then
-    announce_consequence "${HOST}" "has NEWER data of its own, at revision ${own_revision}, which is set aside"
-  fi
-}
-
-# Exits because this host's data cannot be used, and lists the other sources.
-# Rarely: this host's data cannot be used
-die_with_backups() {
-  local problem="$1"
-  local backups revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db" database_revision
-  backups=$(list_backups)
-  # Even without the write-ahead log, the database file lacks at most the last few changes, so it is usually newer than
-  # any backup.
-  database_revision=$(get_intact_database_revision)
-  if [[ -n "${database_revision}" ]]; then
-    info "Database file: revision ${database_revision}, intact: ${database}"
-    revision="${backups%%$'\t'*}"
-    if [[ ! "${revision}" =~ ^[0-9]+$ ]] || ((database_revision >= revision)); then best="${database}"; fi
-  fi
-  while IFS=$'\t' read -r revision created path; do
-    if [[ -z "${path}" ]]; then continue; fi
-    age=$(get_age "${created}")
-    info "Backup: revision ${revision}, age ${age}: ${path}"
-    if [[ -z "${best}" ]]; then best="${path}"; fi
-  done <<<"${backups}"
-  if [[ -n "${BACKUP_FILE:-}" ]]; then
-    info "Backup: revision ${BACKUP_REVISION}, from the inventory: ${BACKUP_FILE}"
-  fi
-  info 'If another server has intact data, recover there instead: a backup loses every change made since it was taken'
-  exit_to_ask "A backup is needed: ${problem}" --from "${best}"
-  printf -v best '%q' "${best:-FILE}"
-  die 78 "${problem}" "restore a backup: bash recover.sh --from ${best}"
-}
-
-# Prints the revision of this host's database file. Prints nothing if the file is in use or damaged, or belongs to
-# another cluster.
-get_intact_database_revision() {
-  local database='etcd/member/snap/db' fingerprint facts
-  if [[ ! -f "${database}" || ! -s "${database}" ]] || is_in_use "${database}"; then return 0; fi
-  if ! is_certificate certificates/ca.crt; then return 0; fi
-  fingerprint=$(get_ca_fingerprint certificates/ca.crt) || return
-  facts=$(get_snapshot_facts "${database}") || return
-  jq --arg ca "${fingerprint}" 'select(.ca == $ca).revision' <<<"${facts}"
-}
-
-is_in_use() {
-  local file="$1"
-  flock --shared --nonblock --conflict-exit-code 3 "${file}" true && return 1
-  has_status 3 || abort
-}
-
-# Writes RUN_DIR/snapshot.db, with its revision and its source next to it.
-prepare_snapshot() {
-  local candidate="${RUN_DIR}/saving.db" origin="${DATA_DIR}/etcd" revision='' report
-  unset IS_SNAPSHOT_VERIFIED
-  EXIT_HOOKS+=(remove_working_copies)
-  remove_working_copies
-  run mkdir -p -- "${RUN_DIR}"
-  if [[ "${SOURCE}" == 'local' ]]; then
-    # When: no backup is restored
-    salvage_snapshot "${candidate}"
-    report=$(get_snapshot_status "${candidate}" "$((DEADLINE_TRANSFER * WAIT_FACTOR))")
-    revision=$(jq -R 'fromjson? | objects | select(has("totalKey")).revision' <<<"${report}")
-    if [[ ! "${revision}" =~ ^[0-9]+$ ]]; then die_with_backups "the snapshot of etcd/ is damaged: ${report%%$'\n'*}"; fi
-  fi
-  if [[ "${SOURCE}" == 'backup' ]] || [[ -n "${BACKUP_FILE}" && "${BACKUP_REVISION}" -gt "${revision}" ]]; then
-    run rm -f -- "${candidate}"
-    run extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${candidate}"
-    origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
-  fi
-  # A snapshot that was salvaged or extracted from an archive has just been hashed, so a restore in the same script need
-  # not verify the checksum again.
-  # shellcheck disable=SC2034  # not every script restores
-  if [[ "${origin}" == "${DATA_DIR}/etcd" || -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
-  require_highest_revision "${revision}"
-  if [[ "${SOURCE}" == 'local' ]]; then report_salvage_loss "${revision}"; fi
-
-  # Whatever an earlier attempt derived from its snapshot is now out of date.
-  if has_marker id; then run rm -f -- plan-recovery/seal; fi
-  run rm -rf -- "${RUN_DIR:?}/new" "${RUN_DIR:?}"/*.done
-  run mv -T -- "${candidate}" "${RUN_DIR}/snapshot.db"
-  run write_file "${RUN_DIR}/revision" <<<"${revision}"
-  run write_file "${RUN_DIR}/source" <<<"${origin}"
-}
-
-remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/half" "${RUN_DIR:?}"/saving.db*; }
-
-# Installs the credentials from the opened backup. Installed credentials that differ are set aside first.
-install_credentials() {
-  local name archived installed
-  record_machine_id
-  if ! has_generated_config . && [[ ! -d etcd/member ]]; then set_marker new-machine; fi
-  for name in certificates generated.config.json; do
-    archived=$(cd -- "${CREDENTIALS_DIR}" && get_checksums "${name}")
-    installed=''
-    if [[ -e "${name}" ]]; then installed=$(get_checksums "${name}"); fi
-    if [[ "${installed}" == "${archived}" ]]; then continue; fi
-    set_aside "${name}"
-    # Change: write ${name} (from the backup)
-    copy_atomically "${CREDENTIALS_DIR}/${name}" "${name}"
-  done
-  install_archived_files
-}
-
-get_checksums() {
-  local path="$1"
-  find "${path}" -type f -exec sha256sum -- '{}' + | sort
-}
-
-# ==== 10. Databases ===================================================================================================
-# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
-# may be out of date, so evidence about the data itself comes from Postgres.
-#
-# State in plan-recovery/, on disk or in etcd: incident
-
-# == records.sh
-# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
-
-die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
-
-# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
-# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
-# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
-# login, so it is looked up only if the first read fails.
-# shellcheck disable=SC2120  # most callers need no further prefix
-read_records() {
-  local records root
-  if ! records=$(read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null); then
-    root=$(retry_once get_key_root) || die_etcd_unreadable
-    records=$(read_records_below "${root}" "$@") || die_etcd_unreadable
-  fi
-  printf '%s\n' "${records}"
-}
-
-read_records_below() {
-  local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
-  local requests response values value
-  printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
-    plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
-  response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
-  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
-  for value in ${values//\"/}; do
-    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
-  done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
-}
-
-# == decode-records.jq
-
-# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
-# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
-# Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before. A quarantine record therefore applies only if
-# its creation time matches the instance's.
-jq_decode_records() {
-  jq '
-    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
-    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
-    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
-      select(below("\($root)/hosts/") != {})
-    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
-      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
-      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
-        scope: "\(.database_id):\(.node_name)", created_at}]}
-      + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]
-        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
-    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
-      | select($record.created_at == .created_at) | . + $record]' "$@"
-}
-
-# ==== 12. Promotion ===================================================================================================
-# A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
-# held: none of its instances is promoted until queries on Postgres itself have shown which one has the most commits.
-#
-# State in $RUN_DIR: id, new-machine
-
-# == forecast.sh
-# Tells the operator, before phase 1, what phases 3 and 4 will do with each database node.
-
-# Reports the expected outcome for each node. `restarted` is the host whose database instances the recovery will
-# restart, or empty.
-forecast_nodes() {
-  local restarted="$1"
-  local state silent off forecast lines confirmed=''
-  state=$(read_state_to_restore 2>/dev/null 3>&2) || state='{}'
-  announce_age "${state}"
-  silent=$(list_hosts_without_instances)
-  off=$(list_silent_machines "${CLIENTS[*]}")
-  forecast=$(jq_forecast_nodes -c --arg silent "${silent}" --arg off "${off}" --arg servers "${SERVERS[*]}" \
-    --arg restarted "${restarted}" --arg destroyed "${DESTROYED_HOSTS},${OPTIONS[--also]:-}" \
-    --arg current "${IS_DATA_CURRENT}" <<<"${state}")
-  lines=$(jq -r '.lines[]' <<<"${forecast}")
-  announce_consequences "${lines}"
-  if is_true .promotes <<<"${forecast}"; then add_irreversible 'promoting a replica'; fi
-  # Has recover.sh ask whether the other servers could have kept running, and so failed over, without this host. With
-  # only two servers that is impossible, because one server alone has no quorum.
-  if ((${#SERVERS[@]} > 2)) && is_true .trusts_leaders <<<"${forecast}"; then
-    if has_marker id && was_data_current; then confirmed='no'; fi
-    request_option --hold-promotions "${confirmed}"
-  fi
-}
-
-# Prints the instances, Patroni's keys and the time of this host's last heartbeat, from the data that will be restored.
-# An etcd without quorum rejects every login, so this starts a temporary etcd on a copy in memory. Fails if the data is
-# larger than 256 MB or does not fit, because a forecast is not worth delaying the recovery.
-read_state_to_restore() (
-  local file="${RESTORED_FILE}" copy="${SCRATCH}/preview" copies=1 size free
-  size=$(stat -L -c %s -- "${file}") || return
-  if [[ "${file}" == "${BACKUP_FILE}" ]]; then
-    size=$(jq ".size // ${size}" "${SCRATCH}/backup/manifest.json") || return
-    copies=2 # it has to be extracted first
-  fi
-  free=$(df -k --output=avail "${SCRATCH}" | tail -n 1) || return
-  # Besides the data, etcd reserves 128 MB for its write-ahead log.
-  if ((size > 256 * 1024 * 1024 || free < copies * size / 1024 + 160 * 1024)); then return 1; fi
-  if [[ "${file}" == "${BACKUP_FILE}" ]]; then
-    file="${copy}.db"
-    extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${file}" || return
-  fi
-  trap stop_temporary_etcd EXIT
-  IS_SNAPSHOT_VERIFIED='yes' restore_snapshot "${file}" "${copy}" || return
-  start_temporary_etcd "${copy}.log" "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" || return
-  load_key_root || return
-  { read_records && get_stored_value "/host_statuses/${HOST}"; } \
-    | jq -sc '{instances: .[0].instances, keys: .[0].patroni, written_at: .[1].updated_at}'
-)
-
-announce_age() {
-  local state="$1"
-  local written_at age='unknown'
-  if [[ "${RESTORED_FILE}" == "${BACKUP_FILE}" ]]; then
-    age=$(get_age_of_source)
-  elif is_true .written_at <<<"${state}"; then
-    written_at=$(jq -r .written_at <<<"${state}")
-    written_at=$(date -d "${written_at}" +%s)
-    age=$(get_age "${written_at}")
-  fi
-  announce_consequence 'etcd' "age of that data: ${age}"
-}
-
-# Prints the hosts whose instances cannot be assumed to run: other hosts whose Control Plane does not answer, and this
-# host if it is a new machine.
-list_hosts_without_instances() {
-  local survivors host listening
-  local -a client_urls=()
-  survivors=$(get_surviving_servers)
-  if has_generated_config . && ! has_marker new-machine; then survivors+=" ${HOST}"; fi
-  for host in "${CLIENTS[@]}"; do client_urls+=("${API_URL_OF["${host}"]}"); done
-  listening=$(get_listening 1.3 "${client_urls[@]}")
-  for host in "${HOSTS[@]}"; do
-    if ! is_listed "${host}" "${survivors}" && ! is_listed "${API_URL_OF["${host}"]}" "${listening}"; then
-      echo "${host}"
-    fi
-  done
-}
-
-# == forecast-nodes.jq
-
-# Predicts what hold_promotions and jq_decide_hold will do with each node. Reads the instances and Patroni's etcd keys,
-# or an empty object if they could not be read. $silent lists the hosts without a running Control Plane, and $off the
-# client hosts whose machine does not answer at all. Prints:
-#   lines            a line of SUBJECT OUTCOME for each node
-#   promotes         whether phase 4 may promote a replica
-#   trusts_leaders   whether the prediction relies on the restored leader keys, which are wrong after a missed failover
-jq_forecast_nodes() {
-  jq '
-    def names: unique | join(", ");
-
-    def forecast($leader; $is_paused):
-      map(.host) as $hosts | ($hosts - $silent / "\n") as $up | ($hosts - $up) as $down
-      | ($down - $destroyed / ",") as $awaited | (map(select(.id == $leader))[0].host) as $primary
-      | def keep($host): {text: ("keeps its primary on \($host)"
-          + if $host == $restarted then ", which restarts, and is down until etcd is back"
-            elif IN($restarted; $up[]) then ". Its replica on \($restarted) restarts" else "" end)};
-        def promote($condition): {promotes: true, text: ("gets a primary on \($up | join(" or "))\($condition)"
-          + if $down == [] then "" else ", without the commits that only \($down | names) has" end)};
-      if $up == [] and $awaited == [] then {text: "is down with \($down | names). It is not dropped yet"}
-      elif $up == [] then {text: "is down, and waits for \($awaited | names)"}
-      elif length == 1 then keep($up[0])
-      elif $current == "yes" and IN($primary; $up[]) then keep($primary)
-      elif $is_paused then {text: "is read-only, because its Patroni is paused"}
-      elif $awaited == [] then promote("")
-      elif $current == "yes" and $leader != "plan-recovery-hold" and ($awaited - $servers / " " - $off / "\n") == [] then
-        promote(" if that replica has caught up")
-      # The Control Plane of a client host may have exited because quorum was lost, while its Postgres still runs.
-      elif $awaited - $servers / " " == $awaited then
-        {promotes: true, text: "gets a primary if Postgres is running on \($awaited | names), and is otherwise read-only"}
-      else {text: "is read-only until it can be compared with \($awaited | names)"} end;
-
-    if .instances == null then
-      {promotes: true, trusts_leaders: ($current == "yes"), lines: [
-        "databases are not known until etcd is back. No node is dropped",
-        "databases may get a replica promoted, without the commits that only a lost primary has"]}
-    else
-      .keys as $keys | (.instances | group_by(.scope)) as $nodes
-      | [$nodes[] | .[0].scope as $scope | forecast($keys["\($scope)/leader"]; $keys["\($scope)/config"].pause)
-        + {$scope}]
-      | {promotes: any(.promotes), trusts_leaders: ($current == "yes" and any($nodes[]; length > 1)),
-        lines: map("\(.scope) \(.text)")}
-    end' "$@"
 }
 
 # ---- runtime: the same in every script

@@ -3,7 +3,7 @@
 #
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-1 (192.168.104.1), after 01-prepare-on-host-1.sh.
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
-# It runs in strict mode (set -Eeuo pipefail, at the end of this file). To read it, start at "---- main".
+# It runs in strict mode (set -Eeuo pipefail, at the end of this file).
 #
 # Phase 1 has usually run etcdutl already, and this script then only swaps the result in.
 # etcdutl gets --skip-hash-check for a snapshot that has just been verified, or that is a raw copy without a checksum.
@@ -19,6 +19,14 @@
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
+#
+# Contents. Search for a heading to go there.
+#   ---- main         the list of preflight checks, and the list of steps. Start here
+#   #### Steps        every change on the usual path, in the order of the steps
+#   #### Checks       what the usual path reads and requires. A review of that path can stop after these
+#   #### Rarer paths  what only an unusual incident or a failure reaches
+#   #### Helpers      messages, options, waits and files, which all scripts share
+#   ---- runtime      the dry run, the lock, the log and error handling, which are the same in every script
 #
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
@@ -97,6 +105,7 @@ readonly -A OPTION_SYNTAX=(
   ['--incident']='N'
   ['--wait-factor']='FACTOR'
   ['--verbose']=''
+  ['----']='runtime'
 )
 declare IRREVERSIBLE=''
 
@@ -135,6 +144,1200 @@ swap_data() {
 }
 
 # ---- functions
+
+# #### Steps ###########################################################################################################
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
+#
+# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
+# Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
+# in. If the command of a step is given, prints only the changes of that step.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_detail "    ${change}"
+  done <<<"${listing}"
+}
+
+# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
+# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
+# conditions are already met.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name in a text, and then each ${TABLE[key]}, with the variable's value. A variable that has no value
+# yet is left as it is. The text is never run as shell code.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# == new-addresses.sh
+# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
+# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
+#
+# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
+# host with its new one.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
+#
+# Sets: PLAN, PREFLIGHT, RECOVERY_ID, RUN_DIR
+# State in $RUN_DIR: attempt, before, copying, id
+# State in plan-recovery/, on disk or in etcd: seal
+
+# == set-aside.sh
+# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
+
+# Moves files or directories from the data directory into RUN_DIR/before. If an earlier attempt has already put an entry
+# of that name there, the new one goes to RUN_DIR/attempt-N, so the original is never overwritten.
+set_aside() {
+  local name target attempt
+  for name in "$@"; do
+    if [[ ! -e "${name}" ]]; then continue; fi
+    target="${RUN_DIR}/before" attempt=0
+    while [[ -e "${target}/${name}" ]]; do
+      attempt=$((attempt + 1))
+      target="${RUN_DIR}/attempt-${attempt}"
+    done
+    run mkdir -p -- "${target}"
+    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
+    run mv -T -- "${name}" "${target}/${name}"
+  done
+}
+
+# Like set_aside, but leaves the entries in place.
+keep_copies() {
+  local name
+  run mkdir -p -- "${RUN_DIR}/before"
+  for name in "$@"; do
+    if [[ ! -e "${RUN_DIR}/before/${name}" ]]; then copy_atomically "${name}" "${RUN_DIR}/before/${name}"; fi
+  done
+}
+
+copy_atomically() {
+  local source="$1" target="$2"
+  run rm -rf -- "${RUN_DIR:?}/copying"
+  run cp -a -- "${source}" "${RUN_DIR}/copying"
+  run find "${RUN_DIR}/copying" -exec sync -- '{}' +
+  run mv -T -- "${RUN_DIR}/copying" "${target}"
+}
+
+# #### Checks ##########################################################################################################
+
+# ==== 5. State ========================================================================================================
+
+# == preflight-record.sh
+
+# Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
+# Reads the preflight record into PREFLIGHT, and sets RUN_DIR and RECOVERY_ID from it.
+load_preflight_record() {
+  local key value
+  declare -gA PREFLIGHT=()
+  adopt_related_plan
+  if [[ -s plan-recovery/seal ]]; then
+    while read -r key value; do PREFLIGHT["${key}"]="${value}"; done <plan-recovery/seal
+    if [[ "${PREFLIGHT[plan]:-}" != "${PLAN}" ]]; then
+      die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
+    fi
+    RUN_DIR="plan-recovery/${PREFLIGHT[run]}"
+  else
+    select_current_run # once the service has been started, the preflight record is no longer needed
+    if ! has_started; then die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"; fi
+  fi
+  if is_abandoned || ! has_marker id; then
+    die 78 'the preflight record belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
+  fi
+  RECOVERY_ID=$(<"${RUN_DIR}/id")
+  debug "Continuing recovery ${RECOVERY_ID}"
+  require_matching_incident
+}
+
+# Requires that phase 1 ran less than an hour ago and since the last boot, that the Control Plane is still stopped, and
+# that the original data is unchanged.
+require_valid_preflight_record() {
+  local uptime original digest
+  local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+  uptime=$(get_uptime)
+  if [[ "${PREFLIGHT[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
+    die 78 'this machine has rebooted since phase 1' "${fix}"
+  elif ((uptime - PREFLIGHT[up] >= 3600)); then
+    die 78 'the preflight record is more than an hour old' "${fix}"
+  fi
+
+  require_service_stopped
+  original=$(get_original_data_dir)
+  lock_etcd_database "${original}/member/snap/db"
+  digest=$(get_data_digest "${original}")
+  if [[ "${PREFLIGHT[data]}" != "${digest}" ]]; then
+    die 78 "the data in ${original} has changed since phase 1" "${fix}"
+  fi
+  require_renamable_data
+}
+
+# Takes the file lock that etcd itself uses, and keeps it until the script exits, so that no etcd can start on this
+# database in the meantime.
+lock_etcd_database() {
+  local file="$1"
+  local descriptor
+  if [[ ! -e "${file}" ]]; then return; fi
+  exec {descriptor}<"${file}"
+  if ! take_lock "${DEADLINE_STOP}" "${descriptor}"; then
+    die 78 "a process has ${DATA_DIR}/${file} open" 'stop it (fuser -v lists it), then run this script again'
+  fi
+}
+
+# Exits successfully if this phase is already done, or if the Control Plane has been started on the restored data.
+# Phases 2 and 3 modify the data files directly, so they must never run again after that start.
+exit_if_phase_done() {
+  if has_started; then exit_already_done; fi
+  exit_if_done
+}
+
+# Requires that no server that was running in phase 1 has gone silent, unless this recovery stopped it. Otherwise
+# someone else may have stopped that server to run a second recovery there, which would cause split brain.
+require_no_rival_recovery() {
+  local host
+  for host in ${PREFLIGHT[survivors]}; do
+    if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
+      'running|stopped' probe_survivor "${host}"; then
+      die_timed_out "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
+        "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
+    fi
+  done
+}
+
+probe_survivor() {
+  local host="$1"
+  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_service "${host}"; fi
+}
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+
+# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
+# get_recovery_state instead of testing markers.
+has_marker() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+exit_already_done() {
+  if is_guided; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
+  exit 0
+}
+
+exit_if_done() {
+  if has_marker "${SELF##*/}.done"; then exit_already_done; fi
+}
+
+# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
+# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
+is_own_recovery() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+# If the current recovery on this host was begun by a bundle that differs only in its timeouts, sets PLAN to that
+# bundle's value, so that this bundle continues the same recovery.
+adopt_related_plan() {
+  local directory
+  directory=$(get_current_run plan-recovery)
+  if [[ "${directory}" =~ -[0-9]+$ ]] && is_own_recovery "$(<"${directory}/id")"; then
+    directory="${directory##*/}"
+    PLAN="${directory%-*}"
+  fi
+}
+
+# Sets RUN_DIR to this plan's highest-numbered recovery on this host, or to number 1 if there is none yet.
+select_latest_run() {
+  local directory latest=1
+  adopt_related_plan
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
+      latest="${BASH_REMATCH[0]}"
+    fi
+  done
+  RUN_DIR="plan-recovery/${PLAN}-${latest}"
+}
+
+# Sets RUN_DIR to the most recently begun recovery on this host. If that belongs to another plan, or there is none, uses
+# this plan's highest-numbered recovery instead.
+select_current_run() {
+  adopt_related_plan
+  RUN_DIR=$(get_current_run plan-recovery)
+  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_run; fi
+}
+
+require_matching_incident() {
+  local number="${RUN_DIR##*-}"
+  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
+    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
+  fi
+}
+
+# == progress.sh
+# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
+# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
+# stage. The file names of earlier releases are recognized too.
+
+# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
+# furthest stage that the recovery has reached:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local directory="$1"
+  if [[ -e "${directory}/quorum-intact" ]]; then
+    echo quorum-intact
+  elif [[ -e "${directory}/superseded" ]]; then
+    echo superseded
+  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${directory}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${directory}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
+# superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
+    echo finished
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+    echo started
+  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
+# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
+has_opened_own_gate() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
+# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
+get_current_run() {
+  local parent="$1"
+  local directory current=''
+  for directory in "${parent}"/*-[0-9]*; do # skips snapshots/, which may be a hung mount
+    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
+    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
+  done
+  printf '%s\n' "${current}"
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}") || abort
+  is_one_of "${state}" "$@"
+}
+
+is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# Succeeds if the furthest stage of the recovery in RUN_DIR is one of these.
+has_stage() {
+  local stage
+  stage=$(get_recovery_stage "${RUN_DIR}") || abort
+  is_one_of "${stage}" "$@"
+}
+
+has_started() { has_stage started finished; }
+
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
+# State in plan-recovery/, on disk or in etcd: machine-id
+
+# == credentials.sh
+
+# Requires that this is the script's host, and that it has its own etcd credentials. Logs etcdctl in with them.
+require_own_host() {
+  require_this_machine
+  require_commands 'etcdctl'
+  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
+}
+
+# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
+# with them.
+require_credentials() {
+  local directory="$1" fix="$2"
+  local damage
+  damage=$(describe_damaged_credentials "${directory}")
+  if [[ -n "${damage}" ]]; then
+    die 78 "${damage}" "${fix}"
+  elif ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
+# fsync these files, so a power cut soon after a join can damage them.
+describe_damaged_credentials() {
+  local directory="$1"
+  local file damaged=''
+  if ! has_generated_config "${directory}"; then return 0; fi
+  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
+    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+  done
+  if [[ -z "${damaged}" ]]; then return 0; fi
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+}
+
+# Succeeds if a file can be read, but lacks the text with which it should end.
+is_cut_off() {
+  local file="$1" ending="$2"
+  local text
+  [[ -r "${file}" ]] || return
+  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
+  [[ ! "${text}" =~ ${ending} ]]
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  export ETCDCTL_USER=''
+  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
+  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
+    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# == machine.sh
+
+# Requires that this is the script's host, and that it has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  require_host_address
+  require_machine_id
+}
+
+require_host_address() {
+  local translation
+  if has_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(describe_declaring_translation "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+  fi
+  require_hairpin
+}
+
+# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
+# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
+require_machine_id() {
+  local actual='missing' recorded='none'
+  if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
+  if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
+  if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+# == swarm/service.sh
+
+require_service_manager() { require_commands 'docker'; }
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+require_service_stopped() {
+  local replicas state
+  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
+    die_timed_out 'the Swarm has no leader, or Docker does not answer' \
+      "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+  fi
+  replicas=$(get_service_spec "${SERVICE}" .Mode.Replicated.Replicas)
+  state=$(get_service_state)
+  if [[ "${replicas}" != 0 || "${state}" != 'stopped' ]]; then
+    die 78 "${SERVICE} must be stopped, but is scaled to ${replicas} and its container is ${state}" \
+      "docker service scale --detach ${SERVICE}=0, then run this script again"
+  fi
+}
+
+# Prints `stopped` if another host's Swarm node is ready and its service is scaled to 0, and otherwise what was found
+# instead. Prints `silent` if the service cannot be read, as without a leader.
+probe_remote_service() {
+  local host="$1"
+  local replicas node_state
+  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
+    echo silent
+  elif [[ "${replicas}" != 0 ]]; then
+    echo "its replica count is ${replicas}"
+  elif node_state=$(probe_service_node "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
+    echo stopped
+  else
+    echo "its node is ${node_state:-silent}"
+  fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
+# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
+# /etc/plan-nat-addresses.
+
+list_translated_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_addresses ip_address
+  if has_address "${address}"; then return 0; fi
+  translated=$(list_translated_addresses) || abort
+  if [[ -z "${translated}" ]]; then return 1; fi
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+describe_declaring_translation() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
+# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
+# listening on loopback either, because the Control Plane is then simply stopped.
+require_hairpin() {
+  local port
+  port=$(probe_port "${API_URL}")
+  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/docker.sh
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
+  # can block changes to the Swarm for minutes, so allow more time.
+  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
+  spec_before=$(get_spec_before_update "$@") || return
+  deadline=$(get_deadline "${limit}") || return
+  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
+    error=$(tail -n 1 -- "${error_file}") || return
+    now=$(get_uptime) || return
+    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
+    elif ((now >= deadline)); then
+      die_timed_out "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+
+# Prints a value of a service's spec, given as a jq filter, or nothing.
+get_service_spec() {
+  local service="$1" filter="$2"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+}
+
+# Prints a service's replica count. It does not wait for the Swarm to find a leader.
+probe_replicas() {
+  local service="$1"
+  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
+} 2>/dev/null
+
+# Prints elected or none. Without a leader, Docker says so or hangs.
+probe_swarm_leader() {
+  local error status=0
+  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
+  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
+  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
+  if ! has_answered "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
+  if ((status == 0)); then echo elected; else echo none; fi
+}
+
+# == swarm/repetition.sh
+# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
+# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true) || return
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) return 1 ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  else
+    return 1
+  fi
+}
+
+# ==== 5. State ========================================================================================================
+
+# == set-aside.sh
+
+# Prints a digest of the names, inodes, sizes and modification times of the files in an etcd data directory. Renaming
+# the directory does not change the digest, but writing, replacing or deleting a file does.
+get_data_digest() {
+  local directory="$1"
+  if [[ -d "${directory}/member" ]]; then
+    find "${directory}/member" -ignore_readdir_race -type f -printf '%f %i %s %T@\n'
+  fi | sort | sha256sum
+}
+
+is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
+get_original_data_dir() {
+  if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/placement.sh
+
+# Prints the state of the node that a service runs on, such as ready or down.
+probe_service_node() {
+  local service="$1"
+  local node task
+  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
+  if [[ -z "${node}" ]]; then # placed by a label
+    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
+  fi
+  probe_node "${node}"
+} 2>/dev/null
+
+probe_node() {
+  local node="$1"
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
+} 2>/dev/null
+
+# ==== 6. Quorum =======================================================================================================
+# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
+# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
+#
+# Sets: QUORUM_HOSTS, QUORUM_VERDICT, TALLY
+# State in $RUN_DIR: id, revision
+
+# == quorum.sh
+# Verifies that quorum is really lost, before a recovery creates a new cluster.
+#
+# Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
+# not answer may only be behind a network partition.
+# Rule: a recovery proceeds only if no server has a leader, too few voting members can run to elect one, and the
+# operator confirms that every unreachable server is fenced. No running server may have newer data than the data to be
+# restored.
+# Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
+# etcd data.
+
+# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT, QUORUM_HOSTS (the servers
+# that cause the verdict) and TALLY (the count of voting members, for messages).
+assess_survey() {
+  local host result
+  result=$(
+    for host in "${SERVERS[@]}"; do
+      echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
+    done | jq_assess_survey -Rnr
+  )
+  IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
+}
+
+# Requires that the other servers still have no leader and no majority, and that none has newer data. Each of phases 2
+# to 4 repeats this check, because a fenced host may have come back.
+require_no_other_cluster() {
+  local seconds="${1:-}" revision
+  require_silent_former_addresses "${seconds}"
+  require_no_leader "${OTHER_SERVERS[*]}" "${seconds}"
+  require_no_majority "power them off and run this script again, or return to the old cluster with ${UNDO_SCRIPT}"
+  if ! has_started; then
+    revision=$(<"${RUN_DIR}/revision")
+    require_highest_revision "${revision}"
+  fi
+}
+
+# Requires that the other servers still have no leader and no majority, judging by a shorter wait.
+# This is for a phase that does not expose the restored data to other hosts. Databases are down in the meantime, so the
+# probe waits only 0.3 s, which is too short for TCP to retransmit a lost packet. Phase 4 repeats the check with the
+# full timeout before it starts anything.
+require_no_other_cluster_quickly() { require_no_other_cluster 0.3; }
+
+# Probes the given servers, and exits if one has a leader or might have one.
+require_no_leader() {
+  local host
+  survey_servers "$@"
+  if is_one_of unknown "${STATE_OF[@]}"; then
+    sleep 2 # a server may be starting or stopping right now
+    survey_servers "$@"
+  fi
+  assess_survey
+  host="${QUORUM_HOSTS%% *}"
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
+    die 78 "${host} has a leader: continuing would cause split brain" \
+      "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run bash recover.sh --hold-promotions, because a replica may have taken over there"
+  elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
+    die 78 "${host} has a leader: quorum is not lost" \
+      "start the hosts that are down, or replace a destroyed one with bash recover.sh --replace HOST. If ${host} was recovered, run the recover.sh of its bundle here"
+  elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
+    die 75 "${host} accepts connections but does not answer, so it may have a leader" \
+      "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
+  fi
+}
+
+# Exits unless the latest probes show that too few voting members can run to elect a leader.
+require_no_majority() {
+  local fix="$1"
+  assess_survey
+  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_known_server "${QUORUM_HOSTS%% *}"; fi
+  if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
+}
+
+# Exits if a voting member is not in this bundle's inventory, because the scripts could not probe that server, ask for
+# it to be fenced, or keep it stopped.
+require_known_server() {
+  local name="$1"
+  if ! is_one_of "${name}" "${SERVERS[@]}"; then
+    die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
+      'use a current bundle, or add it to the inventory and compile again'
+  fi
+}
+
+# Exits if another running server has, or might have, newer data than this revision.
+require_highest_revision() {
+  local revision="$1"
+  local running host first=''
+  if has_marker id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
+  running=$(get_other_servers_in running)
+  for host in ${running}; do
+    if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
+      die 75 "could not read the revision of ${host}, which may have newer data" \
+        "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
+    elif ((${REVISION_OF["${host}"]} > revision)); then
+      die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
+        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
+    fi
+  done
+}
+
+# ==== 2. Addresses ====================================================================================================
+
+# == former-addresses.sh
+# Finds what still uses the address that a host had before it moved.
+
+# Requires that no etcd listens at the former address of a server that has moved.
+# Every other check probes a server at its new address, and so would miss the old machine if that were still running in
+# the old cluster.
+require_silent_former_addresses() {
+  local seconds="${1:-1.3}" # allows for one lost packet
+  local host former url listening fix
+  local -A host_at=()
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}"
+    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
+    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
+    host_at["${url}"]="${host}"
+  done
+  if ((${#host_at[@]} == 0)); then return 0; fi
+  listening=$(get_listening "${seconds}" "${!host_at[@]}")
+  if [[ -n "${listening}" ]]; then
+    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
+    fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+    if [[ "${host}" == "${HOST}" ]]; then
+      fix="first check that it is another machine. $(describe_declaring_translation "${former}"), and leave out --address. Otherwise ${fix}"
+    fi
+    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: REVISION_OF, STATE_OF, VOTERS_OF
+
+# == members.sh
+
+# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
+# cannot accept a login.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints yes, no or silent: whether the member at a client URL has a leader.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || is_peer_failure || return
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo silent ;;
+  esac
+}
+
+# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
+# even without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+get_revision_from_metrics() {
+  local client_url="$1"
+  etcd_http_request 5 "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
+# even for a member that has had no leader since it started, and so does not serve its client port yet.
+get_revision_from_peer() {
+  local peer_url="$1"
+  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                   it has a leader
+#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
+#   uninitialized             it has no data
+#   unreachable               no port accepts a connection, which does not prove that it is off
+#   unknown                   a port is open, but there is no usable answer
+# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
+probe_server() {
+  local host="$1" seconds="${2:-1.3}"
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # If this host has moved, its certificate may not cover the new address yet, so it is probed on loopback.
+  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
+    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
+    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}") || return
+    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}") || return
+    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
+    if [[ -n "${listening}" ]]; then
+      probe_server_at "${api_url}" "${client_url}" "${peer_url}" || return
+      return
+    fi
+  done
+  echo unreachable
+}
+
+probe_server_at() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local has_leader api_state='silent' voters revision
+  has_leader=$(probe_leader "${client_url}") || return
+  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
+
+  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}"); then
+    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters}"
+  else
+    echo "${api_state/silent/unknown}"
+  fi
+}
+
+# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
+survey_servers() {
+  local surveyed="$1" seconds="${2:-}"
+  local answers host state revision voters
+  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
+  if [[ -z "${surveyed}" ]]; then return; fi
+  answers=$(ask_each "${surveyed}" describe_server "${seconds}")
+  while read -r host state revision voters; do
+    STATE_OF["${host}"]="${state}"
+    REVISION_OF["${host}"]="${revision:-unknown}"
+    VOTERS_OF["${host}"]="${voters}"
+    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
+  done <<<"${answers}"
+}
+
+describe_server() {
+  local seconds="$1" host="$2"
+  printf '%s ' "${host}"
+  probe_server "${host}" "${seconds}"
+}
+
+# Prints the other servers that were in the given state when they were last probed.
+get_other_servers_in() {
+  local state="$1"
+  local host
+  for host in "${OTHER_SERVERS[@]}"; do
+    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
+  done | paste -sd ' '
+}
+
+# ==== 2. Addresses ====================================================================================================
+
+# == new-addresses.sh
+
+# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
+# options. The arguments are data directories, and the first one that has a file of saved moves is used.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
+  # may move to the same new address.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's certificates and configuration may contain an outdated address. That includes the case where
+# --address gives the address that is in the inventory, which may be newer than those files.
+is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local moved_host
+  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
+  done | sort
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == api.sh
+
+# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
+# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
+    || return
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo silent ;;
+  esac
+}
+
+# ==== 6. Quorum =======================================================================================================
+
+# == assess-survey.jq
+
+# Decides whether quorum is lost. Reads a line for each server, with its ID, its state and the voting members that it
+# reports. Prints VERDICT;HOSTS;TALLY.
+jq_assess_survey() {
+  jq '
+    # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+    # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a stopped
+    # member with intact data. `voters` is the list of voting members that the server reports, or null.
+
+    def quorum_size: length / 2 | floor + 1;
+    def ids_in(states): map(select(.state | IN(states)).id);
+
+    # Members can disagree about who the voting members are, so every reported list is considered. The servers in
+    # the inventory are used only if no member reports a list.
+    def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+    def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
+
+    # Counts the voting members that can run. If the reported lists differ, uses the one that is closest to having a
+    # majority, because quorum is lost only if no list has one.
+    def count_voters:
+      ids_in("running", "startable") as $can_run
+      | reported_voter_lists
+      | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
+        | .missing = .required - (.available | length))
+      | min_by(.missing);
+
+    # Gives the verdict, which is `lost` only if no other applies. `hosts` are the servers that cause the verdict.
+    def assess_quorum:
+      count_voters as $count
+      | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
+        elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
+        elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
+        elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
+        else {verdict: "lost", hosts: $count.available} end
+      | . + ($count | {required, missing,
+          tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
+    [inputs | split(" ") as [$id, $state, $voters]
+      | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
+    | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"' "$@"
+}
+
+# #### Rarer paths #####################################################################################################
+
+# ==== 3. Cluster ======================================================================================================
+
+# == etcd-server.sh
+
+# Restores a snapshot as a new cluster whose only member is this host. The random token gives it a cluster ID that no
+# earlier restore had, even on a rebuilt machine.
+restore_snapshot() {
+  local file="$1" directory="$2"
+  local size cluster_token
+  local -a options=("${@:3}")
+  cluster_token="${PLAN}.$(openssl rand -hex 6)" || return
+  size=$(stat -L -c %s -- "${file}") || return
+  # Skips the checksum test for a snapshot that has already been verified, and for a raw copy of member/snap/db, which
+  # has no checksum. Such a copy is recognized by its size, which is a multiple of 512 bytes.
+  if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
+  run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
+    --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
+    --initial-cluster-token "${cluster_token}" "${options[@]}"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == set-aside.sh
+
+# Gives a restored directory the owner from the inventory, or the owner, mode and SELinux label of the original.
+set_owner() {
+  local directory="$1"
+  local original
+  original=$(get_original_data_dir)
+  # Change: {chown,chmod,chcon} ... ${directory} (gives the restored data its owner and permissions)
+  if [[ "${OWNER}" != 'reference' ]]; then
+    run chown -R "${OWNER}" -- "${directory}"
+  elif [[ -e "${original}" ]]; then
+    run chown -R --reference="${original}" -- "${directory}"
+    run chmod --reference="${original}" -- "${directory}"
+    if [[ -e /sys/fs/selinux/enforce ]]; then run chcon -R --reference="${original}" -- "${directory}"; fi
+  fi
+}
+
+# ==== 9. Restore ======================================================================================================
+# Chooses the data to recover from, this host's own or a backup, and restores it beside the original. A snapshot of
+# this host's data is taken from a copy, so the original stays as it is.
+#
+# State in $RUN_DIR: half, new, snapshot.db
+
+# == restore.sh
+
+# Restores the snapshot into RUN_DIR/new, which appears only when it is complete and on disk.
+stage_restored_data() {
+  local -a restore_options=("$@")
+  local staging="${RUN_DIR}/half"
+  run rm -rf -- "${staging:?}"
+  # Change: etcdutl snapshot restore ${RUN_DIR}/snapshot.db ... --initial-cluster ${HOST}=${PEER_URL} ... $*
+  restore_snapshot "${RUN_DIR}/snapshot.db" "${staging}" "${restore_options[@]}"
+  set_owner "${staging}"
+  run find "${staging}" -exec sync -- '{}' +
+  run mv -T -- "${staging}" "${RUN_DIR}/new"
+}
+
+# #### Helpers #########################################################################################################
 
 # ==== 1. Base =========================================================================================================
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
@@ -580,7 +1783,7 @@ set_option() {
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
-    FACTOR) pattern='^[1-9][0-9]{0,3}$' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' placeholder='with a whole number from 1 to 9999' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -911,1164 +2114,6 @@ require_no_busybox() {
     die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
       'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
   fi
-}
-
-# ==== 2. Addresses ====================================================================================================
-# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
-# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
-#
-# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
-# State in plan-recovery/, on disk or in etcd: addresses
-
-# == changes.sh
-
-# Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
-# in. If the command of a step is given, prints only the changes of that step.
-show_changes() {
-  local listing_script="$1" listed_step="${2:-}"
-  local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
-  if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
-  while IFS= read -r change; do
-    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
-    change=$(fill_in_variables "${change}")
-    print_detail "    ${change}"
-  done <<<"${listing}"
-}
-
-# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
-# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
-# conditions are already met.
-get_listed_changes() {
-  local script="$1" step_command="$2"
-  STEP_COMMAND="${step_command}" awk '
-    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
-    /^$/ { exit }
-    /^#   [a-z_]+:/ {
-      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
-      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
-    }
-    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
-}
-
-# Replaces each $name in a text, and then each ${TABLE[key]}, with the variable's value. A variable that has no value
-# yet is left as it is. The text is never run as shell code.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  # shellcheck disable=SC2016  # regular expressions
-  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
-}
-
-# == former-addresses.sh
-# Finds what still uses the address that a host had before it moved.
-
-# Requires that no etcd listens at the former address of a server that has moved.
-# Every other check probes a server at its new address, and so would miss the old machine if that were still running in
-# the old cluster.
-require_silent_former_addresses() {
-  local seconds="${1:-1.3}" # allows for one lost packet
-  local host former url listening fix
-  local -A host_at=()
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}"
-    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
-    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
-    host_at["${url}"]="${host}"
-  done
-  if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening "${seconds}" "${!host_at[@]}")
-  if [[ -n "${listening}" ]]; then
-    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
-    if [[ "${host}" == "${HOST}" ]]; then
-      fix="first check that it is another machine. $(describe_declaring_translation "${former}"), and leave out --address. Otherwise ${fix}"
-    fi
-    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
-  fi
-}
-
-# == new-addresses.sh
-# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
-# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
-#
-# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
-# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
-
-# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
-# options. The arguments are data directories, and the first one that has a file of saved moves is used.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_move() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
-  fi
-  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
-  # may move to the same new address.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
-    fi
-  done
-}
-
-# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
-# script does not define are skipped.
-move_host() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
-  done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
-}
-
-record_new_addresses() {
-  local moves
-  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
-  moves=$(list_moves)
-  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
-}
-
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
-
-has_moved() {
-  local host="$1"
-  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
-}
-
-# Succeeds if this host's certificates and configuration may contain an outdated address. That includes the case where
-# --address gives the address that is in the inventory, which may be newer than those files.
-is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
-  local moved_host
-  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
-  done | sort
-}
-
-# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
-# host with its new one.
-replace_former_addresses() {
-  local line_pattern="$1"
-  local host former boundary program=''
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
-    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
-    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
-  done
-  sed -E "${program}"
-}
-
-# == translation.sh
-# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
-# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
-# /etc/plan-nat-addresses.
-
-list_translated_addresses() {
-  local address
-  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
-  while read -r address _ || [[ -n "${address}" ]]; do
-    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
-  done </etc/plan-nat-addresses
-}
-
-# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
-is_own_address() {
-  local address="$1"
-  local translated ip_addresses ip_address
-  if has_address "${address}"; then return 0; fi
-  translated=$(list_translated_addresses) || abort
-  if [[ -z "${translated}" ]]; then return 1; fi
-  ip_addresses=$(get_ip_addresses "${address}") || abort
-  for ip_address in ${ip_addresses}; do
-    if is_listed "${ip_address}" "${translated}"; then return 0; fi
-  done
-  return 1
-}
-
-describe_declaring_translation() {
-  local address="$1"
-  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
-}
-
-# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
-# listening on loopback either, because the Control Plane is then simply stopped.
-require_hairpin() {
-  local port
-  port=$(probe_port "${API_URL}")
-  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
-    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
-      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
-  fi
-}
-
-# ==== 3. Cluster ======================================================================================================
-# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
-# Credentials reach a client through its environment or a file, never as an argument.
-#
-# Sets: REVISION_OF, STATE_OF, VOTERS_OF
-
-# == api.sh
-
-# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
-# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
-probe_api() {
-  local url="$1" seconds="${2:-5}"
-  local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
-    || return
-  case "${http_status}" in
-    200) echo serving ;;
-    409) echo uninitialized ;;
-    *) echo silent ;;
-  esac
-}
-
-# == etcd-server.sh
-
-# Restores a snapshot as a new cluster whose only member is this host. The random token gives it a cluster ID that no
-# earlier restore had, even on a rebuilt machine.
-restore_snapshot() {
-  local file="$1" directory="$2"
-  local size cluster_token
-  local -a options=("${@:3}")
-  cluster_token="${PLAN}.$(openssl rand -hex 6)" || return
-  size=$(stat -L -c %s -- "${file}") || return
-  # Skips the checksum test for a snapshot that has already been verified, and for a raw copy of member/snap/db, which
-  # has no checksum. Such a copy is recognized by its size, which is a multiple of 512 bytes.
-  if ((size % 512 == 0)) || [[ -v IS_SNAPSHOT_VERIFIED ]]; then options=(--skip-hash-check "${options[@]}"); fi
-  run with_timeout "${DEADLINE_TRANSFER}" etcdutl snapshot restore "${file}" --data-dir "${directory}" \
-    --name "${HOST}" --initial-cluster "${HOST}=${PEER_URL}" --initial-advertise-peer-urls "${PEER_URL}" \
-    --initial-cluster-token "${cluster_token}" "${options[@]}"
-}
-
-# == members.sh
-
-# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
-# cannot accept a login.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
-}
-
-# Prints yes, no or silent: whether the member at a client URL has a leader.
-probe_leader() {
-  local client_url="$1"
-  local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || is_peer_failure || return
-  case "${health}" in
-    *'"health":"true"'*) echo yes ;;
-    *'RAFT NO LEADER'*) echo no ;;
-    *) echo silent ;;
-  esac
-}
-
-# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
-# even without a leader.
-get_known_voters() {
-  local peer_url="$1"
-  etcd_http_request 5 --http1.1 "${peer_url}/members" \
-    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
-        | select(length > 0) | join(",")' 2>/dev/null
-}
-
-get_revision_from_metrics() {
-  local client_url="$1"
-  etcd_http_request 5 "${client_url}/metrics" \
-    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
-}
-
-# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
-# even for a member that has had no leader since it started, and so does not serve its client port yet.
-get_revision_from_peer() {
-  local peer_url="$1"
-  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
-    | jq -ne 'input.header.revision | numbers' 2>/dev/null
-}
-
-# Prints the state of a server, from the first of its addresses that answers:
-#   serving                   it has a leader
-#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
-#   uninitialized             it has no data
-#   unreachable               no port accepts a connection, which does not prove that it is off
-#   unknown                   a port is open, but there is no usable answer
-# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
-probe_server() {
-  local host="$1" seconds="${2:-1.3}"
-  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # If this host has moved, its certificate may not cover the new address yet, so it is probed on loopback.
-  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
-  for address in ${addresses}; do
-    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
-    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}") || return
-    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}") || return
-    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
-    if [[ -n "${listening}" ]]; then
-      probe_server_at "${api_url}" "${client_url}" "${peer_url}" || return
-      return
-    fi
-  done
-  echo unreachable
-}
-
-probe_server_at() {
-  local api_url="$1" client_url="$2" peer_url="$3"
-  local has_leader api_state='silent' voters revision
-  has_leader=$(probe_leader "${client_url}") || return
-  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
-
-  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
-    echo serving
-  elif voters=$(get_known_voters "${peer_url}"); then
-    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
-    fi
-    echo "running ${revision} ${voters}"
-  else
-    echo "${api_state/silent/unknown}"
-  fi
-}
-
-# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
-survey_servers() {
-  local surveyed="$1" seconds="${2:-}"
-  local answers host state revision voters
-  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
-  if [[ -z "${surveyed}" ]]; then return; fi
-  answers=$(ask_each "${surveyed}" describe_server "${seconds}")
-  while read -r host state revision voters; do
-    STATE_OF["${host}"]="${state}"
-    REVISION_OF["${host}"]="${revision:-unknown}"
-    VOTERS_OF["${host}"]="${voters}"
-    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
-  done <<<"${answers}"
-}
-
-describe_server() {
-  local seconds="$1" host="$2"
-  printf '%s ' "${host}"
-  probe_server "${host}" "${seconds}"
-}
-
-# Prints the other servers that were in the given state when they were last probed.
-get_other_servers_in() {
-  local state="$1"
-  local host
-  for host in "${OTHER_SERVERS[@]}"; do
-    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
-  done | paste -sd ' '
-}
-
-# ==== 4. Service ======================================================================================================
-# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
-# own version of these functions, and a script has only one, so later subjects need not tell them apart.
-#
-# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
-# State in plan-recovery/, on disk or in etcd: machine-id
-
-# == credentials.sh
-
-# Requires that this is the script's host, and that it has its own etcd credentials. Logs etcdctl in with them.
-require_own_host() {
-  require_this_machine
-  require_commands 'etcdctl'
-  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
-}
-
-# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
-# with them.
-require_credentials() {
-  local directory="$1" fix="$2"
-  local damage
-  damage=$(describe_damaged_credentials "${directory}")
-  if [[ -n "${damage}" ]]; then
-    die 78 "${damage}" "${fix}"
-  elif ! load_credentials "${directory}"; then
-    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
-  fi
-  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
-    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
-      "run this script on ${HOST}, with its own data directory"
-  fi
-}
-
-# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
-# fsync these files, so a power cut soon after a join can damage them.
-describe_damaged_credentials() {
-  local directory="$1"
-  local file damaged=''
-  if ! has_generated_config "${directory}"; then return 0; fi
-  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
-  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
-    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
-  done
-  if [[ -z "${damaged}" ]]; then return 0; fi
-  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
-}
-
-# Succeeds if a file can be read, but lacks the text with which it should end.
-is_cut_off() {
-  local file="$1" ending="$2"
-  local text
-  [[ -r "${file}" ]] || return
-  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
-  [[ ! "${text}" =~ ${ending} ]]
-}
-
-# The password goes into the environment, because any user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  export ETCDCTL_USER=''
-  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
-  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
-    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
-# == machine.sh
-
-# Requires that this is the script's host, and that it has the tools that every script needs.
-require_this_machine() {
-  require_commands jq curl openssl getent ip
-  require_base_tools
-  require_service_manager
-  require_host_address
-  require_machine_id
-}
-
-require_host_address() {
-  local translation
-  if has_address "${ADDRESS}"; then return; fi
-  if ! is_own_address "${ADDRESS}"; then
-    translation=$(describe_declaring_translation "${ADDRESS}")
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
-  fi
-  require_hairpin
-}
-
-# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
-# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
-require_machine_id() {
-  local actual='missing' recorded='none'
-  if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
-  if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
-  if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
-  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
-    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
-  fi
-}
-
-# == swarm/docker.sh
-
-# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect.
-# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
-  local output error deadline now spec_before LAST_STATE reported=''
-  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
-  # can block changes to the Swarm for minutes, so allow more time.
-  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
-  spec_before=$(get_spec_before_update "$@") || return
-  deadline=$(get_deadline "${limit}") || return
-  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
-    error=$(tail -n 1 -- "${error_file}") || return
-    now=$(get_uptime) || return
-    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
-    elif ((now >= deadline)); then
-      die_timed_out "docker $* failed: ${error:-no answer}" \
-        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
-    fi
-    if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
-    fi
-    reported='yes'
-    sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
-      'done|repeatable' probe_docker_result "${spec_before}" "$@"
-    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
-  done
-  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
-}
-
-# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
-docker_once() { with_timeout 30 'docker' "$@"; }
-
-get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
-
-# Prints a value of a service's spec, given as a jq filter, or nothing.
-get_service_spec() {
-  local service="$1" filter="$2"
-  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
-}
-
-# Prints a service's replica count. It does not wait for the Swarm to find a leader.
-probe_replicas() {
-  local service="$1"
-  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
-} 2>/dev/null
-
-# Prints elected or none. Without a leader, Docker says so or hangs.
-probe_swarm_leader() {
-  local error status=0
-  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
-  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
-  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  if ! has_answered "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
-    printf '%s\n' "${error}" >&2
-    return "${status}"
-  fi
-  if ((status == 0)); then echo elected; else echo none; fi
-}
-
-# == swarm/placement.sh
-
-# Prints the state of the node that a service runs on, such as ready or down.
-probe_service_node() {
-  local service="$1"
-  local node task
-  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
-    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
-  if [[ -z "${node}" ]]; then # placed by a label
-    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
-    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
-  fi
-  probe_node "${node}"
-} 2>/dev/null
-
-probe_node() {
-  local node="$1"
-  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
-} 2>/dev/null
-
-# == swarm/repetition.sh
-# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
-# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
-
-# Prints the spec of a service if this command is an update of it that must not be repeated.
-get_spec_before_update() {
-  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
-    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
-  fi
-}
-
-# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
-probe_docker_result() {
-  local spec_before="$1" command="${*:2}" target="${*: -1}"
-  local is_done='false' name
-  if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
-  elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
-  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
-    name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
-  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
-  elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true) || return
-  fi
-  case "${is_done}" in
-    true) echo 'done' ;;
-    false) echo repeatable ;;
-    *) return 1 ;;
-  esac
-} 2>/dev/null
-
-# Prints one answer if a service exists and the other if it does not.
-probe_service_existence() {
-  local service="$1" if_present="$2" if_absent="$3"
-  local error
-  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
-    echo "${if_present}"
-  elif [[ "${error,,}" == *'no such service'* ]]; then
-    echo "${if_absent}"
-  else
-    return 1
-  fi
-}
-
-# == swarm/service.sh
-
-require_service_manager() { require_commands 'docker'; }
-
-# Prints running or stopped for this host's Control Plane.
-get_service_state() {
-  local containers
-  containers=$(get_containers) || return
-  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
-}
-
-require_service_stopped() {
-  local replicas state
-  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
-    die_timed_out 'the Swarm has no leader, or Docker does not answer' \
-      "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
-  fi
-  replicas=$(get_service_spec "${SERVICE}" .Mode.Replicated.Replicas)
-  state=$(get_service_state)
-  if [[ "${replicas}" != 0 || "${state}" != 'stopped' ]]; then
-    die 78 "${SERVICE} must be stopped, but is scaled to ${replicas} and its container is ${state}" \
-      "docker service scale --detach ${SERVICE}=0, then run this script again"
-  fi
-}
-
-# Prints `stopped` if another host's Swarm node is ready and its service is scaled to 0, and otherwise what was found
-# instead. Prints `silent` if the service cannot be read, as without a leader.
-probe_remote_service() {
-  local host="$1"
-  local replicas node_state
-  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
-    echo silent
-  elif [[ "${replicas}" != 0 ]]; then
-    echo "its replica count is ${replicas}"
-  elif node_state=$(probe_service_node "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
-    echo stopped
-  else
-    echo "its node is ${node_state:-silent}"
-  fi
-}
-
-# ==== 5. State ========================================================================================================
-# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
-#
-# Sets: PLAN, PREFLIGHT, RECOVERY_ID, RUN_DIR
-# State in $RUN_DIR: attempt, before, copying, id
-# State in plan-recovery/, on disk or in etcd: seal
-
-# == preflight-record.sh
-
-# Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
-# Reads the preflight record into PREFLIGHT, and sets RUN_DIR and RECOVERY_ID from it.
-load_preflight_record() {
-  local key value
-  declare -gA PREFLIGHT=()
-  adopt_related_plan
-  if [[ -s plan-recovery/seal ]]; then
-    while read -r key value; do PREFLIGHT["${key}"]="${value}"; done <plan-recovery/seal
-    if [[ "${PREFLIGHT[plan]:-}" != "${PLAN}" ]]; then
-      die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
-    fi
-    RUN_DIR="plan-recovery/${PREFLIGHT[run]}"
-  else
-    select_current_run # once the service has been started, the preflight record is no longer needed
-    if ! has_started; then die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"; fi
-  fi
-  if is_abandoned || ! has_marker id; then
-    die 78 'the preflight record belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
-  fi
-  RECOVERY_ID=$(<"${RUN_DIR}/id")
-  debug "Continuing recovery ${RECOVERY_ID}"
-  require_matching_incident
-}
-
-# Requires that phase 1 ran less than an hour ago and since the last boot, that the Control Plane is still stopped, and
-# that the original data is unchanged.
-require_valid_preflight_record() {
-  local uptime original digest
-  local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
-  uptime=$(get_uptime)
-  if [[ "${PREFLIGHT[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
-    die 78 'this machine has rebooted since phase 1' "${fix}"
-  elif ((uptime - PREFLIGHT[up] >= 3600)); then
-    die 78 'the preflight record is more than an hour old' "${fix}"
-  fi
-
-  require_service_stopped
-  original=$(get_original_data_dir)
-  lock_etcd_database "${original}/member/snap/db"
-  digest=$(get_data_digest "${original}")
-  if [[ "${PREFLIGHT[data]}" != "${digest}" ]]; then
-    die 78 "the data in ${original} has changed since phase 1" "${fix}"
-  fi
-  require_renamable_data
-}
-
-# Takes the file lock that etcd itself uses, and keeps it until the script exits, so that no etcd can start on this
-# database in the meantime.
-lock_etcd_database() {
-  local file="$1"
-  local descriptor
-  if [[ ! -e "${file}" ]]; then return; fi
-  exec {descriptor}<"${file}"
-  if ! take_lock "${DEADLINE_STOP}" "${descriptor}"; then
-    die 78 "a process has ${DATA_DIR}/${file} open" 'stop it (fuser -v lists it), then run this script again'
-  fi
-}
-
-# Exits successfully if this phase is already done, or if the Control Plane has been started on the restored data.
-# Phases 2 and 3 modify the data files directly, so they must never run again after that start.
-exit_if_phase_done() {
-  if has_started; then exit_already_done; fi
-  exit_if_done
-}
-
-# Requires that no server that was running in phase 1 has gone silent, unless this recovery stopped it. Otherwise
-# someone else may have stopped that server to run a second recovery there, which would cause split brain.
-require_no_rival_recovery() {
-  local host
-  for host in ${PREFLIGHT[survivors]}; do
-    if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
-      'running|stopped' probe_survivor "${host}"; then
-      die_timed_out "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
-        "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
-    fi
-  done
-}
-
-probe_survivor() {
-  local host="$1"
-  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_service "${host}"; fi
-}
-
-# == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
-# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
-# stage. The file names of earlier releases are recognized too.
-
-# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
-# furthest stage that the recovery has reached:
-#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
-#   superseded      a later recovery has begun
-#   rolling-back    a rollback has begun
-#   rolled-back     the rollback has finished
-get_recovery_state() {
-  local directory="$1"
-  if [[ -e "${directory}/quorum-intact" ]]; then
-    echo quorum-intact
-  elif [[ -e "${directory}/superseded" ]]; then
-    echo superseded
-  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
-    echo rolled-back
-  elif [[ -e "${directory}/undone" ]]; then
-    echo rolling-back
-  else
-    get_recovery_stage "${directory}"
-  fi
-}
-
-# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
-# superseded.
-#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
-#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
-get_recovery_stage() {
-  local directory="$1"
-  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
-    echo finished
-  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
-    echo started
-  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
-    echo rejoined
-  elif [[ -e "${directory}/cleared" ]]; then
-    echo cleared
-  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
-    echo restored
-  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
-    echo begun
-  else
-    echo none
-  fi
-}
-
-# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
-# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
-has_opened_own_gate() {
-  local directory="$1"
-  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
-}
-
-# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
-# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
-get_current_run() {
-  local parent="$1"
-  local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # skips snapshots/, which may be a hung mount
-    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
-    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
-  done
-  printf '%s\n' "${current}"
-}
-
-# Succeeds if the recovery in RUN_DIR is in one of these states.
-is_in_state() {
-  local state
-  state=$(get_recovery_state "${RUN_DIR}") || abort
-  is_one_of "${state}" "$@"
-}
-
-is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; }
-
-# Succeeds if the furthest stage of the recovery in RUN_DIR is one of these.
-has_stage() {
-  local stage
-  stage=$(get_recovery_stage "${RUN_DIR}") || abort
-  is_one_of "${stage}" "$@"
-}
-
-has_started() { has_stage started finished; }
-
-# == run-directory.sh
-# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
-
-# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
-# get_recovery_state instead of testing markers.
-has_marker() {
-  local name="$1"
-  [[ -e "${RUN_DIR}/${name}" ]]
-}
-
-exit_already_done() {
-  if is_guided; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
-  exit 0
-}
-
-exit_if_done() {
-  if has_marker "${SELF##*/}.done"; then exit_already_done; fi
-}
-
-# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
-# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
-is_own_recovery() {
-  local recovery_id="$1"
-  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
-}
-
-# If the current recovery on this host was begun by a bundle that differs only in its timeouts, sets PLAN to that
-# bundle's value, so that this bundle continues the same recovery.
-adopt_related_plan() {
-  local directory
-  directory=$(get_current_run plan-recovery)
-  if [[ "${directory}" =~ -[0-9]+$ ]] && is_own_recovery "$(<"${directory}/id")"; then
-    directory="${directory##*/}"
-    PLAN="${directory%-*}"
-  fi
-}
-
-# Sets RUN_DIR to this plan's highest-numbered recovery on this host, or to number 1 if there is none yet.
-select_latest_run() {
-  local directory latest=1
-  adopt_related_plan
-  for directory in "plan-recovery/${PLAN}"-*; do
-    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
-      latest="${BASH_REMATCH[0]}"
-    fi
-  done
-  RUN_DIR="plan-recovery/${PLAN}-${latest}"
-}
-
-# Sets RUN_DIR to the most recently begun recovery on this host. If that belongs to another plan, or there is none, uses
-# this plan's highest-numbered recovery instead.
-select_current_run() {
-  adopt_related_plan
-  RUN_DIR=$(get_current_run plan-recovery)
-  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_run; fi
-}
-
-require_matching_incident() {
-  local number="${RUN_DIR##*-}"
-  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
-    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
-  fi
-}
-
-# == set-aside.sh
-# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
-
-# Moves files or directories from the data directory into RUN_DIR/before. If an earlier attempt has already put an entry
-# of that name there, the new one goes to RUN_DIR/attempt-N, so the original is never overwritten.
-set_aside() {
-  local name target attempt
-  for name in "$@"; do
-    if [[ ! -e "${name}" ]]; then continue; fi
-    target="${RUN_DIR}/before" attempt=0
-    while [[ -e "${target}/${name}" ]]; do
-      attempt=$((attempt + 1))
-      target="${RUN_DIR}/attempt-${attempt}"
-    done
-    run mkdir -p -- "${target}"
-    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
-    run mv -T -- "${name}" "${target}/${name}"
-  done
-}
-
-# Like set_aside, but leaves the entries in place.
-keep_copies() {
-  local name
-  run mkdir -p -- "${RUN_DIR}/before"
-  for name in "$@"; do
-    if [[ ! -e "${RUN_DIR}/before/${name}" ]]; then copy_atomically "${name}" "${RUN_DIR}/before/${name}"; fi
-  done
-}
-
-copy_atomically() {
-  local source="$1" target="$2"
-  run rm -rf -- "${RUN_DIR:?}/copying"
-  run cp -a -- "${source}" "${RUN_DIR}/copying"
-  run find "${RUN_DIR}/copying" -exec sync -- '{}' +
-  run mv -T -- "${RUN_DIR}/copying" "${target}"
-}
-
-# Prints a digest of the names, inodes, sizes and modification times of the files in an etcd data directory. Renaming
-# the directory does not change the digest, but writing, replacing or deleting a file does.
-get_data_digest() {
-  local directory="$1"
-  if [[ -d "${directory}/member" ]]; then
-    find "${directory}/member" -ignore_readdir_race -type f -printf '%f %i %s %T@\n'
-  fi | sort | sha256sum
-}
-
-is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
-
-# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
-get_original_data_dir() {
-  if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
-}
-
-# Gives a restored directory the owner from the inventory, or the owner, mode and SELinux label of the original.
-set_owner() {
-  local directory="$1"
-  local original
-  original=$(get_original_data_dir)
-  # Change: {chown,chmod,chcon} ... ${directory} (gives the restored data its owner and permissions)
-  if [[ "${OWNER}" != 'reference' ]]; then
-    run chown -R "${OWNER}" -- "${directory}"
-  elif [[ -e "${original}" ]]; then
-    run chown -R --reference="${original}" -- "${directory}"
-    run chmod --reference="${original}" -- "${directory}"
-    if [[ -e /sys/fs/selinux/enforce ]]; then run chcon -R --reference="${original}" -- "${directory}"; fi
-  fi
-}
-
-# ==== 6. Quorum =======================================================================================================
-# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
-# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
-#
-# Sets: QUORUM_HOSTS, QUORUM_VERDICT, TALLY
-# State in $RUN_DIR: id, revision
-
-# == quorum.sh
-# Verifies that quorum is really lost, before a recovery creates a new cluster.
-#
-# Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
-# not answer may only be behind a network partition.
-# Rule: a recovery proceeds only if no server has a leader, too few voting members can run to elect one, and the
-# operator confirms that every unreachable server is fenced. No running server may have newer data than the data to be
-# restored.
-# Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
-# etcd data.
-
-# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT, QUORUM_HOSTS (the servers
-# that cause the verdict) and TALLY (the count of voting members, for messages).
-assess_survey() {
-  local host result
-  result=$(
-    for host in "${SERVERS[@]}"; do
-      echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
-    done | jq_assess_survey -Rnr
-  )
-  IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
-}
-
-# Requires that the other servers still have no leader and no majority, and that none has newer data. Each of phases 2
-# to 4 repeats this check, because a fenced host may have come back.
-require_no_other_cluster() {
-  local seconds="${1:-}" revision
-  require_silent_former_addresses "${seconds}"
-  require_no_leader "${OTHER_SERVERS[*]}" "${seconds}"
-  require_no_majority "power them off and run this script again, or return to the old cluster with ${UNDO_SCRIPT}"
-  if ! has_started; then
-    revision=$(<"${RUN_DIR}/revision")
-    require_highest_revision "${revision}"
-  fi
-}
-
-# Requires that the other servers still have no leader and no majority, judging by a shorter wait.
-# This is for a phase that does not expose the restored data to other hosts. Databases are down in the meantime, so the
-# probe waits only 0.3 s, which is too short for TCP to retransmit a lost packet. Phase 4 repeats the check with the
-# full timeout before it starts anything.
-require_no_other_cluster_quickly() { require_no_other_cluster 0.3; }
-
-# Probes the given servers, and exits if one has a leader or might have one.
-require_no_leader() {
-  local host
-  survey_servers "$@"
-  if is_one_of unknown "${STATE_OF[@]}"; then
-    sleep 2 # a server may be starting or stopping right now
-    survey_servers "$@"
-  fi
-  assess_survey
-  host="${QUORUM_HOSTS%% *}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
-    die 78 "${host} has a leader: continuing would cause split brain" \
-      "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run bash recover.sh --hold-promotions, because a replica may have taken over there"
-  elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
-    die 78 "${host} has a leader: quorum is not lost" \
-      "start the hosts that are down, or replace a destroyed one with bash recover.sh --replace HOST. If ${host} was recovered, run the recover.sh of its bundle here"
-  elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
-    die 75 "${host} accepts connections but does not answer, so it may have a leader" \
-      "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
-  fi
-}
-
-# Exits unless the latest probes show that too few voting members can run to elect a leader.
-require_no_majority() {
-  local fix="$1"
-  assess_survey
-  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_known_server "${QUORUM_HOSTS%% *}"; fi
-  if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
-}
-
-# Exits if a voting member is not in this bundle's inventory, because the scripts could not probe that server, ask for
-# it to be fenced, or keep it stopped.
-require_known_server() {
-  local name="$1"
-  if ! is_one_of "${name}" "${SERVERS[@]}"; then
-    die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
-      'use a current bundle, or add it to the inventory and compile again'
-  fi
-}
-
-# Exits if another running server has, or might have, newer data than this revision.
-require_highest_revision() {
-  local revision="$1"
-  local running host first=''
-  if has_marker id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
-  running=$(get_other_servers_in running)
-  for host in ${running}; do
-    if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
-      die 75 "could not read the revision of ${host}, which may have newer data" \
-        "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
-    elif ((${REVISION_OF["${host}"]} > revision)); then
-      die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
-        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
-    fi
-  done
-}
-
-# == assess-survey.jq
-
-# Decides whether quorum is lost. Reads a line for each server, with its ID, its state and the voting members that it
-# reports. Prints VERDICT;HOSTS;TALLY.
-jq_assess_survey() {
-  jq '
-    # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
-    # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a stopped
-    # member with intact data. `voters` is the list of voting members that the server reports, or null.
-
-    def quorum_size: length / 2 | floor + 1;
-    def ids_in(states): map(select(.state | IN(states)).id);
-
-    # Members can disagree about who the voting members are, so every reported list is considered. The servers in
-    # the inventory are used only if no member reports a list.
-    def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
-    def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
-
-    # Counts the voting members that can run. If the reported lists differ, uses the one that is closest to having a
-    # majority, because quorum is lost only if no list has one.
-    def count_voters:
-      ids_in("running", "startable") as $can_run
-      | reported_voter_lists
-      | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
-        | .missing = .required - (.available | length))
-      | min_by(.missing);
-
-    # Gives the verdict, which is `lost` only if no other applies. `hosts` are the servers that cause the verdict.
-    def assess_quorum:
-      count_voters as $count
-      | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
-        elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
-        elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
-        elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
-        else {verdict: "lost", hosts: $count.available} end
-      | . + ($count | {required, missing,
-          tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
-    [inputs | split(" ") as [$id, $state, $voters]
-      | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
-    | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"' "$@"
-}
-
-# ==== 9. Restore ======================================================================================================
-# Chooses the data to recover from, this host's own or a backup, and restores it beside the original. A snapshot of
-# this host's data is taken from a copy, so the original stays as it is.
-#
-# State in $RUN_DIR: half, new, snapshot.db
-
-# == restore.sh
-
-# Restores the snapshot into RUN_DIR/new, which appears only when it is complete and on disk.
-stage_restored_data() {
-  local -a restore_options=("$@")
-  local staging="${RUN_DIR}/half"
-  run rm -rf -- "${staging:?}"
-  # Change: etcdutl snapshot restore ${RUN_DIR}/snapshot.db ... --initial-cluster ${HOST}=${PEER_URL} ... $*
-  restore_snapshot "${RUN_DIR}/snapshot.db" "${staging}" "${restore_options[@]}"
-  set_owner "${staging}"
-  run find "${staging}" -exec sync -- '{}' +
-  run mv -T -- "${staging}" "${RUN_DIR}/new"
 }
 
 # ---- runtime: the same in every script

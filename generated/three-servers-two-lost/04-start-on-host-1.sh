@@ -3,7 +3,7 @@
 #
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-1 (192.168.104.1), after 03-rewrite-on-host-1.sh.
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
-# It runs in strict mode (set -Eeuo pipefail, at the end of this file). To read it, start at "---- main".
+# It runs in strict mode (set -Eeuo pipefail, at the end of this file).
 #
 # If a database node is held, its last step starts if-needed/promote-on-host-1.sh.
 # If the Swarm has lost its leader since, another run revives it, which restarts every container on this host.
@@ -20,6 +20,14 @@
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
+#
+# Contents. Search for a heading to go there.
+#   ---- main         the list of preflight checks, and the list of steps. Start here
+#   #### Steps        every change on the usual path, in the order of the steps
+#   #### Checks       what the usual path reads and requires. A review of that path can stop after these
+#   #### Rarer paths  what only an unusual incident or a failure reaches
+#   #### Helpers      messages, options, waits and files, which all scripts share
+#   ---- runtime      the dry run, the lock, the log and error handling, which are the same in every script
 #
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
@@ -125,6 +133,7 @@ readonly -A OPTION_SYNTAX=(
   ['--incident']='N'
   ['--wait-factor']='FACTOR'
   ['--verbose']=''
+  ['----']='runtime'
   ['--also']='HOST,HOST'
 )
 declare IRREVERSIBLE='any promotion, and starting the restored cluster: it accepts writes, which a rollback would lose.'
@@ -252,6 +261,2385 @@ publish_recovery() {
 }
 
 # ---- functions
+
+# #### Steps ###########################################################################################################
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
+#
+# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
+# Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
+# in. If the command of a step is given, prints only the changes of that step.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_detail "    ${change}"
+  done <<<"${listing}"
+}
+
+# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
+# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
+# conditions are already met.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name in a text, and then each ${TABLE[key]}, with the variable's value. A variable that has no value
+# yet is left as it is. The text is never run as shell code.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# == new-addresses.sh
+# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
+# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
+#
+# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Detects other servers that have moved, from the addresses in the API's list of hosts. If a server is already known to
+# have moved and is not healthy, its entry is ignored, because the entry may still have the former address.
+learn_new_addresses() {
+  local host_states="$1"
+  local host state addresses known
+  while read -r host state _ addresses; do
+    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
+    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
+    known="${ADDRESSES_OF["${host}"]}"
+    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
+  done <<<"${host_states}"
+}
+
+# Succeeds if the reported addresses are IP addresses that all differ from the known ones. A host that uses a host name
+# never counts as moved, because name resolution takes care of its new address.
+are_new_addresses() {
+  local addresses="$1" known="$2"
+  local address
+  for address in ${addresses}; do
+    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
+  done
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
+# host with its new one.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
+#
+# Sets: FATE_OF, PLAN, PREFLIGHT, RECOVERY_ID, RUN_DIR
+# State in $RUN_DIR: before, fates, id, source
+# State in plan-recovery/, on disk or in etcd: incident, joined, seal
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+
+set_marker() {
+  local name="$1"
+  run touch -- "${RUN_DIR}/${name}"
+  run sync -- "${RUN_DIR}"
+}
+
+has_finished_start() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
+
+open_gate() {
+  run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
+  run sync -- plan-recovery/joined
+}
+
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: DOCKER_INFO, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
+# State in plan-recovery/, on disk or in etcd: joined, machine-id
+
+# == swarm/service.sh
+
+# Starts this host's Control Plane, and removes any gate that an earlier recovery has left on its service.
+# Change: docker service update --replicas 1 ... ${SERVICE}
+start_service() { ungate_service "${SERVICE}" --replicas 1; }
+
+# Exits with the error of a service's latest task, unless one is running or the Swarm cannot be asked. Tasks are
+# listed newest first, and one that is waiting for the restart delay has no error yet.
+require_no_service_error() {
+  local service="$1"
+  local error
+  error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
+    | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
+  if [[ -n "${error}" ]]; then
+    die 75 "${service} does not start: ${error}" \
+      "correct the cause (docker service logs ${service} may say more), then run this script again"
+  fi
+}
+
+# == swarm/gate.sh
+
+# Gates the service of a lost server, so that it cannot start with its old data. The gate is a bind mount whose source
+# exists only once the recovery script on that server has created it. Swarm retries the task until then, and so starts
+# the server as soon as the gate is open. Labels save the original settings for ungate_service.
+gate_service() {
+  local service="$1" data_dir="$2" recovery_id="$3"
+  local gate="${data_dir}/plan-recovery/joined/${recovery_id}"
+  local settings saved_delay delay mode limits limit
+  local -a changes=()
+  local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
+  settings=$(docker_retry service inspect "${service}" | jq_settings_before_gate -r)
+  IFS=';' read -r saved_delay delay mode limits <<<"${settings}"
+  if [[ -z "${saved_delay}" ]]; then
+    changes=(--label-add "plan.recovery.env=${delay}s")
+    if [[ -n "${mode}" ]]; then changes+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
+  fi
+  if [[ -n "${limits}" ]]; then changes+=(--label-add "plan.recovery.limits=${limits}"); fi
+  for limit in ${limits}; do changes+=("--${limit%=*}" "${unlimited["${limit%=*}"]}"); done
+  # Docker reads a mount as a CSV record.
+  run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
+    "${changes[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
+}
+
+# Prints the restart delay that a service had before it was gated, or nothing if the service is not gated.
+get_saved_restart_delay() {
+  local service="$1"
+  get_service_spec "${service}" '.Labels["plan.recovery.env"]'
+}
+
+# Updates a service with the given options, and removes its gate if it has one.
+ungate_service() {
+  local service="$1"
+  local saved_delay saved_mode limits limit
+  local -a changes=("${@:2}")
+  saved_delay=$(get_saved_restart_delay "${service}")
+  if [[ -n "${saved_delay}" ]]; then
+    changes+=(--mount-rm /plan-recovery --label-rm plan.recovery.env)
+    if [[ "${saved_delay}" == *[0-9]*s ]]; then changes+=(--restart-delay "${saved_delay}"); fi
+    saved_mode=$(get_service_spec "${service}" '.Labels["plan.recovery.mode"]')
+    if [[ -n "${saved_mode}" ]]; then
+      changes+=(--env-add "PGEDGE_ETCD_MODE=${saved_mode}" --label-rm plan.recovery.mode)
+    else
+      changes+=(--env-rm PGEDGE_ETCD_MODE)
+    fi
+    limits=$(get_service_spec "${service}" '.Labels["plan.recovery.limits"]')
+    if [[ -n "${limits}" ]]; then changes+=(--label-rm plan.recovery.limits); fi
+    for limit in ${limits}; do changes+=("--${limit%=*}" "${limit#*=}"); done
+  fi
+  run docker_retry service update "${changes[@]}" --detach "${service}"
+}
+
+# Prints those of the given hosts that have a Swarm service. The service of a removed host may have been deleted.
+get_deployed_hosts() {
+  local existing host
+  existing=$(get_service_names)
+  for host in "$@"; do
+    if is_listed "${SERVICE_OF["${host}"]}" "${existing}"; then echo "${host}"; fi
+  done
+}
+
+# == waiting.sh
+# Waits for something that depends on this host's Control Plane.
+
+# Like wait_for, for something that needs a service to run. If the service has failed, waiting longer will not help.
+wait_for_service() {
+  local service="$1" limit="$2" subject="$3"
+  if ! poll_until "${@:2}"; then
+    require_no_service_error "${service}"
+    die_waiting "${limit}" "${subject}" "the log of ${service} says why"
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: HOST_ENTRIES, HOST_STATES, REGISTERED_HOSTS, REVISION_OF, STATE_OF, VOTERS_OF
+
+# == api.sh
+
+# Prints the body of a successful GET on the recovery host, or fails.
+api_get() {
+  local path="$1"
+  api_request 15 -f "${RECOVERY_API}${path}"
+}
+
+# Prints the result of a jq program on the response to a GET. If the program fails or prints nothing, logs the reason
+# and returns 22, which is curl's status for an HTTP error.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result status=0
+  body=$(api_get "${path}") || return
+  result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
+  if ! has_answered '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
+    if ((status > 128)); then return "${status}"; fi
+    printf '%s\n' "${result}" >&2
+    return 1
+  fi
+  if ((status != 0)) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 22
+  fi
+  printf '%s\n' "${result}"
+}
+
+# Reads the list of hosts from the API, or fails. Sets HOST_ENTRIES to that list as a JSON array, HOST_STATES to lines
+# of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
+read_host_entries() {
+  local answer
+  answer=$(api_query /v1/hosts -rc '.hosts | arrays
+    | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
+  # shellcheck disable=SC2034  # not every script reads the entries
+  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
+  # shellcheck disable=SC2034  # nor the names
+  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
+  learn_new_addresses "${HOST_STATES}"
+}
+
+load_host_entries() {
+  if ! read_host_entries; then
+    die_timed_out "could not read the hosts from the API at ${RECOVERY_API}" \
+      "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
+  fi
+  debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
+}
+
+is_registered() {
+  local host="$1"
+  is_listed "${host}" "${REGISTERED_HOSTS}"
+}
+
+# Reads states, and prints the first that is not `healthy`, or else that word.
+find_unhealthy() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
+
+# == etcd-client.sh
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
+# report_failed_read can say which request has failed.
+etcdctl_within() {
+  local seconds="$1"
+  local status=0 limit="$((seconds * ${WAIT_FACTOR:-1}))s"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
+  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
+    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
+  fi
+  return "${status}"
+}
+
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
+# and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
+get_members() {
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+}
+
+get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
+
+require_only_voter() {
+  local voters
+  voters=$(get_voters)
+  if [[ "${voters}" != "${HOST}" ]]; then
+    die 78 "the voting members are ${voters:-none}, but ${HOST} should be the only one" \
+      "roll back with ${UNDO_SCRIPT}, then start again with ${PREPARE_SCRIPT}"
+  fi
+}
+
+# Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
+probe_etcd_health() { ask_each "$*" probe_member_health | find_unhealthy; }
+
+# Like `etcdctl endpoint health`, this checks the alarms, the leader and a read, but it needs no login.
+probe_member_health() {
+  local host="$1"
+  local client_url health='' reason
+  if client_url=$(get_client_url "${host}") && health=$(etcd_http_request 10 "${client_url}/health") \
+    && [[ "${health}" == *'"health":"true"'* ]]; then
+    echo healthy
+  else
+    reason=$(jq -r '.reason // empty' <<<"${health}" 2>/dev/null) || reason=''
+    echo "etcd on ${host} is not healthy${reason:+: ${reason}}"
+  fi
+}
+
+# Prints the etcd client URL of a server. A server that was added after the recovery is not in the inventory, so its URL
+# is read from the member list.
+get_client_url() {
+  local host="$1"
+  if [[ -n "${CLIENT_URL_OF["${host}"]:-}" ]]; then
+    echo "${CLIENT_URL_OF["${host}"]}"
+  else
+    etcdctl_timed member list | awk -F ', ' -v name="${host}" '$3 == name "" { print $5 }'
+  fi
+}
+
+# ==== 5. State ========================================================================================================
+
+# == swarm/gates.sh
+
+# Keeps the Control Planes of these servers from starting on their old etcd data. Each service gets a bind mount of this
+# recovery's gate directory, which does not exist on a host until that host's own script has created it.
+gate_returning_servers() {
+  local deployed host
+  deployed=$(get_deployed_hosts "$@")
+  for host in ${deployed}; do
+    if ! is_registered "${host}"; then continue; fi
+    # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE_OF[$@]} (it cannot start until its own script has run)
+    gate_service "${SERVICE_OF["${host}"]}" "${DATA_DIR_OF["${host}"]}" "${RECOVERY_ID}"
+  done
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/docker.sh
+
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
+
+# == swarm/settings-before-gate.jq
+
+# Reads a service, and prints the settings that gating changes, separated by semicolons: the restart delay that an
+# earlier gate has saved, the current delay, the etcd mode, and OPTION=VALUE for each setting that limits retries. A
+# gated task fails until the gate opens, so with those settings Swarm would stop retrying it.
+jq_settings_before_gate() {
+  jq '
+    .[0].Spec | [
+      .Labels["plan.recovery.env"] // "",
+      ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),
+      ([.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))] | last // ""),
+      (["restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
+        "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
+        "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" "))
+    ] | join(";")' "$@"
+}
+
+# ==== 8. Swarm ========================================================================================================
+# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
+# etcd's data, but does not undo these changes to the Swarm.
+#
+# Sets: EXIT_HOOKS, HAS_MUTED_GOSSIP, SWARM_SETTINGS
+# State in $RUN_DIR: pins
+# State in plan-recovery/, on disk or in etcd: new-swarm, snapshots
+
+# == revival.sh
+
+# Requires that Docker's overlay networking is not down.
+# A revival sometimes leaves Docker without its network agent, for good (moby/moby#36860). The Control Plane uses the
+# host's network and works, but the databases on this host are cut off from all others.
+require_overlay_networking() {
+  if ! poll_until "${DEADLINE_ETCD}" "Docker's overlay networking" 'up|unsupported' probe_overlay_networking; then
+    die_timed_out "Docker's overlay networking is down, and the databases need it: nothing listens on port 7946" \
+      'systemctl restart docker, wait a minute, then run this script again'
+  elif [[ "${LAST_STATE}" == 'unsupported' ]]; then
+    warn "could not check Docker's overlay networking. If nothing listens on port 7946, restart Docker"
+  fi
+}
+
+probe_overlay_networking() {
+  local sockets status=0
+  sockets=$(ss --no-header --listening --tcp --numeric 'sport = :7946') || status=$?
+  if ((status > 128)); then return "${status}"; fi
+  if ((status != 0)); then
+    echo unsupported
+  elif [[ -n "${sockets}" ]]; then
+    echo up
+  else
+    echo down
+  fi
+}
+
+# ==== 10. Databases ===================================================================================================
+# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
+# may be out of date, so evidence about the data itself comes from Postgres.
+#
+# State in $RUN_DIR: failed-before, from-backup
+# State in plan-recovery/, on disk or in etcd: incident, repairs
+
+# == api.sh
+# Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
+
+# Prints the databases as a JSON array, or fails. Control Plane 0.6 responds with {} if there are none.
+get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
+
+# Records which databases and instances the Control Plane already lists as failed, so that the final verification does
+# not blame those failures on the recovery.
+record_database_state() {
+  local file="${RUN_DIR}/failed-before"
+  if [[ -e "${file}" ]]; then return 0; fi
+  get_databases | jq -r '.[] | ., .instances[]? | select(.state == "failed").id' >"${file}.new" \
+    || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  run mv -T -- "${file}.new" "${file}"
+}
+
+# ==== 8. Swarm ========================================================================================================
+
+# == stack.sh
+
+# Prints NAME NODE_ID for each service of the stack that is pinned to a node.
+get_pins() {
+  local deployed host
+  local -a stack_services=()
+  deployed=$(get_deployed_hosts "${HOSTS[@]}")
+  if [[ -z "${deployed}" ]]; then return 0; fi
+  for host in ${deployed}; do stack_services+=("${SERVICE_OF["${host}"]}"); done
+  docker_retry service inspect "${stack_services[@]}" | jq -r --arg prefix "${STACK}_" '.[].Spec
+    | (.Name | ltrimstr($prefix)) + " "
+      + (.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id)'
+}
+
+record_pins() {
+  local pins=''
+  if has_marker pins; then return; fi
+  if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_pins); fi # in a new Swarm, every node is new
+  run write_file "${RUN_DIR}/pins" <<<"${pins}"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == preflight-record.sh
+
+is_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
+
+# == incident.sh
+# The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
+#   open HOST=FATE...                 the hosts have not been verified since the restore or the last removal. FATE is
+#                                     the operator's decision to replace or retire that host: see decisions.sh
+#   checked                           the hosts have passed verification, but the databases have not yet
+#   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
+#                                     listed with `repair:` still needs a decision from the operator
+
+get_incident() { etcdctl_timed get --print-value-only plan-recovery/incident; }
+
+record_incident() {
+  local record="$1"
+  # Change: etcdctl put plan-recovery/incident ...
+  run etcdctl_timed put plan-recovery/incident "${record}"
+}
+
+# == decisions.sh
+# Remembers which hosts the operator has declared permanently lost.
+#
+# Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
+# have to say so only once.
+# Rule: the map FATE_OF has `replace` or `retire` for each permanently lost host. Every other host is expected to
+# return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry is deleted
+# when its host is back or has been removed, and all entries expire with the recovery.
+# A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
+# of a removal.
+# The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
+
+# Sets FATE_OF to the recorded decisions about lost hosts. The argument is the incident record from etcd. The caller
+# must stop if it cannot read that record, because an empty argument means that there are no decisions.
+load_decisions() {
+  local record="$1"
+  local entry entries=''
+  declare -gA FATE_OF=()
+  if is_restoring; then
+    if has_marker fates; then entries=$(<"${RUN_DIR}/fates"); fi
+  elif [[ "${record}" == open* ]]; then
+    entries="${record#open}"
+  fi
+  for entry in ${entries}; do FATE_OF["${entry%=*}"]="${entry#*=}"; done
+}
+
+publish_decisions() {
+  local entries
+  entries=$(format_decisions)
+  record_incident "open${entries:+ ${entries}}"
+}
+
+# Prints HOST=FATE for each entry, in the order of the inventory.
+format_decisions() {
+  local host entries=''
+  for host in "${HOSTS[@]}"; do
+    if [[ -n "${FATE_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${FATE_OF["${host}"]}"; fi
+  done
+  echo "${entries}"
+}
+
+# Succeeds on the recovery host, between the first change of the recovery in RUN_DIR and the end of phase 4.
+is_restoring() { [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_in_state begun restored started && ! has_finished_start; }
+
+# ==== 12. Promotion ===================================================================================================
+# A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
+# held: none of its instances is promoted until queries on Postgres itself have shown which one has the most commits.
+#
+# Sets: EXIT_HOOKS
+# State in plan-recovery/, on disk or in etcd: holds, stopped
+
+# == promote-script.sh
+# Only the promote script promotes replicas. Other scripts start it through these functions, if it may have work to do.
+
+# Starts the promote script if a hold, a quarantine or an unfinished promotion is on record. This host's files are
+# checked before etcd, because that is faster, and a held node accepts no writes in the meantime.
+start_promotions() {
+  local records
+  if has_any_file plan-recovery/{holds,stopped}/*; then records='local'; else records=$(list_promotion_keys); fi
+  if [[ -n "${records}" ]]; then run_promote_script --apply; fi
+}
+
+list_promotion_keys() {
+  read_etcd get --prefix --keys-only plan-recovery/ | sed -nE '/^plan-recovery\/(holds|quarantine|promotions)\//p'
+}
+
+# Runs the promote script with the given arguments and this script's common options, and exits if it fails.
+run_promote_script() {
+  local arguments=("$@")
+  local script="${SELF%/*}/${PROMOTE_SCRIPT}" status=0
+  local given
+  local -a options=()
+  if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
+  given=$(list_given_options --address --moved --incident --verbose --wait-factor --also)
+  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
+  EXIT_HOOKS+=(stop_child_scripts)
+  run_child_script promote "${script}" "${arguments[@]}" "${options[@]}" || status=$?
+  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # the child has printed its error: see `die`
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == records.sh
+# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
+
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+
+# #### Checks ##########################################################################################################
+
+# ==== 5. State ========================================================================================================
+
+# == preflight-record.sh
+
+# Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
+# Reads the preflight record into PREFLIGHT, and sets RUN_DIR and RECOVERY_ID from it.
+load_preflight_record() {
+  local key value
+  declare -gA PREFLIGHT=()
+  adopt_related_plan
+  if [[ -s plan-recovery/seal ]]; then
+    while read -r key value; do PREFLIGHT["${key}"]="${value}"; done <plan-recovery/seal
+    if [[ "${PREFLIGHT[plan]:-}" != "${PLAN}" ]]; then
+      die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
+    fi
+    RUN_DIR="plan-recovery/${PREFLIGHT[run]}"
+  else
+    select_current_run # once the service has been started, the preflight record is no longer needed
+    if ! has_started; then die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"; fi
+  fi
+  if is_abandoned || ! has_marker id; then
+    die 78 'the preflight record belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
+  fi
+  RECOVERY_ID=$(<"${RUN_DIR}/id")
+  debug "Continuing recovery ${RECOVERY_ID}"
+  require_matching_incident
+}
+
+# Requires that phase 1 ran less than an hour ago and since the last boot, that the Control Plane is still stopped, and
+# that the original data is unchanged.
+require_valid_preflight_record() {
+  local uptime original digest
+  local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+  uptime=$(get_uptime)
+  if [[ "${PREFLIGHT[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
+    die 78 'this machine has rebooted since phase 1' "${fix}"
+  elif ((uptime - PREFLIGHT[up] >= 3600)); then
+    die 78 'the preflight record is more than an hour old' "${fix}"
+  fi
+
+  require_service_stopped
+  original=$(get_original_data_dir)
+  lock_etcd_database "${original}/member/snap/db"
+  digest=$(get_data_digest "${original}")
+  if [[ "${PREFLIGHT[data]}" != "${digest}" ]]; then
+    die 78 "the data in ${original} has changed since phase 1" "${fix}"
+  fi
+  require_renamable_data
+}
+
+# Takes the file lock that etcd itself uses, and keeps it until the script exits, so that no etcd can start on this
+# database in the meantime.
+lock_etcd_database() {
+  local file="$1"
+  local descriptor
+  if [[ ! -e "${file}" ]]; then return; fi
+  exec {descriptor}<"${file}"
+  if ! take_lock "${DEADLINE_STOP}" "${descriptor}"; then
+    die 78 "a process has ${DATA_DIR}/${file} open" 'stop it (fuser -v lists it), then run this script again'
+  fi
+}
+
+# Requires that the previous script has finished, and that the restored data is still in place.
+require_previous_phase() {
+  if ! has_marker "${PREVIOUS_SCRIPT}.done"; then
+    die 78 "${PREVIOUS_SCRIPT} has not finished" "run ${PREVIOUS_SCRIPT} first"
+  fi
+  if ! is_data_set_aside; then
+    die 78 'the original etcd/ has been moved back since phase 2' "run ${PREPARE_SCRIPT} again"
+  elif [[ ! -d etcd/member/wal ]]; then
+    die 78 'the restored etcd/ is missing or incomplete' \
+      "roll back with ${UNDO_SCRIPT}, then run ${PREPARE_SCRIPT} again"
+  fi
+}
+
+# Requires that no server that was running in phase 1 has gone silent, unless this recovery stopped it. Otherwise
+# someone else may have stopped that server to run a second recovery there, which would cause split brain.
+require_no_rival_recovery() {
+  local host
+  for host in ${PREFLIGHT[survivors]}; do
+    if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
+      'running|stopped' probe_survivor "${host}"; then
+      die_timed_out "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
+        "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
+    fi
+  done
+}
+
+probe_survivor() {
+  local host="$1"
+  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_service "${host}"; fi
+}
+
+# == run-directory.sh
+
+# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
+# get_recovery_state instead of testing markers.
+has_marker() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+exit_already_done() {
+  if is_guided; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
+  exit 0
+}
+
+exit_if_done() {
+  if has_marker "${SELF##*/}.done"; then exit_already_done; fi
+}
+
+# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
+# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
+is_own_recovery() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+# If the current recovery on this host was begun by a bundle that differs only in its timeouts, sets PLAN to that
+# bundle's value, so that this bundle continues the same recovery.
+adopt_related_plan() {
+  local directory
+  directory=$(get_current_run plan-recovery)
+  if [[ "${directory}" =~ -[0-9]+$ ]] && is_own_recovery "$(<"${directory}/id")"; then
+    directory="${directory##*/}"
+    PLAN="${directory%-*}"
+  fi
+}
+
+# Sets RUN_DIR to this plan's highest-numbered recovery on this host, or to number 1 if there is none yet.
+select_latest_run() {
+  local directory latest=1
+  adopt_related_plan
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
+      latest="${BASH_REMATCH[0]}"
+    fi
+  done
+  RUN_DIR="plan-recovery/${PLAN}-${latest}"
+}
+
+# Sets RUN_DIR to the most recently begun recovery on this host. If that belongs to another plan, or there is none, uses
+# this plan's highest-numbered recovery instead.
+select_current_run() {
+  adopt_related_plan
+  RUN_DIR=$(get_current_run plan-recovery)
+  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_run; fi
+}
+
+# The gate is a directory that exists only on hosts whose etcd data belongs to this recovery. A gated service cannot
+# start without that directory, so a server with old data stays down. The gate is outside RUN_DIR, so that deleting
+# RUN_DIR to free space never keeps a service from starting.
+is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
+
+require_matching_incident() {
+  local number="${RUN_DIR##*-}"
+  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
+    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
+  fi
+}
+
+# == progress.sh
+# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
+# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
+# stage. The file names of earlier releases are recognized too.
+
+# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
+# furthest stage that the recovery has reached:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local directory="$1"
+  if [[ -e "${directory}/quorum-intact" ]]; then
+    echo quorum-intact
+  elif [[ -e "${directory}/superseded" ]]; then
+    echo superseded
+  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${directory}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${directory}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
+# superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
+    echo finished
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+    echo started
+  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
+# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
+has_opened_own_gate() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
+# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
+get_current_run() {
+  local parent="$1"
+  local directory current=''
+  for directory in "${parent}"/*-[0-9]*; do # skips snapshots/, which may be a hung mount
+    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
+    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
+  done
+  printf '%s\n' "${current}"
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}") || abort
+  is_one_of "${state}" "$@"
+}
+
+is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# Succeeds if the furthest stage of the recovery in RUN_DIR is one of these.
+has_stage() {
+  local stage
+  stage=$(get_recovery_stage "${RUN_DIR}") || abort
+  is_one_of "${stage}" "$@"
+}
+
+has_started() { has_stage started finished; }
+
+# ==== 8. Swarm ========================================================================================================
+
+# == revival.sh
+
+announce_swarm_action() {
+  case "${SWARM_ACTION}" in
+    revive)
+      announce_consequence Swarm "is revived, which restarts every container on ${HOST}"
+      announce_consequence Swarm 'also restarts the containers of any worker that takes over 30 s to reconnect'
+      ;;
+    keep) announce_consequence Swarm 'has a leader, so no database container restarts' ;;
+    *) announce_consequence Swarm "is created anew on ${HOST}. Every other host has to join it, which restarts its containers" ;;
+  esac
+}
+
+# Requires that the Swarm has kept its quorum since phase 1.
+# A lost manager that returns to the revived Swarm is a manager again, so losing it again can cost the quorum.
+require_swarm_quorum() {
+  local counts reachable others
+  load_docker_info
+  counts=$(count_other_managers)
+  read -r reachable others <<<"${counts}"
+  if ! is_manager_majority "${reachable}" "${others}"; then
+    die 78 "the Swarm has lost quorum since phase 1: ${reachable} of its ${others} other managers are up" \
+      "run ${PREPARE_SCRIPT} again; it revives the Swarm and keeps the work done so far"
+  fi
+}
+
+# Succeeds if this machine is a Swarm manager, and the reachable managers, including this one, are not a majority.
+has_too_few_managers() {
+  local DOCKER_INFO counts
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
+  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}" || return 1
+  counts=$(count_other_managers) || abort
+  ! is_manager_majority "${counts% *}" "${counts#* }"
+}
+
+# Succeeds if too few managers are reachable and the Swarm also has no leader. A revival restarts containers, so the
+# port check alone is not enough: a manager that is just returning has not opened its port yet.
+needs_revival() {
+  local leader
+  has_too_few_managers || return 1
+  leader=$(probe_swarm_leader) || abort
+  [[ "${leader}" != 'elected' ]]
+}
+
+# Prints how many of the other managers are reachable, and how many there are. This tests their ports, because for half
+# a minute after losing quorum, Docker still answers as if it had a leader.
+count_other_managers() {
+  local listing reachable
+  local -a other_managers
+  # shellcheck disable=SC2016  # a jq variable
+  listing=$(get_docker_info '.Swarm | .NodeID as $own
+    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
+  read -ra other_managers <<<"${listing}"
+  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
+  echo "${reachable} ${#other_managers[@]}"
+}
+
+is_manager_majority() {
+  local reachable="$1" others="$2"
+  ((2 * (reachable + 1) > others + 1))
+}
+
+# Requires that a Swarm which has to be revived is not autolocked, and has room for a new Raft log.
+# Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
+require_safe_revival() {
+  local docker_root free
+  docker_root=$(get_docker_info .DockerRootDir)
+  if [[ -d "${docker_root}" ]]; then free=$(df --output=avail --block-size=1M -- "${docker_root}" | tail -n 1); fi
+  if ((${free:-200} < 200)); then
+    die 75 "reviving the Swarm needs 200 MB, but ${docker_root} has ${free// /} MB free" \
+      'make room, for example by truncating a container log, then run this script again'
+  elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
+    || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
+    die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
+      'revive the Swarm yourself, unless it is autolocked: docker swarm init --force-new-cluster; then run this script again'
+  elif has_match ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
+    die 78 'this Swarm is autolocked, so it cannot be revived' \
+      'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
+  fi
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/docker.sh
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
+  # can block changes to the Swarm for minutes, so allow more time.
+  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
+  spec_before=$(get_spec_before_update "$@") || return
+  deadline=$(get_deadline "${limit}") || return
+  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
+    error=$(tail -n 1 -- "${error_file}") || return
+    now=$(get_uptime) || return
+    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
+    elif ((now >= deadline)); then
+      die_timed_out "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+# Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
+load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
+
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+
+# Prints a value of a service's spec, given as a jq filter, or nothing.
+get_service_spec() {
+  local service="$1" filter="$2"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+}
+
+# Prints a service's replica count. It does not wait for the Swarm to find a leader.
+probe_replicas() {
+  local service="$1"
+  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
+} 2>/dev/null
+
+# Prints elected or none. Without a leader, Docker says so or hangs.
+probe_swarm_leader() {
+  local error status=0
+  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
+  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
+  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
+  if ! has_answered "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
+  if ((status == 0)); then echo elected; else echo none; fi
+}
+
+# Requires that the Swarm has a leader.
+require_swarm_leader() {
+  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
+    die_timed_out 'the Swarm has no leader, or Docker does not answer' \
+      'start its other managers or, if they are lost, run: docker swarm init --force-new-cluster; then run this script again'
+  fi
+}
+
+# == credentials.sh
+
+# Requires that this is the script's host, and that it has its own etcd credentials. Logs etcdctl in with them.
+require_own_host() {
+  require_this_machine
+  require_commands 'etcdctl'
+  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
+}
+
+# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
+# with them.
+require_credentials() {
+  local directory="$1" fix="$2"
+  local damage
+  damage=$(describe_damaged_credentials "${directory}")
+  if [[ -n "${damage}" ]]; then
+    die 78 "${damage}" "${fix}"
+  elif ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
+# fsync these files, so a power cut soon after a join can damage them.
+describe_damaged_credentials() {
+  local directory="$1"
+  local file damaged=''
+  if ! has_generated_config "${directory}"; then return 0; fi
+  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
+    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+  done
+  if [[ -z "${damaged}" ]]; then return 0; fi
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+}
+
+# Succeeds if a file can be read, but lacks the text with which it should end.
+is_cut_off() {
+  local file="$1" ending="$2"
+  local text
+  [[ -r "${file}" ]] || return
+  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
+  [[ ! "${text}" =~ ${ending} ]]
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  export ETCDCTL_USER=''
+  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
+  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
+    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# == machine.sh
+
+# Requires that this is the script's host, and that it has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  require_host_address
+  require_machine_id
+}
+
+require_host_address() {
+  local translation
+  if has_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(describe_declaring_translation "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+  fi
+  require_hairpin
+}
+
+# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
+# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
+require_machine_id() {
+  local actual='missing' recorded='none'
+  if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
+  if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
+  if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+# == swarm/service.sh
+
+require_service_manager() { require_commands 'docker'; }
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+require_service_stopped() {
+  local replicas state
+  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
+    die_timed_out 'the Swarm has no leader, or Docker does not answer' \
+      "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
+  fi
+  replicas=$(get_service_spec "${SERVICE}" .Mode.Replicated.Replicas)
+  state=$(get_service_state)
+  if [[ "${replicas}" != 0 || "${state}" != 'stopped' ]]; then
+    die 78 "${SERVICE} must be stopped, but is scaled to ${replicas} and its container is ${state}" \
+      "docker service scale --detach ${SERVICE}=0, then run this script again"
+  fi
+}
+
+# Prints `stopped` if another host's Swarm node is ready and its service is scaled to 0, and otherwise what was found
+# instead. Prints `silent` if the service cannot be read, as without a leader.
+probe_remote_service() {
+  local host="$1"
+  local replicas node_state
+  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
+    echo silent
+  elif [[ "${replicas}" != 0 ]]; then
+    echo "its replica count is ${replicas}"
+  elif node_state=$(probe_service_node "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
+    echo stopped
+  else
+    echo "its node is ${node_state:-silent}"
+  fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
+# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
+# /etc/plan-nat-addresses.
+
+list_translated_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_addresses ip_address
+  if has_address "${address}"; then return 0; fi
+  translated=$(list_translated_addresses) || abort
+  if [[ -z "${translated}" ]]; then return 1; fi
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+describe_declaring_translation() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
+# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
+# listening on loopback either, because the Control Plane is then simply stopped.
+require_hairpin() {
+  local port
+  port=$(probe_port "${API_URL}")
+  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/repetition.sh
+# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
+# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true) || return
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) return 1 ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  else
+    return 1
+  fi
+}
+
+# ==== 5. State ========================================================================================================
+
+# == set-aside.sh
+# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
+
+# Prints a digest of the names, inodes, sizes and modification times of the files in an etcd data directory. Renaming
+# the directory does not change the digest, but writing, replacing or deleting a file does.
+get_data_digest() {
+  local directory="$1"
+  if [[ -d "${directory}/member" ]]; then
+    find "${directory}/member" -ignore_readdir_race -type f -printf '%f %i %s %T@\n'
+  fi | sort | sha256sum
+}
+
+is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
+get_original_data_dir() {
+  if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/placement.sh
+
+# Prints the state of the node that a service runs on, such as ready or down.
+probe_service_node() {
+  local service="$1"
+  local node task
+  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
+  if [[ -z "${node}" ]]; then # placed by a label
+    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
+  fi
+  probe_node "${node}"
+} 2>/dev/null
+
+probe_node() {
+  local node="$1"
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
+} 2>/dev/null
+
+# ==== 8. Swarm ========================================================================================================
+
+# == settings.sh
+# A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
+
+# Prints the settings that Docker knows now, as JSON.
+get_swarm_settings() {
+  local docker_root state=''
+  docker_root=$(get_docker_info .DockerRootDir) || return
+  if [[ -r "${docker_root}/swarm/docker-state.json" ]]; then
+    state=$(jq -Rsc 'fromjson? | objects' "${docker_root}/swarm/docker-state.json") || return
+  fi
+  jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
+}
+
+# Sets SWARM_SETTINGS by merging four sources, of which a later one overrides an earlier one: this host's newest
+# archive, the backup that is being restored, the Swarm that this recovery has left, and Docker.
+load_swarm_settings() {
+  SWARM_SETTINGS=$(
+    {
+      get_archived_swarm_settings
+      get_recorded .swarm
+      if [[ -e "${RUN_DIR:-${SCRATCH}}/swarm-settings" ]]; then cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings"; fi
+      get_swarm_settings
+    } | jq -sc add
+  )
+}
+
+get_archived_swarm_settings() {
+  local archive
+  is_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
+  archive=$(list_archives | sed -n 1p)
+  if [[ -z "${archive}" ]]; then return 0; fi
+  timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' || true
+} 2>/dev/null
+
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+#
+# State in plan-recovery/, on disk or in etcd: snapshots
+
+# == share.sh
+# Backups may be on a network share, which the same outage may have made unreachable.
+
+# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
+# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
+is_responding() {
+  local path="$1"
+  local status=0 killed=137
+  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
+  ((status != killed))
+} >/dev/null 2>&1
+
+# == archive.sh
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db.
+# A bare etcd snapshot is a backup too, but holds no certificates or configuration.
+
+# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
+# their names, because the clock may have been wrong.
+list_archives() {
+  local candidate
+  for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${candidate}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${candidate}"
+    fi
+  done | sort -rn | cut -f 2-
+}
+
+# == files.sh
+# The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
+# host's archive.
+
+# Prints values that the opened backup has recorded about the running Control Plane, given as a jq filter. Bare
+# snapshots and archives of earlier releases have none.
+get_recorded() {
+  local filter="$1"
+  local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
+  if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
+}
+
+# ==== 8. Swarm ========================================================================================================
+
+# == swarm-settings.jq
+
+# Reads "docker info" and then this node's docker-state.json, and prints what they say about how the Swarm was set up.
+# Only a manager with a leader reports the cluster's settings, and only the node that created it keeps some on disk.
+jq_swarm_settings() {
+  jq '
+    def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
+
+    input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster
+    | ([$swarm.RemoteManagers[]?] | sort_by(.NodeID != $swarm.NodeID)[0].Addr | endpoint // {}) as $manager
+    | ($node.ListenAddr | endpoint // {}) as $listen
+    | {
+      managerPort: $manager.port,
+      listenAddress: $listen.address,
+      listenPort: $listen.port,
+      advertiseAddress: $swarm.NodeAddr,
+      dataPathAddress: $node.DataPathAddr,
+      dataPathPort: ($cluster.DataPathPort // $node.DataPathPort),
+      addressPools: ($cluster.DefaultAddrPool // $node.DefaultAddressPool),
+      subnetSize: ($cluster.SubnetSize // $node.SubnetSize),
+      taskHistoryLimit: $cluster.Spec.Orchestration.TaskHistoryRetentionLimit,
+      heartbeat: $cluster.Spec.Dispatcher.HeartbeatPeriod,
+      certificateExpiry: $cluster.Spec.CAConfig.NodeCertExpiry,
+      snapshotInterval: $cluster.Spec.Raft.SnapshotInterval,
+      maxSnapshots: $cluster.Spec.Raft.KeepOldSnapshots,
+      notKept: (($cluster.Spec | values | [(select(.EncryptionConfig.AutoLockManagers) | "autolock"),
+        (.CAConfig.ExternalCAs[0] | values | "external CA"), (.TaskDefaults.LogDriver | values | "default log driver")]) // null)
+    }
+    | del(.dataPathPort, .subnetSize | select(. == 0)) | del(.[] | select(. == null or . == ""))' "$@"
+}
+
+# ==== 6. Quorum =======================================================================================================
+# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
+# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
+#
+# Sets: QUORUM_HOSTS, QUORUM_VERDICT, TALLY
+# State in $RUN_DIR: id, revision
+
+# == quorum.sh
+# Verifies that quorum is really lost, before a recovery creates a new cluster.
+#
+# Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
+# not answer may only be behind a network partition.
+# Rule: a recovery proceeds only if no server has a leader, too few voting members can run to elect one, and the
+# operator confirms that every unreachable server is fenced. No running server may have newer data than the data to be
+# restored.
+# Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
+# etcd data.
+
+# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT, QUORUM_HOSTS (the servers
+# that cause the verdict) and TALLY (the count of voting members, for messages).
+assess_survey() {
+  local host result
+  result=$(
+    for host in "${SERVERS[@]}"; do
+      echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
+    done | jq_assess_survey -Rnr
+  )
+  IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
+}
+
+# Requires that the other servers still have no leader and no majority, and that none has newer data. Each of phases 2
+# to 4 repeats this check, because a fenced host may have come back.
+require_no_other_cluster() {
+  local seconds="${1:-}" revision
+  require_silent_former_addresses "${seconds}"
+  require_no_leader "${OTHER_SERVERS[*]}" "${seconds}"
+  require_no_majority "power them off and run this script again, or return to the old cluster with ${UNDO_SCRIPT}"
+  if ! has_started; then
+    revision=$(<"${RUN_DIR}/revision")
+    require_highest_revision "${revision}"
+  fi
+}
+
+# Probes the given servers, and exits if one has a leader or might have one.
+require_no_leader() {
+  local host
+  survey_servers "$@"
+  if is_one_of unknown "${STATE_OF[@]}"; then
+    sleep 2 # a server may be starting or stopping right now
+    survey_servers "$@"
+  fi
+  assess_survey
+  host="${QUORUM_HOSTS%% *}"
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
+    die 78 "${host} has a leader: continuing would cause split brain" \
+      "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run bash recover.sh --hold-promotions, because a replica may have taken over there"
+  elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
+    die 78 "${host} has a leader: quorum is not lost" \
+      "start the hosts that are down, or replace a destroyed one with bash recover.sh --replace HOST. If ${host} was recovered, run the recover.sh of its bundle here"
+  elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
+    die 75 "${host} accepts connections but does not answer, so it may have a leader" \
+      "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
+  fi
+}
+
+# Exits unless the latest probes show that too few voting members can run to elect a leader.
+require_no_majority() {
+  local fix="$1"
+  assess_survey
+  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_known_server "${QUORUM_HOSTS%% *}"; fi
+  if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
+}
+
+# Exits if a voting member is not in this bundle's inventory, because the scripts could not probe that server, ask for
+# it to be fenced, or keep it stopped.
+require_known_server() {
+  local name="$1"
+  if ! is_one_of "${name}" "${SERVERS[@]}"; then
+    die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
+      'use a current bundle, or add it to the inventory and compile again'
+  fi
+}
+
+# Exits if another running server has, or might have, newer data than this revision.
+require_highest_revision() {
+  local revision="$1"
+  local running host first=''
+  if has_marker id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
+  running=$(get_other_servers_in running)
+  for host in ${running}; do
+    if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
+      die 75 "could not read the revision of ${host}, which may have newer data" \
+        "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
+    elif ((${REVISION_OF["${host}"]} > revision)); then
+      die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
+        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
+    fi
+  done
+}
+
+# ==== 2. Addresses ====================================================================================================
+
+# == former-addresses.sh
+# Finds what still uses the address that a host had before it moved.
+
+# Requires that no etcd listens at the former address of a server that has moved.
+# Every other check probes a server at its new address, and so would miss the old machine if that were still running in
+# the old cluster.
+require_silent_former_addresses() {
+  local seconds="${1:-1.3}" # allows for one lost packet
+  local host former url listening fix
+  local -A host_at=()
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}"
+    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
+    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
+    host_at["${url}"]="${host}"
+  done
+  if ((${#host_at[@]} == 0)); then return 0; fi
+  listening=$(get_listening "${seconds}" "${!host_at[@]}")
+  if [[ -n "${listening}" ]]; then
+    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
+    fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
+    if [[ "${host}" == "${HOST}" ]]; then
+      fix="first check that it is another machine. $(describe_declaring_translation "${former}"), and leave out --address. Otherwise ${fix}"
+    fi
+    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == members.sh
+
+# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
+# cannot accept a login.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints yes, no or silent: whether the member at a client URL has a leader.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || is_peer_failure || return
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo silent ;;
+  esac
+}
+
+# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
+# even without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+get_revision_from_metrics() {
+  local client_url="$1"
+  etcd_http_request 5 "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
+# even for a member that has had no leader since it started, and so does not serve its client port yet.
+get_revision_from_peer() {
+  local peer_url="$1"
+  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                   it has a leader
+#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
+#   uninitialized             it has no data
+#   unreachable               no port accepts a connection, which does not prove that it is off
+#   unknown                   a port is open, but there is no usable answer
+# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
+probe_server() {
+  local host="$1" seconds="${2:-1.3}"
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # If this host has moved, its certificate may not cover the new address yet, so it is probed on loopback.
+  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
+    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
+    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}") || return
+    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}") || return
+    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
+    if [[ -n "${listening}" ]]; then
+      probe_server_at "${api_url}" "${client_url}" "${peer_url}" || return
+      return
+    fi
+  done
+  echo unreachable
+}
+
+probe_server_at() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local has_leader api_state='silent' voters revision
+  has_leader=$(probe_leader "${client_url}") || return
+  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
+
+  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}"); then
+    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters}"
+  else
+    echo "${api_state/silent/unknown}"
+  fi
+}
+
+# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
+survey_servers() {
+  local surveyed="$1" seconds="${2:-}"
+  local answers host state revision voters
+  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
+  if [[ -z "${surveyed}" ]]; then return; fi
+  answers=$(ask_each "${surveyed}" describe_server "${seconds}")
+  while read -r host state revision voters; do
+    STATE_OF["${host}"]="${state}"
+    REVISION_OF["${host}"]="${revision:-unknown}"
+    VOTERS_OF["${host}"]="${voters}"
+    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
+  done <<<"${answers}"
+}
+
+describe_server() {
+  local seconds="$1" host="$2"
+  printf '%s ' "${host}"
+  probe_server "${host}" "${seconds}"
+}
+
+# Prints the other servers that were in the given state when they were last probed.
+get_other_servers_in() {
+  local state="$1"
+  local host
+  for host in "${OTHER_SERVERS[@]}"; do
+    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
+  done | paste -sd ' '
+}
+
+# ==== 2. Addresses ====================================================================================================
+
+# == new-addresses.sh
+
+# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
+# options. The arguments are data directories, and the first one that has a file of saved moves is used.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
+  # may move to the same new address.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's certificates and configuration may contain an outdated address. That includes the case where
+# --address gives the address that is in the inventory, which may be newer than those files.
+is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local moved_host
+  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
+  done | sort
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == api.sh
+
+# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
+# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
+    || return
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo silent ;;
+  esac
+}
+
+# ==== 6. Quorum =======================================================================================================
+
+# == assess-survey.jq
+
+# Decides whether quorum is lost. Reads a line for each server, with its ID, its state and the voting members that it
+# reports. Prints VERDICT;HOSTS;TALLY.
+jq_assess_survey() {
+  jq '
+    # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
+    # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a stopped
+    # member with intact data. `voters` is the list of voting members that the server reports, or null.
+
+    def quorum_size: length / 2 | floor + 1;
+    def ids_in(states): map(select(.state | IN(states)).id);
+
+    # Members can disagree about who the voting members are, so every reported list is considered. The servers in
+    # the inventory are used only if no member reports a list.
+    def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
+    def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
+
+    # Counts the voting members that can run. If the reported lists differ, uses the one that is closest to having a
+    # majority, because quorum is lost only if no list has one.
+    def count_voters:
+      ids_in("running", "startable") as $can_run
+      | reported_voter_lists
+      | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
+        | .missing = .required - (.available | length))
+      | min_by(.missing);
+
+    # Gives the verdict, which is `lost` only if no other applies. `hosts` are the servers that cause the verdict.
+    def assess_quorum:
+      count_voters as $count
+      | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
+        elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
+        elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
+        elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
+        else {verdict: "lost", hosts: $count.available} end
+      | . + ($count | {required, missing,
+          tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
+    [inputs | split(" ") as [$id, $state, $voters]
+      | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
+    | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"' "$@"
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == records.sh
+
+# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
+# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
+# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
+# login, so it is looked up only if the first read fails.
+# shellcheck disable=SC2120  # most callers need no further prefix
+read_records() {
+  local records root
+  if ! records=$(read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null); then
+    root=$(retry_once get_key_root) || die_etcd_unreadable
+    records=$(read_records_below "${root}" "$@") || die_etcd_unreadable
+  fi
+  printf '%s\n' "${records}"
+}
+
+read_records_below() {
+  local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
+  local requests response values value
+  printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
+    plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
+  response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
+  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
+  for value in ${values//\"/}; do
+    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
+  done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
+}
+
+# == decode-records.jq
+
+# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
+# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
+# Control Plane's key prefix.
+# An instance that was removed and added again has the same id as before. A quarantine record therefore applies only if
+# its creation time matches the instance's.
+jq_decode_records() {
+  jq '
+    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
+    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
+    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
+      select(below("\($root)/hosts/") != {})
+    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
+      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
+        scope: "\(.database_id):\(.node_name)", created_at}]}
+      + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]
+        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
+      | select($record.created_at == .created_at) | . + $record]' "$@"
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == etcd-client.sh
+
+# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
+# by looking for the key of this host's own entry.
+get_key_root() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# ==== 12. Promotion ===================================================================================================
+
+# == promotion-hold.sh
+# Blocks promotions that would be based on stale etcd data.
+#
+# Problem: the restored etcd may predate a failover. Patroni would then promote the old primary and rewind the newer
+# one, which discards commits.
+# Rule: a node with replicas is "held" unless its restored leader key is known to be right. A hold sets Patroni's leader
+# key to a member that does not exist.
+# Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
+# promoted or rewound. The key has no lease, so a hold outlasts reboots.
+
+# Prints each node, as DATABASE:NODE, that is recorded as held either in etcd or in this host's files.
+list_recorded_holds() {
+  local records="$1"
+  { list_local_holds && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u
+}
+
+# Prints the held nodes that still have no primary. Normally only etcd is consulted, because the recovery host's files
+# can still list a hold that another host has ended. If a rollback has stopped instances, the files count too, because
+# the nodes of those instances are about to be held again.
+list_active_holds() {
+  local records="$1"
+  if has_any_file plan-recovery/stopped/*; then
+    list_recorded_holds "${records}"
+  else
+    jq -r '.holds | keys[]' <<<"${records}"
+  fi
+}
+
+list_local_holds() {
+  local file
+  for file in plan-recovery/holds/*:*; do
+    if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
+  done
+}
+
+# == consequences.sh
+# Describes what the promote script may do. These lines appear in the confirmation prompt of that script, and of every
+# script that starts it.
+
+announce_held_nodes() {
+  local holds="$1"
+  local scope
+  for scope in ${holds}; do
+    announce_consequence "${scope}" 'has no primary. Its most advanced instance is promoted, unless it has to wait for one'
+  done
+  if [[ -n "${holds}" ]]; then add_irreversible 'promoting a replica'; fi
+}
+
+# #### Rarer paths #####################################################################################################
+
+# ==== 3. Cluster ======================================================================================================
+
+# == etcd-client.sh
+
+# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+get_stored_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_key_root)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/docker.sh
+
+# Prints all nodes as a JSON array.
+get_nodes() {
+  local listing
+  local -a ids
+  listing=$(docker_retry node ls --quiet) || return
+  mapfile -t ids <<<"${listing}"
+  docker_retry node inspect "${ids[@]}"
+}
+
+# ==== 8. Swarm ========================================================================================================
+
+# == gossip.sh
+# Keeps a revival from cutting this host's databases off from the surviving ones for up to 90 s.
+#
+# A revival restarts Docker's network agent, which announces by gossip that it is leaving. The other Swarm nodes try to
+# reconnect to a node that has left only once a minute, but to a silent node every second. So a routing rule drops the
+# announcement.
+
+# Drops Docker's outgoing gossip. This only saves time, so a failure is ignored. A reboot removes the rule.
+mute_gossip() {
+  if ! has_port_rules; then return 0; fi
+  EXIT_HOOKS+=(unmute_gossip)
+  if is_gossip_muted; then return 0; fi
+  # Change: ip rule add pref 1 ipproto udp sport 7946 blackhole (drops Docker's outgoing gossip during the revival)
+  if run ip rule add pref 1 ipproto udp sport 7946 blackhole; then HAS_MUTED_GOSSIP='yes'; fi
+}
+
+# Before 4.17, Linux ignores the protocol and port of a rule, and would drop every packet.
+has_port_rules() {
+  local release
+  release=$(uname -r) || abort
+  [[ "${release}" =~ ^([0-9]+)\.([0-9]+) ]] || return
+  ((BASH_REMATCH[1] > 4 || (BASH_REMATCH[1] == 4 && BASH_REMATCH[2] >= 17)))
+}
+
+unmute_gossip() {
+  if ! is_gossip_muted; then return 0; fi
+  # Change: ip rule del pref 1 ipproto udp sport 7946 blackhole
+  run ip rule del pref 1 ipproto udp sport 7946 blackhole
+  HAS_MUTED_GOSSIP='no'
+}
+
+# Also asks the kernel, because a script that was killed may have left the rule behind.
+is_gossip_muted() {
+  local rules
+  if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
+  rules=$(get_response 'dump terminated|not supported|does not take any arguments' ip rule list pref 1) || abort
+  [[ "${rules}" == *7946*blackhole* ]]
+}
+
+# == revival.sh
+
+require_no_foreign_mark() {
+  local own_node marks
+  own_node=$(get_docker_info .Swarm.NodeID)
+  marks=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
+    | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
+  if [[ -n "${marks}" ]]; then
+    die 78 "another host of this Swarm is being recovered: ${marks}" \
+      'continue with its bundle; if that recovery is over: docker node update --label-rm plan.recovery NODE'
+  fi
+}
+
+# Makes this machine the only manager, with the network settings that it had.
+revive_swarm() {
+  local docker_root address interface listing is_revived='yes'
+  local -a settings
+  docker_root=$(get_docker_info .DockerRootDir)
+  address=$(get_docker_info .Swarm.NodeAddr)
+  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
+  interface=$(get_address_behind_nat "${address}")
+  listing=$(
+    jq_revival_addresses -r --arg address "${address}" --arg interface "${interface}" \
+      "${docker_root}/swarm/docker-state.json"
+    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # Raft keeps the others
+  )
+  mapfile -t settings <<<"${listing}"
+  # When: the Swarm has other nodes that may have survived
+  if ((${#CLIENTS[@]} > 0 || ${#SERVERS[@]} > 3)); then mute_gossip; fi
+  close_manager_connections "${docker_root}"
+  # The command is not retried: a revival that timed out may still take effect, and a second one would restart the
+  # containers again.
+  # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
+  if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
+    warn "the revival did not succeed: $(<"${SCRATCH}/output")"
+    is_revived='no'
+  fi
+  poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader \
+    || die_timed_out "timed out after $((DEADLINE_SWARM * WAIT_FACTOR)) s waiting for a Swarm leader" \
+      "make sure that ${docker_root} has room, \
+systemctl restart docker, then run this script again. The last resort is a new Swarm: docker swarm leave --force"
+  load_docker_info
+  # When: the Swarm has other nodes that may have survived
+  unmute_gossip
+  # If this revival failed, the leader may be a host on which another operator is recovering. This script would go on to
+  # stop that host's Control Plane, so check for the other recovery's mark.
+  if [[ "${is_revived}" == 'no' ]]; then require_no_foreign_mark; fi
+}
+
+# Closes the connections to the manager port, because Docker would otherwise wait 8 s for the lost nodes to close
+# theirs. Nodes that are up reconnect. This only saves time, and not every kernel supports it, so a failure is ignored.
+close_manager_connections() {
+  local docker_root="$1"
+  local port
+  port=$(jq -r '.ListenAddr // "" | (capture(":(?<port>[1-9][0-9]*)$").port // 2377)' \
+    "${docker_root}/swarm/docker-state.json")
+  # Change: ss --kill --tcp state established ... (connections to the Swarm's manager port)
+  run ss --kill --tcp state established "sport = :${port}" || true
+}
+
+# Prints the IP address for Docker to advertise, because Docker accepts no host name. Debian resolves a machine's own
+# name to loopback, so the fallback is the source address of this machine's route to a server.
+get_advertise_address() {
+  local address ip_addresses ip_address
+  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
+    ip_addresses=$(get_ip_addresses "${address}")
+    for ip_address in ${ip_addresses}; do
+      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
+      if [[ "${address}" == "${ADDRESS}" ]]; then
+        echo "${ip_address}"
+      else
+        get_source_address "${ip_address}"
+      fi
+      return
+    done
+  done
+  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
+}
+
+# Prints the address from which this machine reaches another.
+get_source_address() {
+  local ip_address="$1"
+  ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+}
+
+# == settings.sh
+
+get_swarm_setting() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
+}
+
+# If the given address reaches this machine through NAT, prints the local address to listen on. Docker refuses to choose
+# among several interfaces by itself.
+get_address_behind_nat() {
+  local address="$1"
+  if is_own_address "${address}" && ! has_address "${address}"; then get_source_address "${address}"; fi
+}
+
+# == revival-addresses.jq
+
+# Reads this node's docker-state.json, and prints the options that keep its addresses in a revival, one word per line.
+# A node with no recorded address advertises $address. If $interface is set, a node that listened on all addresses
+# listens on $interface instead.
+jq_revival_addresses() {
+  jq '
+    if $interface == "" then . else .ListenAddr |= (. // "0.0.0.0:2377" | sub("^0\\.0\\.0\\.0"; $interface)) end
+    | with_entries(select(.value | IN("", "0.0.0.0:2377") | not))
+    | {
+      "--advertise-addr": (.AdvertiseAddr // .LocalAddr // $address),
+      "--listen-addr": .ListenAddr,
+      "--data-path-addr": .DataPathAddr
+    }
+    | to_entries[] | select(.value) | .key, .value' "$@"
+}
+
+# == swarm-init-options.jq
+
+# Reads a Swarm's settings, and prints the options of "docker swarm init" for the cluster-wide settings that differ from
+# Docker's defaults, one word per line.
+jq_swarm_init_options() {
+  jq '
+    def option($name; $default): values | select(. != $default) | $name, .;
+    def duration: values | "\(. / 1e6 | floor)ms";
+
+    (.dataPathPort | option("--data-path-port"; 4789)),
+    (select(.addressPools[0] and (.addressPools != ["10.0.0.0/8"] or (.subnetSize // 24) != 24))
+      | (.addressPools[] | "--default-addr-pool", .), "--default-addr-pool-mask-length", .subnetSize // 24),
+    (.taskHistoryLimit | option("--task-history-limit"; 5)),
+    (.heartbeat | duration | option("--dispatcher-heartbeat"; "5000ms")),
+    (.certificateExpiry | duration | option("--cert-expiry"; "7776000000ms")),
+    (.snapshotInterval | option("--snapshot-interval"; 10000)),
+    (.maxSnapshots | option("--max-snapshots"; 0))' "$@"
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == api.sh
+
+list_databases() { get_databases | jq -r '.[].id'; }
+
+# Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
+# They include private keys.
+get_database_resources() {
+  local database="$1"
+  get_stored_value "/resource_state/${database}" \
+    | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
+}
+
+# Prints the database's instances that belong on this host but have no data directory here.
+list_lost_instances() {
+  local database="$1"
+  local instance directory
+  get_database_resources "${database}" \
+    | jq -r --arg host "${HOST}" '.["filesystem.dir"] as $directories | .["database.instance"] // {} | keys[]
+      | . as $id | $directories["\($id)-data"] | select(.host_id == $host) | "\($id) \(.full_path)"' \
+    | while read -r instance directory; do
+      if [[ ! -d "${directory}" ]]; then echo "${instance}"; fi
+    done
+}
+
+# Prints a database's tasks as a JSON array, oldest first, or fails.
+get_database_tasks() {
+  local database="$1"
+  api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
+}
+
+# Prints the instances that an operator stopped through the API.
+list_stopped_instances() {
+  local database="$1"
+  get_database_tasks "${database}" | jq_list_stopped_instances -nr
+}
+
+die_unreadable() {
+  local database="$1"
+  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
+}
+
+# == drift.sh
+# A backup of the Control Plane does not reflect databases that were created or deleted after it was taken. Once such a
+# backup has been restored, these functions find and report those databases. They delete nothing.
+
+# Prints the databases that are deployed but unknown to the Control Plane.
+list_unknown_databases() {
+  local known deployed
+  known=$(list_databases) || return
+  deployed=$(list_deployed_databases) || return
+  jq -Rsr --rawfile known /dev/fd/4 '. / "\n" - $known / "\n" - [""] | unique[]' 4<<<"${known}" <<<"${deployed}"
+}
+
+# Prints the database of each instance on this host. A Patroni scope (cluster name) has the form DATABASE:NODE.
+list_patroni_databases() { list_local_instances | sed 's/:.*//'; }
+
+# Prints SCOPE NAME for each instance that has a patroni.yaml on this host.
+list_local_instances() {
+  local file
+  list_patroni_configs | while IFS= read -r file; do
+    if [[ -f "${file}" ]]; then
+      awk '/^(scope|name): / { gsub(/"/, ""); value[$1] = $2 } END { print value["scope:"], value["name:"] }' "${file}" || return
+    fi
+  done
+}
+
+# Records and prints a warning for each instance on this host that was added to its node after the backup. The restored
+# etcd has no login for such an instance, so the node picks a primary without considering it, even though it may have
+# the newest commits.
+note_unknown_instances() {
+  local instances unknown scope instance note
+  instances=$(read_records | jq -c .instances)
+  unknown=$(list_local_instances | jq -Rr --slurpfile known /dev/fd/4 '
+    (. / " ") as [$scope, $id] | select(IN($scope; $known[0][].scope) and (IN($id; $known[0][].id) | not))' \
+    4<<<"${instances}")
+  if [[ -z "${unknown}" ]]; then return 0; fi
+  while read -r scope instance; do
+    note="${instance} on ${HOST} is not in the backup, and may have been the primary of ${scope}: keep a copy of its \
+data before you add it again, which rewinds it"
+    # Change: etcdctl put plan-recovery/repairs/<instance> ...
+    run etcdctl_timed put "plan-recovery/repairs/${scope%:*}/${instance}" "${note}" </dev/null
+    warn "${note}"
+  done <<<"${unknown}"
+}
+
+describe_created_database() {
+  local database="$1"
+  local stop_advice
+  stop_advice=$(describe_stopping_instances "${database}")
+  echo "created after the backup, so Patroni cannot log in to etcd. To adopt its data, ${stop_advice}, then POST \
+its original id and spec to ${RECOVERY_API}/v1/databases"
+}
+
+# Warns about differences between the restored backup and the databases that are really deployed. A difference is not an
+# error, because the recovery must continue either way. Verification compares them again when all hosts are back.
+report_database_drift() {
+  local unknown known database lost advice
+  set_marker from-backup
+  note_unknown_instances
+  if ! unknown=$(list_unknown_databases) || ! known=$(list_databases); then
+    warn 'could not compare the deployed databases with the backup. Verification will try again'
+    return 0
+  fi
+  for database in ${unknown}; do
+    advice=$(describe_created_database "${database}")
+    warn "database ${database} was ${advice}"
+  done
+  for database in ${known}; do
+    if ! lost=$(list_lost_instances "${database}"); then
+      warn "could not check that database ${database} has its data on ${HOST}. Verification will try again"
+    elif [[ -n "${lost}" ]]; then
+      warn "database ${database} has no data on ${HOST}: it was deleted after the backup, or this disk is new. \
+Verification will show the remedy"
+    fi
+  done
+  if [[ -n "${known}" ]]; then
+    warn 'database specs are as old as the backup. Submit later changes again, or the next update will revert them'
+  fi
+}
+
+# == swarm/database-instances.sh
+# Finds and queries the Postgres instances of a Swarm cluster.
+
+# Prints the services of all databases as a JSON array, or nothing if there are none.
+get_database_services() {
+  local service_ids
+  local -a services
+  service_ids=$(docker_retry service ls --quiet --filter label=pgedge.database.id) || return
+  if [[ -z "${service_ids}" ]]; then return 0; fi
+  mapfile -t services <<<"${service_ids}"
+  docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
+}
+
+list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
+
+# Prints the databases that have a service in the Swarm or an instance on this host's disk.
+list_deployed_databases() {
+  list_patroni_databases || return
+  get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
+}
+
+describe_stopping_instances() {
+  local database="$1"
+  echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
+}
+
+# == swarm/database-services.sh
+# Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs,
+# but cannot deploy them again by itself: every update needs a running primary.
+
+# Creates what is missing for the hosts that are in this Swarm. One database that cannot be restored must not
+# hold up the others or the recovery, so it only causes a warning here, and fails verification later.
+restore_database_services() {
+  local databases database node_ids nodes
+  databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  if [[ -z "${databases}" ]]; then return 0; fi
+  node_ids=$(docker_retry node ls --quiet)
+  # A host that has not returned yet still reports its node id in the old Swarm.
+  # shellcheck disable=SC2016  # jq variables
+  nodes=$(api_query /v1/hosts -c --arg ids "${node_ids}" '
+    .hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
+    ') || die 75 "could not read the hosts from the API at ${RECOVERY_API}" 'run this script again in a minute'
+  for database in ${databases}; do
+    restore_database "${database}" "${nodes}"
+  done
+  repin_database_services "${nodes}"
+}
+
+# Updates the placement constraints of the databases' services. A host that has left the Swarm and joined it again has a
+# new Swarm node id, but its services are still pinned to the old id and cannot start.
+repin_database_services() {
+  local nodes="$1"
+  local changes service old_constraint new_constraint
+  changes=$(get_database_services | jq -r --argjson nodes "${nodes}" '
+    .[].Spec | "node.id==\($nodes[.Labels["pgedge.host.id"]] // empty)" as $new
+    | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
+  if [[ -z "${changes}" ]]; then return 0; fi
+  while read -r service old_constraint new_constraint; do
+    # Change: docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+    run docker_retry service update --detach --no-resolve-image \
+      --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
+  done <<<"${changes}"
+}
+
+restore_database() {
+  local database="$1" nodes="$2"
+  local resources stopped networks services requests kind name body
+  resources=$(get_database_resources "${database}") || die_unreadable "${database}"
+  if [[ "${resources}" == '{}' ]]; then return 0; fi
+  stopped=$(list_stopped_instances "${database}")
+  networks=$(docker_retry network ls --format '{{.Name}}')
+  services=$(get_service_names)
+  requests=$(jq_build_swarm_requests -r --argjson nodes "${nodes}" --arg stopped "${stopped}" \
+    --rawfile networks /dev/fd/4 --rawfile services /dev/fd/5 4<<<"${networks}" 5<<<"${services}" <<<"${resources}")
+  if [[ -z "${requests}" ]]; then return 0; fi
+  while read -r kind name body; do
+    create_swarm_object "${kind}" "${name}" <<<"${body}"
+  done <<<"${requests}"
+}
+
+# Posts the spec on standard input to the Docker Engine API, because the CLI does not accept a spec.
+create_swarm_object() {
+  local kind="$1" name="$2"
+  local socket="${DOCKER_HOST:-unix:///var/run/docker.sock}" response_file="${SCRATCH}/docker-response" status
+  debug "run: POST /${kind}s/create for ${name}"
+  # Change: POST http://localhost/{networks,services}/create (on Docker's socket, for each one that a database lacks)
+  status=$(http_request "${DEADLINE_SWARM}" --unix-socket "${socket#unix://}" -o "${response_file}" \
+    -w '%{http_code}' -H 'Content-Type: application/json' --data-binary @- "http://localhost/${kind}s/create") \
+    || die 75 "Docker did not respond to the request to create ${kind} ${name}" 'run this script again'
+  case "${status}" in
+    201) info "Recreated ${kind} ${name}" ;;
+    409) ;; # Another returning host has just created it.
+    *) warn "could not recreate ${kind} ${name}, verification will try again: $(<"${response_file}")" ;;
+  esac
+}
+
+# == list-stopped-instances.jq
+
+# Reads a database's tasks, oldest first, and prints the instances that an operator has stopped and not started again.
+# The API also reports a crashed instance as stopped, so only the task history tells the two apart. An update or an
+# upgrade starts every instance.
+jq_list_stopped_instances() {
+  jq '
+    reduce (input[] | select(.status == "completed")) as $task ([];
+      if $task.type == "stop_instance" then . + [$task.instance_id]
+      elif $task.type == "start_instance" then . - [$task.instance_id]
+      elif $task.type | IN("create", "update", "upgrade") then []
+      else . end)
+    | unique[]' "$@"
+}
+
+# == swarm/build-swarm-requests.jq
+
+# Reads a database's resources, and prints a Docker API request, as KIND NAME BODY, for each network and service that is
+# missing from $networks and $services (one name per line). A network keeps its old subnet, because pg_hba.conf depends
+# on the subnet. A service is pinned to its host's new Swarm node id from $nodes, and refers to networks by name instead
+# of by their old ids. The service of an instance listed in $stopped is created with 0 replicas.
+jq_build_swarm_requests() {
+  jq '
+    def listed($lines): IN($lines / "\n" | .[]);
+
+    [.["swarm.network"][]? | select(.network_id != "")] as $stored
+    | ($stored | map({key: .network_id, value: .name}) | from_entries) as $network_names
+    | ($stored[] | select(.name | listed($networks) | not)
+        | {Name: .name, Driver: .driver, Scope: .scope, CheckDuplicate: true,
+          IPAM: {Config: [{Subnet: .subnet, Gateway: .gateway}]}}
+        | "network \(.Name) \(tojson)"),
+      (.["swarm.postgres_service_spec", "swarm.service_instance_spec"][]?.spec
+        | select(.Name and (.Name | listed($services) | not))
+        | ($nodes[.Labels["pgedge.host.id"]] // empty) as $node
+        | .TaskTemplate.Placement.Constraints |= map(sub("^node.id==.*"; "node.id==\($node)"))
+        | .TaskTemplate.Networks[].Target |= ($network_names[.] // .)
+        | .Mode = {Replicated: {Replicas: (if .Labels["pgedge.instance.id"] | listed($stopped) then 0 else 1 end)}}
+        | "service \(.Name) \(tojson)")' "$@"
+}
+
+# #### Helpers #########################################################################################################
 
 # ==== 1. Base =========================================================================================================
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
@@ -752,7 +3140,7 @@ set_option() {
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
-    FACTOR) pattern='^[1-9][0-9]{0,3}$' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' placeholder='with a whole number from 1 to 9999' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -1100,2297 +3488,6 @@ require_no_busybox() {
     die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
       'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
   fi
-}
-
-# ==== 2. Addresses ====================================================================================================
-# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
-# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
-#
-# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
-# State in plan-recovery/, on disk or in etcd: addresses
-
-# == changes.sh
-
-# Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
-# in. If the command of a step is given, prints only the changes of that step.
-show_changes() {
-  local listing_script="$1" listed_step="${2:-}"
-  local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
-  if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
-  while IFS= read -r change; do
-    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
-    change=$(fill_in_variables "${change}")
-    print_detail "    ${change}"
-  done <<<"${listing}"
-}
-
-# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
-# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
-# conditions are already met.
-get_listed_changes() {
-  local script="$1" step_command="$2"
-  STEP_COMMAND="${step_command}" awk '
-    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
-    /^$/ { exit }
-    /^#   [a-z_]+:/ {
-      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
-      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
-    }
-    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
-}
-
-# Replaces each $name in a text, and then each ${TABLE[key]}, with the variable's value. A variable that has no value
-# yet is left as it is. The text is never run as shell code.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  # shellcheck disable=SC2016  # regular expressions
-  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
-}
-
-# == former-addresses.sh
-# Finds what still uses the address that a host had before it moved.
-
-# Requires that no etcd listens at the former address of a server that has moved.
-# Every other check probes a server at its new address, and so would miss the old machine if that were still running in
-# the old cluster.
-require_silent_former_addresses() {
-  local seconds="${1:-1.3}" # allows for one lost packet
-  local host former url listening fix
-  local -A host_at=()
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}"
-    if ! is_one_of "${host}" "${SERVERS[@]}" || has_address "${former}"; then continue; fi
-    url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${former}")
-    host_at["${url}"]="${host}"
-  done
-  if ((${#host_at[@]} == 0)); then return 0; fi
-  listening=$(get_listening "${seconds}" "${!host_at[@]}")
-  if [[ -n "${listening}" ]]; then
-    host="${host_at["${listening%%$'\n'*}"]}" former="${FORMER_ADDRESS_OF["${host}"]}"
-    fix="power that machine off, then run this script again. Only if it is not part of this cluster: ip route add unreachable ${former}"
-    if [[ "${host}" == "${HOST}" ]]; then
-      fix="first check that it is another machine. $(describe_declaring_translation "${former}"), and leave out --address. Otherwise ${fix}"
-    fi
-    die 78 "etcd is listening at ${former}, the former address of ${host}, which risks split brain" "${fix}"
-  fi
-}
-
-# == new-addresses.sh
-# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
-# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
-#
-# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
-# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
-
-# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
-# options. The arguments are data directories, and the first one that has a file of saved moves is used.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_move() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
-  fi
-  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
-  # may move to the same new address.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
-    fi
-  done
-}
-
-# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
-# script does not define are skipped.
-move_host() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
-  done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
-}
-
-# Detects other servers that have moved, from the addresses in the API's list of hosts. If a server is already known to
-# have moved and is not healthy, its entry is ignored, because the entry may still have the former address.
-learn_new_addresses() {
-  local host_states="$1"
-  local host state addresses known
-  while read -r host state _ addresses; do
-    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
-    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
-    known="${ADDRESSES_OF["${host}"]}"
-    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
-  done <<<"${host_states}"
-}
-
-# Succeeds if the reported addresses are IP addresses that all differ from the known ones. A host that uses a host name
-# never counts as moved, because name resolution takes care of its new address.
-are_new_addresses() {
-  local addresses="$1" known="$2"
-  local address
-  for address in ${addresses}; do
-    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
-  done
-  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
-}
-
-record_new_addresses() {
-  local moves
-  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
-  moves=$(list_moves)
-  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
-}
-
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
-
-has_moved() {
-  local host="$1"
-  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
-}
-
-# Succeeds if this host's certificates and configuration may contain an outdated address. That includes the case where
-# --address gives the address that is in the inventory, which may be newer than those files.
-is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
-  local moved_host
-  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
-  done | sort
-}
-
-# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
-# host with its new one.
-replace_former_addresses() {
-  local line_pattern="$1"
-  local host former boundary program=''
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
-    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
-    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
-  done
-  sed -E "${program}"
-}
-
-# == translation.sh
-# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
-# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
-# /etc/plan-nat-addresses.
-
-list_translated_addresses() {
-  local address
-  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
-  while read -r address _ || [[ -n "${address}" ]]; do
-    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
-  done </etc/plan-nat-addresses
-}
-
-# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
-is_own_address() {
-  local address="$1"
-  local translated ip_addresses ip_address
-  if has_address "${address}"; then return 0; fi
-  translated=$(list_translated_addresses) || abort
-  if [[ -z "${translated}" ]]; then return 1; fi
-  ip_addresses=$(get_ip_addresses "${address}") || abort
-  for ip_address in ${ip_addresses}; do
-    if is_listed "${ip_address}" "${translated}"; then return 0; fi
-  done
-  return 1
-}
-
-describe_declaring_translation() {
-  local address="$1"
-  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
-}
-
-# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
-# listening on loopback either, because the Control Plane is then simply stopped.
-require_hairpin() {
-  local port
-  port=$(probe_port "${API_URL}")
-  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
-    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
-      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
-  fi
-}
-
-# ==== 3. Cluster ======================================================================================================
-# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
-# Credentials reach a client through its environment or a file, never as an argument.
-#
-# Sets: HOST_ENTRIES, HOST_STATES, REGISTERED_HOSTS, REVISION_OF, STATE_OF, VOTERS_OF
-
-# == api.sh
-
-# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# Prints the body of a successful GET on the recovery host, or fails.
-api_get() {
-  local path="$1"
-  api_request 15 -f "${RECOVERY_API}${path}"
-}
-
-# Prints the result of a jq program on the response to a GET. If the program fails or prints nothing, logs the reason
-# and returns 22, which is curl's status for an HTTP error.
-api_query() {
-  local path="$1" jq_arguments=("${@:2}")
-  local body result status=0
-  body=$(api_get "${path}") || return
-  result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
-  if ! has_answered '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
-    if ((status > 128)); then return "${status}"; fi
-    printf '%s\n' "${result}" >&2
-    return 1
-  fi
-  if ((status != 0)) || [[ -z "${result}" ]]; then
-    debug "Unexpected response to GET ${path}${result:+: ${result}}"
-    return 22
-  fi
-  printf '%s\n' "${result}"
-}
-
-# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
-# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
-probe_api() {
-  local url="$1" seconds="${2:-5}"
-  local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
-    || return
-  case "${http_status}" in
-    200) echo serving ;;
-    409) echo uninitialized ;;
-    *) echo silent ;;
-  esac
-}
-
-# Reads the list of hosts from the API, or fails. Sets HOST_ENTRIES to that list as a JSON array, HOST_STATES to lines
-# of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
-read_host_entries() {
-  local answer
-  answer=$(api_query /v1/hosts -rc '.hosts | arrays
-    | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
-  # shellcheck disable=SC2034  # not every script reads the entries
-  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
-  # shellcheck disable=SC2034  # nor the names
-  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
-  learn_new_addresses "${HOST_STATES}"
-}
-
-load_host_entries() {
-  if ! read_host_entries; then
-    die_timed_out "could not read the hosts from the API at ${RECOVERY_API}" \
-      "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
-  fi
-  debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
-}
-
-is_registered() {
-  local host="$1"
-  is_listed "${host}" "${REGISTERED_HOSTS}"
-}
-
-# Reads states, and prints the first that is not `healthy`, or else that word.
-find_unhealthy() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
-
-# == etcd-client.sh
-
-etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
-
-# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
-# report_failed_read can say which request has failed.
-etcdctl_within() {
-  local seconds="$1"
-  local status=0 limit="$((seconds * ${WAIT_FACTOR:-1}))s"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
-  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
-    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
-  fi
-  return "${status}"
-}
-
-# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
-# and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
-get_members() {
-  etcdctl_timed member list \
-    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
-}
-
-get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
-
-require_only_voter() {
-  local voters
-  voters=$(get_voters)
-  if [[ "${voters}" != "${HOST}" ]]; then
-    die 78 "the voting members are ${voters:-none}, but ${HOST} should be the only one" \
-      "roll back with ${UNDO_SCRIPT}, then start again with ${PREPARE_SCRIPT}"
-  fi
-}
-
-# Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
-probe_etcd_health() { ask_each "$*" probe_member_health | find_unhealthy; }
-
-# Like `etcdctl endpoint health`, this checks the alarms, the leader and a read, but it needs no login.
-probe_member_health() {
-  local host="$1"
-  local client_url health='' reason
-  if client_url=$(get_client_url "${host}") && health=$(etcd_http_request 10 "${client_url}/health") \
-    && [[ "${health}" == *'"health":"true"'* ]]; then
-    echo healthy
-  else
-    reason=$(jq -r '.reason // empty' <<<"${health}" 2>/dev/null) || reason=''
-    echo "etcd on ${host} is not healthy${reason:+: ${reason}}"
-  fi
-}
-
-# Prints the etcd client URL of a server. A server that was added after the recovery is not in the inventory, so its URL
-# is read from the member list.
-get_client_url() {
-  local host="$1"
-  if [[ -n "${CLIENT_URL_OF["${host}"]:-}" ]]; then
-    echo "${CLIENT_URL_OF["${host}"]}"
-  else
-    etcdctl_timed member list | awk -F ', ' -v name="${host}" '$3 == name "" { print $5 }'
-  fi
-}
-
-# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
-# by looking for the key of this host's own entry.
-get_key_root() {
-  local suffix="/hosts/${HOST}"
-  local key
-  key=$(etcdctl_timed get --keys-only "${suffix}") || return
-  if [[ -z "${key}" ]]; then
-    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
-  fi
-  printf '%s\n' "${key%"${suffix}"}"
-}
-
-# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
-get_stored_value() {
-  local key="$1"
-  local root
-  root="${KEY_ROOT-$(get_key_root)}" || return
-  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
-}
-
-# == members.sh
-
-# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
-# cannot accept a login.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
-}
-
-# Prints yes, no or silent: whether the member at a client URL has a leader.
-probe_leader() {
-  local client_url="$1"
-  local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || is_peer_failure || return
-  case "${health}" in
-    *'"health":"true"'*) echo yes ;;
-    *'RAFT NO LEADER'*) echo no ;;
-    *) echo silent ;;
-  esac
-}
-
-# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
-# even without a leader.
-get_known_voters() {
-  local peer_url="$1"
-  etcd_http_request 5 --http1.1 "${peer_url}/members" \
-    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
-        | select(length > 0) | join(",")' 2>/dev/null
-}
-
-get_revision_from_metrics() {
-  local client_url="$1"
-  etcd_http_request 5 "${client_url}/metrics" \
-    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
-}
-
-# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
-# even for a member that has had no leader since it started, and so does not serve its client port yet.
-get_revision_from_peer() {
-  local peer_url="$1"
-  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
-    | jq -ne 'input.header.revision | numbers' 2>/dev/null
-}
-
-# Prints the state of a server, from the first of its addresses that answers:
-#   serving                   it has a leader
-#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
-#   uninitialized             it has no data
-#   unreachable               no port accepts a connection, which does not prove that it is off
-#   unknown                   a port is open, but there is no usable answer
-# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
-probe_server() {
-  local host="$1" seconds="${2:-1.3}"
-  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # If this host has moved, its certificate may not cover the new address yet, so it is probed on loopback.
-  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
-  for address in ${addresses}; do
-    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
-    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}") || return
-    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}") || return
-    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
-    if [[ -n "${listening}" ]]; then
-      probe_server_at "${api_url}" "${client_url}" "${peer_url}" || return
-      return
-    fi
-  done
-  echo unreachable
-}
-
-probe_server_at() {
-  local api_url="$1" client_url="$2" peer_url="$3"
-  local has_leader api_state='silent' voters revision
-  has_leader=$(probe_leader "${client_url}") || return
-  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
-
-  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
-    echo serving
-  elif voters=$(get_known_voters "${peer_url}"); then
-    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
-    fi
-    echo "running ${revision} ${voters}"
-  else
-    echo "${api_state/silent/unknown}"
-  fi
-}
-
-# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
-survey_servers() {
-  local surveyed="$1" seconds="${2:-}"
-  local answers host state revision voters
-  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
-  if [[ -z "${surveyed}" ]]; then return; fi
-  answers=$(ask_each "${surveyed}" describe_server "${seconds}")
-  while read -r host state revision voters; do
-    STATE_OF["${host}"]="${state}"
-    REVISION_OF["${host}"]="${revision:-unknown}"
-    VOTERS_OF["${host}"]="${voters}"
-    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
-  done <<<"${answers}"
-}
-
-describe_server() {
-  local seconds="$1" host="$2"
-  printf '%s ' "${host}"
-  probe_server "${host}" "${seconds}"
-}
-
-# Prints the other servers that were in the given state when they were last probed.
-get_other_servers_in() {
-  local state="$1"
-  local host
-  for host in "${OTHER_SERVERS[@]}"; do
-    if [[ "${STATE_OF["${host}"]:-}" == "${state}" ]]; then echo "${host}"; fi
-  done | paste -sd ' '
-}
-
-# ==== 4. Service ======================================================================================================
-# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
-# own version of these functions, and a script has only one, so later subjects need not tell them apart.
-#
-# Sets: DOCKER_INFO, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
-# State in plan-recovery/, on disk or in etcd: joined, machine-id
-
-# == credentials.sh
-
-# Requires that this is the script's host, and that it has its own etcd credentials. Logs etcdctl in with them.
-require_own_host() {
-  require_this_machine
-  require_commands 'etcdctl'
-  require_credentials "${DATA_DIR}" "run this script on ${HOST}; on a new machine, run: bash recover.sh"
-}
-
-# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
-# with them.
-require_credentials() {
-  local directory="$1" fix="$2"
-  local damage
-  damage=$(describe_damaged_credentials "${directory}")
-  if [[ -n "${damage}" ]]; then
-    die 78 "${damage}" "${fix}"
-  elif ! load_credentials "${directory}"; then
-    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
-  fi
-  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
-    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
-      "run this script on ${HOST}, with its own data directory"
-  fi
-}
-
-# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
-# fsync these files, so a power cut soon after a join can damage them.
-describe_damaged_credentials() {
-  local directory="$1"
-  local file damaged=''
-  if ! has_generated_config "${directory}"; then return 0; fi
-  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
-  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
-    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
-  done
-  if [[ -z "${damaged}" ]]; then return 0; fi
-  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
-}
-
-# Succeeds if a file can be read, but lacks the text with which it should end.
-is_cut_off() {
-  local file="$1" ending="$2"
-  local text
-  [[ -r "${file}" ]] || return
-  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
-  [[ ! "${text}" =~ ${ending} ]]
-}
-
-# The password goes into the environment, because any user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  export ETCDCTL_USER=''
-  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
-  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
-    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
-# == machine.sh
-
-# Requires that this is the script's host, and that it has the tools that every script needs.
-require_this_machine() {
-  require_commands jq curl openssl getent ip
-  require_base_tools
-  require_service_manager
-  require_host_address
-  require_machine_id
-}
-
-require_host_address() {
-  local translation
-  if has_address "${ADDRESS}"; then return; fi
-  if ! is_own_address "${ADDRESS}"; then
-    translation=$(describe_declaring_translation "${ADDRESS}")
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
-  fi
-  require_hairpin
-}
-
-# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
-# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
-require_machine_id() {
-  local actual='missing' recorded='none'
-  if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
-  if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
-  if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
-  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
-    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
-  fi
-}
-
-# == swarm/docker.sh
-
-# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect.
-# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
-  local output error deadline now spec_before LAST_STATE reported=''
-  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
-  # can block changes to the Swarm for minutes, so allow more time.
-  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
-  spec_before=$(get_spec_before_update "$@") || return
-  deadline=$(get_deadline "${limit}") || return
-  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
-    error=$(tail -n 1 -- "${error_file}") || return
-    now=$(get_uptime) || return
-    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
-    elif ((now >= deadline)); then
-      die_timed_out "docker $* failed: ${error:-no answer}" \
-        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
-    fi
-    if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
-    fi
-    reported='yes'
-    sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
-      'done|repeatable' probe_docker_result "${spec_before}" "$@"
-    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
-  done
-  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
-}
-
-# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
-docker_once() { with_timeout 30 'docker' "$@"; }
-
-# Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
-load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
-
-get_docker_info() {
-  local filter="$1"
-  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
-}
-
-get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
-
-get_service_names() { docker_retry service ls --format '{{.Name}}'; }
-
-# Prints a value of a service's spec, given as a jq filter, or nothing.
-get_service_spec() {
-  local service="$1" filter="$2"
-  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
-}
-
-# Prints a service's replica count. It does not wait for the Swarm to find a leader.
-probe_replicas() {
-  local service="$1"
-  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
-} 2>/dev/null
-
-# Prints all nodes as a JSON array.
-get_nodes() {
-  local listing
-  local -a ids
-  listing=$(docker_retry node ls --quiet) || return
-  mapfile -t ids <<<"${listing}"
-  docker_retry node inspect "${ids[@]}"
-}
-
-# Prints elected or none. Without a leader, Docker says so or hangs.
-probe_swarm_leader() {
-  local error status=0
-  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
-  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
-  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  if ! has_answered "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
-    printf '%s\n' "${error}" >&2
-    return "${status}"
-  fi
-  if ((status == 0)); then echo elected; else echo none; fi
-}
-
-# Requires that the Swarm has a leader.
-require_swarm_leader() {
-  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
-    die_timed_out 'the Swarm has no leader, or Docker does not answer' \
-      'start its other managers or, if they are lost, run: docker swarm init --force-new-cluster; then run this script again'
-  fi
-}
-
-# == swarm/gate.sh
-
-# Gates the service of a lost server, so that it cannot start with its old data. The gate is a bind mount whose source
-# exists only once the recovery script on that server has created it. Swarm retries the task until then, and so starts
-# the server as soon as the gate is open. Labels save the original settings for ungate_service.
-gate_service() {
-  local service="$1" data_dir="$2" recovery_id="$3"
-  local gate="${data_dir}/plan-recovery/joined/${recovery_id}"
-  local settings saved_delay delay mode limits limit
-  local -a changes=()
-  local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
-  settings=$(docker_retry service inspect "${service}" | jq_settings_before_gate -r)
-  IFS=';' read -r saved_delay delay mode limits <<<"${settings}"
-  if [[ -z "${saved_delay}" ]]; then
-    changes=(--label-add "plan.recovery.env=${delay}s")
-    if [[ -n "${mode}" ]]; then changes+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
-  fi
-  if [[ -n "${limits}" ]]; then changes+=(--label-add "plan.recovery.limits=${limits}"); fi
-  for limit in ${limits}; do changes+=("--${limit%=*}" "${unlimited["${limit%=*}"]}"); done
-  # Docker reads a mount as a CSV record.
-  run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
-    "${changes[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
-}
-
-# Prints the restart delay that a service had before it was gated, or nothing if the service is not gated.
-get_saved_restart_delay() {
-  local service="$1"
-  get_service_spec "${service}" '.Labels["plan.recovery.env"]'
-}
-
-# Updates a service with the given options, and removes its gate if it has one.
-ungate_service() {
-  local service="$1"
-  local saved_delay saved_mode limits limit
-  local -a changes=("${@:2}")
-  saved_delay=$(get_saved_restart_delay "${service}")
-  if [[ -n "${saved_delay}" ]]; then
-    changes+=(--mount-rm /plan-recovery --label-rm plan.recovery.env)
-    if [[ "${saved_delay}" == *[0-9]*s ]]; then changes+=(--restart-delay "${saved_delay}"); fi
-    saved_mode=$(get_service_spec "${service}" '.Labels["plan.recovery.mode"]')
-    if [[ -n "${saved_mode}" ]]; then
-      changes+=(--env-add "PGEDGE_ETCD_MODE=${saved_mode}" --label-rm plan.recovery.mode)
-    else
-      changes+=(--env-rm PGEDGE_ETCD_MODE)
-    fi
-    limits=$(get_service_spec "${service}" '.Labels["plan.recovery.limits"]')
-    if [[ -n "${limits}" ]]; then changes+=(--label-rm plan.recovery.limits); fi
-    for limit in ${limits}; do changes+=("--${limit%=*}" "${limit#*=}"); done
-  fi
-  run docker_retry service update "${changes[@]}" --detach "${service}"
-}
-
-# Prints those of the given hosts that have a Swarm service. The service of a removed host may have been deleted.
-get_deployed_hosts() {
-  local existing host
-  existing=$(get_service_names)
-  for host in "$@"; do
-    if is_listed "${SERVICE_OF["${host}"]}" "${existing}"; then echo "${host}"; fi
-  done
-}
-
-# == swarm/placement.sh
-
-# Prints the state of the node that a service runs on, such as ready or down.
-probe_service_node() {
-  local service="$1"
-  local node task
-  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
-    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
-  if [[ -z "${node}" ]]; then # placed by a label
-    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
-    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
-  fi
-  probe_node "${node}"
-} 2>/dev/null
-
-probe_node() {
-  local node="$1"
-  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
-} 2>/dev/null
-
-# == swarm/repetition.sh
-# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
-# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
-
-# Prints the spec of a service if this command is an update of it that must not be repeated.
-get_spec_before_update() {
-  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
-    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
-  fi
-}
-
-# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
-probe_docker_result() {
-  local spec_before="$1" command="${*:2}" target="${*: -1}"
-  local is_done='false' name
-  if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
-  elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
-  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
-    name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
-  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
-  elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true) || return
-  fi
-  case "${is_done}" in
-    true) echo 'done' ;;
-    false) echo repeatable ;;
-    *) return 1 ;;
-  esac
-} 2>/dev/null
-
-# Prints one answer if a service exists and the other if it does not.
-probe_service_existence() {
-  local service="$1" if_present="$2" if_absent="$3"
-  local error
-  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
-    echo "${if_present}"
-  elif [[ "${error,,}" == *'no such service'* ]]; then
-    echo "${if_absent}"
-  else
-    return 1
-  fi
-}
-
-# == swarm/service.sh
-
-require_service_manager() { require_commands 'docker'; }
-
-# Prints running or stopped for this host's Control Plane.
-get_service_state() {
-  local containers
-  containers=$(get_containers) || return
-  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
-}
-
-require_service_stopped() {
-  local replicas state
-  if ! poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader; then
-    die_timed_out 'the Swarm has no leader, or Docker does not answer' \
-      "run ${PREPARE_SCRIPT} again; it keeps the work done so far"
-  fi
-  replicas=$(get_service_spec "${SERVICE}" .Mode.Replicated.Replicas)
-  state=$(get_service_state)
-  if [[ "${replicas}" != 0 || "${state}" != 'stopped' ]]; then
-    die 78 "${SERVICE} must be stopped, but is scaled to ${replicas} and its container is ${state}" \
-      "docker service scale --detach ${SERVICE}=0, then run this script again"
-  fi
-}
-
-# Starts this host's Control Plane, and removes any gate that an earlier recovery has left on its service.
-# Change: docker service update --replicas 1 ... ${SERVICE}
-start_service() { ungate_service "${SERVICE}" --replicas 1; }
-
-# Exits with the error of a service's latest task, unless one is running or the Swarm cannot be asked. Tasks are
-# listed newest first, and one that is waiting for the restart delay has no error yet.
-require_no_service_error() {
-  local service="$1"
-  local error
-  error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
-    | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
-  if [[ -n "${error}" ]]; then
-    die 75 "${service} does not start: ${error}" \
-      "correct the cause (docker service logs ${service} may say more), then run this script again"
-  fi
-}
-
-# Prints `stopped` if another host's Swarm node is ready and its service is scaled to 0, and otherwise what was found
-# instead. Prints `silent` if the service cannot be read, as without a leader.
-probe_remote_service() {
-  local host="$1"
-  local replicas node_state
-  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
-    echo silent
-  elif [[ "${replicas}" != 0 ]]; then
-    echo "its replica count is ${replicas}"
-  elif node_state=$(probe_service_node "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
-    echo stopped
-  else
-    echo "its node is ${node_state:-silent}"
-  fi
-}
-
-# == waiting.sh
-# Waits for something that depends on this host's Control Plane.
-
-# Like wait_for, for something that needs a service to run. If the service has failed, waiting longer will not help.
-wait_for_service() {
-  local service="$1" limit="$2" subject="$3"
-  if ! poll_until "${@:2}"; then
-    require_no_service_error "${service}"
-    die_waiting "${limit}" "${subject}" "the log of ${service} says why"
-  fi
-}
-
-# == swarm/settings-before-gate.jq
-
-# Reads a service, and prints the settings that gating changes, separated by semicolons: the restart delay that an
-# earlier gate has saved, the current delay, the etcd mode, and OPTION=VALUE for each setting that limits retries. A
-# gated task fails until the gate opens, so with those settings Swarm would stop retrying it.
-jq_settings_before_gate() {
-  jq '
-    .[0].Spec | [
-      .Labels["plan.recovery.env"] // "",
-      ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),
-      ([.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))] | last // ""),
-      (["restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
-        "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
-        "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" "))
-    ] | join(";")' "$@"
-}
-
-# ==== 5. State ========================================================================================================
-# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
-#
-# Sets: FATE_OF, PLAN, PREFLIGHT, RECOVERY_ID, RUN_DIR
-# State in $RUN_DIR: before, fates, id, source
-# State in plan-recovery/, on disk or in etcd: incident, joined, seal
-
-# == decisions.sh
-# Remembers which hosts the operator has declared permanently lost.
-#
-# Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
-# have to say so only once.
-# Rule: the map FATE_OF has `replace` or `retire` for each permanently lost host. Every other host is expected to
-# return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry is deleted
-# when its host is back or has been removed, and all entries expire with the recovery.
-# A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
-# of a removal.
-# The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
-
-# Sets FATE_OF to the recorded decisions about lost hosts. The argument is the incident record from etcd. The caller
-# must stop if it cannot read that record, because an empty argument means that there are no decisions.
-load_decisions() {
-  local record="$1"
-  local entry entries=''
-  declare -gA FATE_OF=()
-  if is_restoring; then
-    if has_marker fates; then entries=$(<"${RUN_DIR}/fates"); fi
-  elif [[ "${record}" == open* ]]; then
-    entries="${record#open}"
-  fi
-  for entry in ${entries}; do FATE_OF["${entry%=*}"]="${entry#*=}"; done
-}
-
-publish_decisions() {
-  local entries
-  entries=$(format_decisions)
-  record_incident "open${entries:+ ${entries}}"
-}
-
-# Prints HOST=FATE for each entry, in the order of the inventory.
-format_decisions() {
-  local host entries=''
-  for host in "${HOSTS[@]}"; do
-    if [[ -n "${FATE_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${FATE_OF["${host}"]}"; fi
-  done
-  echo "${entries}"
-}
-
-# Succeeds on the recovery host, between the first change of the recovery in RUN_DIR and the end of phase 4.
-is_restoring() { [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_in_state begun restored started && ! has_finished_start; }
-
-# == incident.sh
-# The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
-#   open HOST=FATE...                 the hosts have not been verified since the restore or the last removal. FATE is
-#                                     the operator's decision to replace or retire that host: see decisions.sh
-#   checked                           the hosts have passed verification, but the databases have not yet
-#   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
-#                                     listed with `repair:` still needs a decision from the operator
-
-get_incident() { etcdctl_timed get --print-value-only plan-recovery/incident; }
-
-record_incident() {
-  local record="$1"
-  # Change: etcdctl put plan-recovery/incident ...
-  run etcdctl_timed put plan-recovery/incident "${record}"
-}
-
-# == preflight-record.sh
-
-# Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
-# Reads the preflight record into PREFLIGHT, and sets RUN_DIR and RECOVERY_ID from it.
-load_preflight_record() {
-  local key value
-  declare -gA PREFLIGHT=()
-  adopt_related_plan
-  if [[ -s plan-recovery/seal ]]; then
-    while read -r key value; do PREFLIGHT["${key}"]="${value}"; done <plan-recovery/seal
-    if [[ "${PREFLIGHT[plan]:-}" != "${PLAN}" ]]; then
-      die 78 'phase 1 was run from another bundle' "continue with that bundle, or run ${PREPARE_SCRIPT} first"
-    fi
-    RUN_DIR="plan-recovery/${PREFLIGHT[run]}"
-  else
-    select_current_run # once the service has been started, the preflight record is no longer needed
-    if ! has_started; then die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"; fi
-  fi
-  if is_abandoned || ! has_marker id; then
-    die 78 'the preflight record belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
-  fi
-  RECOVERY_ID=$(<"${RUN_DIR}/id")
-  debug "Continuing recovery ${RECOVERY_ID}"
-  require_matching_incident
-}
-
-# Requires that phase 1 ran less than an hour ago and since the last boot, that the Control Plane is still stopped, and
-# that the original data is unchanged.
-require_valid_preflight_record() {
-  local uptime original digest
-  local fix="run ${PREPARE_SCRIPT} again; it keeps the work done so far"
-  uptime=$(get_uptime)
-  if [[ "${PREFLIGHT[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
-    die 78 'this machine has rebooted since phase 1' "${fix}"
-  elif ((uptime - PREFLIGHT[up] >= 3600)); then
-    die 78 'the preflight record is more than an hour old' "${fix}"
-  fi
-
-  require_service_stopped
-  original=$(get_original_data_dir)
-  lock_etcd_database "${original}/member/snap/db"
-  digest=$(get_data_digest "${original}")
-  if [[ "${PREFLIGHT[data]}" != "${digest}" ]]; then
-    die 78 "the data in ${original} has changed since phase 1" "${fix}"
-  fi
-  require_renamable_data
-}
-
-# Takes the file lock that etcd itself uses, and keeps it until the script exits, so that no etcd can start on this
-# database in the meantime.
-lock_etcd_database() {
-  local file="$1"
-  local descriptor
-  if [[ ! -e "${file}" ]]; then return; fi
-  exec {descriptor}<"${file}"
-  if ! take_lock "${DEADLINE_STOP}" "${descriptor}"; then
-    die 78 "a process has ${DATA_DIR}/${file} open" 'stop it (fuser -v lists it), then run this script again'
-  fi
-}
-
-# Requires that the previous script has finished, and that the restored data is still in place.
-require_previous_phase() {
-  if ! has_marker "${PREVIOUS_SCRIPT}.done"; then
-    die 78 "${PREVIOUS_SCRIPT} has not finished" "run ${PREVIOUS_SCRIPT} first"
-  fi
-  if ! is_data_set_aside; then
-    die 78 'the original etcd/ has been moved back since phase 2' "run ${PREPARE_SCRIPT} again"
-  elif [[ ! -d etcd/member/wal ]]; then
-    die 78 'the restored etcd/ is missing or incomplete' \
-      "roll back with ${UNDO_SCRIPT}, then run ${PREPARE_SCRIPT} again"
-  fi
-}
-
-# Requires that no server that was running in phase 1 has gone silent, unless this recovery stopped it. Otherwise
-# someone else may have stopped that server to run a second recovery there, which would cause split brain.
-require_no_rival_recovery() {
-  local host
-  for host in ${PREFLIGHT[survivors]}; do
-    if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
-      'running|stopped' probe_survivor "${host}"; then
-      die_timed_out "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
-        "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
-    fi
-  done
-}
-
-probe_survivor() {
-  local host="$1"
-  if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_service "${host}"; fi
-}
-
-is_from_backup() { [[ "$(<"${RUN_DIR}/source")" != "${DATA_DIR}/etcd" ]]; }
-
-# == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
-# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
-# stage. The file names of earlier releases are recognized too.
-
-# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
-# furthest stage that the recovery has reached:
-#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
-#   superseded      a later recovery has begun
-#   rolling-back    a rollback has begun
-#   rolled-back     the rollback has finished
-get_recovery_state() {
-  local directory="$1"
-  if [[ -e "${directory}/quorum-intact" ]]; then
-    echo quorum-intact
-  elif [[ -e "${directory}/superseded" ]]; then
-    echo superseded
-  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
-    echo rolled-back
-  elif [[ -e "${directory}/undone" ]]; then
-    echo rolling-back
-  else
-    get_recovery_stage "${directory}"
-  fi
-}
-
-# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
-# superseded.
-#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
-#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
-get_recovery_stage() {
-  local directory="$1"
-  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
-    echo finished
-  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
-    echo started
-  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
-    echo rejoined
-  elif [[ -e "${directory}/cleared" ]]; then
-    echo cleared
-  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
-    echo restored
-  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
-    echo begun
-  else
-    echo none
-  fi
-}
-
-# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
-# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
-has_opened_own_gate() {
-  local directory="$1"
-  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
-}
-
-# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
-# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
-get_current_run() {
-  local parent="$1"
-  local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # skips snapshots/, which may be a hung mount
-    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
-    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
-  done
-  printf '%s\n' "${current}"
-}
-
-# Succeeds if the recovery in RUN_DIR is in one of these states.
-is_in_state() {
-  local state
-  state=$(get_recovery_state "${RUN_DIR}") || abort
-  is_one_of "${state}" "$@"
-}
-
-is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; }
-
-# Succeeds if the furthest stage of the recovery in RUN_DIR is one of these.
-has_stage() {
-  local stage
-  stage=$(get_recovery_stage "${RUN_DIR}") || abort
-  is_one_of "${stage}" "$@"
-}
-
-has_started() { has_stage started finished; }
-
-# == run-directory.sh
-# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
-
-# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
-# get_recovery_state instead of testing markers.
-has_marker() {
-  local name="$1"
-  [[ -e "${RUN_DIR}/${name}" ]]
-}
-
-set_marker() {
-  local name="$1"
-  run touch -- "${RUN_DIR}/${name}"
-  run sync -- "${RUN_DIR}"
-}
-
-exit_already_done() {
-  if is_guided; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
-  exit 0
-}
-
-exit_if_done() {
-  if has_marker "${SELF##*/}.done"; then exit_already_done; fi
-}
-
-# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
-# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
-is_own_recovery() {
-  local recovery_id="$1"
-  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
-}
-
-# If the current recovery on this host was begun by a bundle that differs only in its timeouts, sets PLAN to that
-# bundle's value, so that this bundle continues the same recovery.
-adopt_related_plan() {
-  local directory
-  directory=$(get_current_run plan-recovery)
-  if [[ "${directory}" =~ -[0-9]+$ ]] && is_own_recovery "$(<"${directory}/id")"; then
-    directory="${directory##*/}"
-    PLAN="${directory%-*}"
-  fi
-}
-
-# Sets RUN_DIR to this plan's highest-numbered recovery on this host, or to number 1 if there is none yet.
-select_latest_run() {
-  local directory latest=1
-  adopt_related_plan
-  for directory in "plan-recovery/${PLAN}"-*; do
-    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
-      latest="${BASH_REMATCH[0]}"
-    fi
-  done
-  RUN_DIR="plan-recovery/${PLAN}-${latest}"
-}
-
-# Sets RUN_DIR to the most recently begun recovery on this host. If that belongs to another plan, or there is none, uses
-# this plan's highest-numbered recovery instead.
-select_current_run() {
-  adopt_related_plan
-  RUN_DIR=$(get_current_run plan-recovery)
-  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_run; fi
-}
-
-has_finished_start() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
-
-# The gate is a directory that exists only on hosts whose etcd data belongs to this recovery. A gated service cannot
-# start without that directory, so a server with old data stays down. The gate is outside RUN_DIR, so that deleting
-# RUN_DIR to free space never keeps a service from starting.
-is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
-
-open_gate() {
-  run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
-  run sync -- plan-recovery/joined
-}
-
-require_matching_incident() {
-  local number="${RUN_DIR##*-}"
-  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
-    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
-  fi
-}
-
-# == set-aside.sh
-# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
-
-# Prints a digest of the names, inodes, sizes and modification times of the files in an etcd data directory. Renaming
-# the directory does not change the digest, but writing, replacing or deleting a file does.
-get_data_digest() {
-  local directory="$1"
-  if [[ -d "${directory}/member" ]]; then
-    find "${directory}/member" -ignore_readdir_race -type f -printf '%f %i %s %T@\n'
-  fi | sort | sha256sum
-}
-
-is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
-
-# Prints the current path of the original etcd directory, which this recovery may already have moved aside.
-get_original_data_dir() {
-  if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
-}
-
-# == swarm/gates.sh
-
-# Keeps the Control Planes of these servers from starting on their old etcd data. Each service gets a bind mount of this
-# recovery's gate directory, which does not exist on a host until that host's own script has created it.
-gate_returning_servers() {
-  local deployed host
-  deployed=$(get_deployed_hosts "$@")
-  for host in ${deployed}; do
-    if ! is_registered "${host}"; then continue; fi
-    # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE_OF[$@]} (it cannot start until its own script has run)
-    gate_service "${SERVICE_OF["${host}"]}" "${DATA_DIR_OF["${host}"]}" "${RECOVERY_ID}"
-  done
-}
-
-# ==== 6. Quorum =======================================================================================================
-# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
-# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
-#
-# Sets: QUORUM_HOSTS, QUORUM_VERDICT, TALLY
-# State in $RUN_DIR: id, revision
-
-# == quorum.sh
-# Verifies that quorum is really lost, before a recovery creates a new cluster.
-#
-# Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
-# not answer may only be behind a network partition.
-# Rule: a recovery proceeds only if no server has a leader, too few voting members can run to elect one, and the
-# operator confirms that every unreachable server is fenced. No running server may have newer data than the data to be
-# restored.
-# Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
-# etcd data.
-
-# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT, QUORUM_HOSTS (the servers
-# that cause the verdict) and TALLY (the count of voting members, for messages).
-assess_survey() {
-  local host result
-  result=$(
-    for host in "${SERVERS[@]}"; do
-      echo "${host} ${STATE_OF["${host}"]:-unreachable} ${VOTERS_OF["${host}"]:-}"
-    done | jq_assess_survey -Rnr
-  )
-  IFS=';' read -r QUORUM_VERDICT QUORUM_HOSTS TALLY <<<"${result}"
-}
-
-# Requires that the other servers still have no leader and no majority, and that none has newer data. Each of phases 2
-# to 4 repeats this check, because a fenced host may have come back.
-require_no_other_cluster() {
-  local seconds="${1:-}" revision
-  require_silent_former_addresses "${seconds}"
-  require_no_leader "${OTHER_SERVERS[*]}" "${seconds}"
-  require_no_majority "power them off and run this script again, or return to the old cluster with ${UNDO_SCRIPT}"
-  if ! has_started; then
-    revision=$(<"${RUN_DIR}/revision")
-    require_highest_revision "${revision}"
-  fi
-}
-
-# Probes the given servers, and exits if one has a leader or might have one.
-require_no_leader() {
-  local host
-  survey_servers "$@"
-  if is_one_of unknown "${STATE_OF[@]}"; then
-    sleep 2 # a server may be starting or stopping right now
-    survey_servers "$@"
-  fi
-  assess_survey
-  host="${QUORUM_HOSTS%% *}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
-    die 78 "${host} has a leader: continuing would cause split brain" \
-      "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run bash recover.sh --hold-promotions, because a replica may have taken over there"
-  elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
-    die 78 "${host} has a leader: quorum is not lost" \
-      "start the hosts that are down, or replace a destroyed one with bash recover.sh --replace HOST. If ${host} was recovered, run the recover.sh of its bundle here"
-  elif [[ "${QUORUM_VERDICT}" == 'inconclusive' ]]; then
-    die 75 "${host} accepts connections but does not answer, so it may have a leader" \
-      "run this script again in a minute; if it still hangs, stop the Control Plane on ${host}"
-  fi
-}
-
-# Exits unless the latest probes show that too few voting members can run to elect a leader.
-require_no_majority() {
-  local fix="$1"
-  assess_survey
-  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_known_server "${QUORUM_HOSTS%% *}"; fi
-  if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
-}
-
-# Exits if a voting member is not in this bundle's inventory, because the scripts could not probe that server, ask for
-# it to be fenced, or keep it stopped.
-require_known_server() {
-  local name="$1"
-  if ! is_one_of "${name}" "${SERVERS[@]}"; then
-    die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
-      'use a current bundle, or add it to the inventory and compile again'
-  fi
-}
-
-# Exits if another running server has, or might have, newer data than this revision.
-require_highest_revision() {
-  local revision="$1"
-  local running host first=''
-  if has_marker id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
-  running=$(get_other_servers_in running)
-  for host in ${running}; do
-    if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
-      die 75 "could not read the revision of ${host}, which may have newer data" \
-        "run this script again in a minute; or, to give up any changes that only it has, power ${host} off and fence it"
-    elif ((${REVISION_OF["${host}"]} > revision)); then
-      die 78 "${host} has newer data: revision ${REVISION_OF["${host}"]}, against ${revision} here" \
-        "${first}recover on ${host} ${OTHER_BUNDLE_ADVICE}; or, to give up those changes, power ${host} off and fence it"
-    fi
-  done
-}
-
-# == assess-survey.jq
-
-# Decides whether quorum is lost. Reads a line for each server, with its ID, its state and the voting members that it
-# reports. Prints VERDICT;HOSTS;TALLY.
-jq_assess_survey() {
-  jq '
-    # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
-    # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a stopped
-    # member with intact data. `voters` is the list of voting members that the server reports, or null.
-
-    def quorum_size: length / 2 | floor + 1;
-    def ids_in(states): map(select(.state | IN(states)).id);
-
-    # Members can disagree about who the voting members are, so every reported list is considered. The servers in
-    # the inventory are used only if no member reports a list.
-    def reported_voter_lists: [.[].voters | values] as $lists | if $lists == [] then [map(.id)] else $lists end;
-    def list_unknown_voters: (reported_voter_lists | add | unique) - map(.id) - ["(unstarted)"];
-
-    # Counts the voting members that can run. If the reported lists differ, uses the one that is closest to having a
-    # majority, because quorum is lost only if no list has one.
-    def count_voters:
-      ids_in("running", "startable") as $can_run
-      | reported_voter_lists
-      | map({total: length, required: quorum_size, available: map(select(IN($can_run[])))}
-        | .missing = .required - (.available | length))
-      | min_by(.missing);
-
-    # Gives the verdict, which is `lost` only if no other applies. `hosts` are the servers that cause the verdict.
-    def assess_quorum:
-      count_voters as $count
-      | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
-        elif ids_in("unknown") != [] then {verdict: "inconclusive", hosts: ids_in("unknown")}
-        elif list_unknown_voters != [] then {verdict: "unknown-voter", hosts: list_unknown_voters}
-        elif $count.missing <= 0 then {verdict: "electable", hosts: $count.available}
-        else {verdict: "lost", hosts: $count.available} end
-      | . + ($count | {required, missing,
-          tally: "\(.available | length) of \(.total) voting members can run, \(.required) required"});
-    [inputs | split(" ") as [$id, $state, $voters]
-      | {$id, $state, voters: (if $voters == "" then null else $voters | split(",") end)}]
-    | assess_quorum | "\(.verdict);\(.hosts | join(" "));\(.tally)"' "$@"
-}
-
-# ==== 7. Archives =====================================================================================================
-# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
-# it is known to be complete and to belong to this cluster.
-#
-# State in plan-recovery/, on disk or in etcd: snapshots
-
-# == archive.sh
-# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db.
-# A bare etcd snapshot is a backup too, but holds no certificates or configuration.
-
-# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
-# their names, because the clock may have been wrong.
-list_archives() {
-  local candidate
-  for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
-    if [[ "${candidate}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
-      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${candidate}"
-    fi
-  done | sort -rn | cut -f 2-
-}
-
-# == files.sh
-# The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
-# host's archive.
-
-# Prints values that the opened backup has recorded about the running Control Plane, given as a jq filter. Bare
-# snapshots and archives of earlier releases have none.
-get_recorded() {
-  local filter="$1"
-  local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
-  if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
-}
-
-# == share.sh
-# Backups may be on a network share, which the same outage may have made unreachable.
-
-# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
-# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
-is_responding() {
-  local path="$1"
-  local status=0 killed=137
-  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
-  ((status != killed))
-} >/dev/null 2>&1
-
-# ==== 8. Swarm ========================================================================================================
-# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
-# etcd's data, but does not undo these changes to the Swarm.
-#
-# Sets: EXIT_HOOKS, HAS_MUTED_GOSSIP, SWARM_SETTINGS
-# State in $RUN_DIR: pins
-# State in plan-recovery/, on disk or in etcd: new-swarm, snapshots
-
-# == gossip.sh
-# Keeps a revival from cutting this host's databases off from the surviving ones for up to 90 s.
-#
-# A revival restarts Docker's network agent, which announces by gossip that it is leaving. The other Swarm nodes try to
-# reconnect to a node that has left only once a minute, but to a silent node every second. So a routing rule drops the
-# announcement.
-
-# Drops Docker's outgoing gossip. This only saves time, so a failure is ignored. A reboot removes the rule.
-mute_gossip() {
-  if ! has_port_rules; then return 0; fi
-  EXIT_HOOKS+=(unmute_gossip)
-  if is_gossip_muted; then return 0; fi
-  # Change: ip rule add pref 1 ipproto udp sport 7946 blackhole (drops Docker's outgoing gossip during the revival)
-  if run ip rule add pref 1 ipproto udp sport 7946 blackhole; then HAS_MUTED_GOSSIP='yes'; fi
-}
-
-# Before 4.17, Linux ignores the protocol and port of a rule, and would drop every packet.
-has_port_rules() {
-  local release
-  release=$(uname -r) || abort
-  [[ "${release}" =~ ^([0-9]+)\.([0-9]+) ]] || return
-  ((BASH_REMATCH[1] > 4 || (BASH_REMATCH[1] == 4 && BASH_REMATCH[2] >= 17)))
-}
-
-unmute_gossip() {
-  if ! is_gossip_muted; then return 0; fi
-  # Change: ip rule del pref 1 ipproto udp sport 7946 blackhole
-  run ip rule del pref 1 ipproto udp sport 7946 blackhole
-  HAS_MUTED_GOSSIP='no'
-}
-
-# Also asks the kernel, because a script that was killed may have left the rule behind.
-is_gossip_muted() {
-  local rules
-  if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
-  rules=$(get_response 'dump terminated|not supported|does not take any arguments' ip rule list pref 1) || abort
-  [[ "${rules}" == *7946*blackhole* ]]
-}
-
-# == revival.sh
-
-announce_swarm_action() {
-  case "${SWARM_ACTION}" in
-    revive)
-      announce_consequence Swarm "is revived, which restarts every container on ${HOST}"
-      announce_consequence Swarm 'also restarts the containers of any worker that takes over 30 s to reconnect'
-      ;;
-    keep) announce_consequence Swarm 'has a leader, so no database container restarts' ;;
-    *) announce_consequence Swarm "is created anew on ${HOST}. Every other host has to join it, which restarts its containers" ;;
-  esac
-}
-
-# Requires that the Swarm has kept its quorum since phase 1.
-# A lost manager that returns to the revived Swarm is a manager again, so losing it again can cost the quorum.
-require_swarm_quorum() {
-  local counts reachable others
-  load_docker_info
-  counts=$(count_other_managers)
-  read -r reachable others <<<"${counts}"
-  if ! is_manager_majority "${reachable}" "${others}"; then
-    die 78 "the Swarm has lost quorum since phase 1: ${reachable} of its ${others} other managers are up" \
-      "run ${PREPARE_SCRIPT} again; it revives the Swarm and keeps the work done so far"
-  fi
-}
-
-# Succeeds if this machine is a Swarm manager, and the reachable managers, including this one, are not a majority.
-has_too_few_managers() {
-  local DOCKER_INFO counts
-  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
-  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}" || return 1
-  counts=$(count_other_managers) || abort
-  ! is_manager_majority "${counts% *}" "${counts#* }"
-}
-
-# Succeeds if too few managers are reachable and the Swarm also has no leader. A revival restarts containers, so the
-# port check alone is not enough: a manager that is just returning has not opened its port yet.
-needs_revival() {
-  local leader
-  has_too_few_managers || return 1
-  leader=$(probe_swarm_leader) || abort
-  [[ "${leader}" != 'elected' ]]
-}
-
-# Prints how many of the other managers are reachable, and how many there are. This tests their ports, because for half
-# a minute after losing quorum, Docker still answers as if it had a leader.
-count_other_managers() {
-  local listing reachable
-  local -a other_managers
-  # shellcheck disable=SC2016  # a jq variable
-  listing=$(get_docker_info '.Swarm | .NodeID as $own
-    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
-  read -ra other_managers <<<"${listing}"
-  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
-  echo "${reachable} ${#other_managers[@]}"
-}
-
-is_manager_majority() {
-  local reachable="$1" others="$2"
-  ((2 * (reachable + 1) > others + 1))
-}
-
-# Requires that a Swarm which has to be revived is not autolocked, and has room for a new Raft log.
-# Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
-require_safe_revival() {
-  local docker_root free
-  docker_root=$(get_docker_info .DockerRootDir)
-  if [[ -d "${docker_root}" ]]; then free=$(df --output=avail --block-size=1M -- "${docker_root}" | tail -n 1); fi
-  if ((${free:-200} < 200)); then
-    die 75 "reviving the Swarm needs 200 MB, but ${docker_root} has ${free// /} MB free" \
-      'make room, for example by truncating a container log, then run this script again'
-  elif [[ ! -r "${docker_root}/swarm/certificates/swarm-node.key" ]] \
-    || [[ ! -r "${docker_root}/swarm/docker-state.json" ]]; then
-    die 78 "cannot read the Swarm's state in ${docker_root}/swarm" \
-      'revive the Swarm yourself, unless it is autolocked: docker swarm init --force-new-cluster; then run this script again'
-  elif has_match ENCRYPTED "${docker_root}/swarm/certificates/swarm-node.key"; then
-    die 78 'this Swarm is autolocked, so it cannot be revived' \
-      'with most managers up: docker swarm update --autolock=false. If they are lost: docker swarm leave --force. Then run this script again'
-  fi
-}
-
-require_no_foreign_mark() {
-  local own_node marks
-  own_node=$(get_docker_info .Swarm.NodeID)
-  marks=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
-    | "\(.Spec.Labels["plan.recovery"] | strings) on node \(.ID)"')
-  if [[ -n "${marks}" ]]; then
-    die 78 "another host of this Swarm is being recovered: ${marks}" \
-      'continue with its bundle; if that recovery is over: docker node update --label-rm plan.recovery NODE'
-  fi
-}
-
-# Makes this machine the only manager, with the network settings that it had.
-revive_swarm() {
-  local docker_root address interface listing is_revived='yes'
-  local -a settings
-  docker_root=$(get_docker_info .DockerRootDir)
-  address=$(get_docker_info .Swarm.NodeAddr)
-  if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
-  interface=$(get_address_behind_nat "${address}")
-  listing=$(
-    jq_revival_addresses -r --arg address "${address}" --arg interface "${interface}" \
-      "${docker_root}/swarm/docker-state.json"
-    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # Raft keeps the others
-  )
-  mapfile -t settings <<<"${listing}"
-  # When: the Swarm has other nodes that may have survived
-  if ((${#CLIENTS[@]} > 0 || ${#SERVERS[@]} > 3)); then mute_gossip; fi
-  close_manager_connections "${docker_root}"
-  # The command is not retried: a revival that timed out may still take effect, and a second one would restart the
-  # containers again.
-  # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
-  if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
-    warn "the revival did not succeed: $(<"${SCRATCH}/output")"
-    is_revived='no'
-  fi
-  poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader \
-    || die_timed_out "timed out after $((DEADLINE_SWARM * WAIT_FACTOR)) s waiting for a Swarm leader" \
-      "make sure that ${docker_root} has room, \
-systemctl restart docker, then run this script again. The last resort is a new Swarm: docker swarm leave --force"
-  load_docker_info
-  # When: the Swarm has other nodes that may have survived
-  unmute_gossip
-  # If this revival failed, the leader may be a host on which another operator is recovering. This script would go on to
-  # stop that host's Control Plane, so check for the other recovery's mark.
-  if [[ "${is_revived}" == 'no' ]]; then require_no_foreign_mark; fi
-}
-
-# Closes the connections to the manager port, because Docker would otherwise wait 8 s for the lost nodes to close
-# theirs. Nodes that are up reconnect. This only saves time, and not every kernel supports it, so a failure is ignored.
-close_manager_connections() {
-  local docker_root="$1"
-  local port
-  port=$(jq -r '.ListenAddr // "" | (capture(":(?<port>[1-9][0-9]*)$").port // 2377)' \
-    "${docker_root}/swarm/docker-state.json")
-  # Change: ss --kill --tcp state established ... (connections to the Swarm's manager port)
-  run ss --kill --tcp state established "sport = :${port}" || true
-}
-
-# Requires that Docker's overlay networking is not down.
-# A revival sometimes leaves Docker without its network agent, for good (moby/moby#36860). The Control Plane uses the
-# host's network and works, but the databases on this host are cut off from all others.
-require_overlay_networking() {
-  if ! poll_until "${DEADLINE_ETCD}" "Docker's overlay networking" 'up|unsupported' probe_overlay_networking; then
-    die_timed_out "Docker's overlay networking is down, and the databases need it: nothing listens on port 7946" \
-      'systemctl restart docker, wait a minute, then run this script again'
-  elif [[ "${LAST_STATE}" == 'unsupported' ]]; then
-    warn "could not check Docker's overlay networking. If nothing listens on port 7946, restart Docker"
-  fi
-}
-
-probe_overlay_networking() {
-  local sockets status=0
-  sockets=$(ss --no-header --listening --tcp --numeric 'sport = :7946') || status=$?
-  if ((status > 128)); then return "${status}"; fi
-  if ((status != 0)); then
-    echo unsupported
-  elif [[ -n "${sockets}" ]]; then
-    echo up
-  else
-    echo down
-  fi
-}
-
-# Prints the IP address for Docker to advertise, because Docker accepts no host name. Debian resolves a machine's own
-# name to loopback, so the fallback is the source address of this machine's route to a server.
-get_advertise_address() {
-  local address ip_addresses ip_address
-  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
-    ip_addresses=$(get_ip_addresses "${address}")
-    for ip_address in ${ip_addresses}; do
-      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
-      if [[ "${address}" == "${ADDRESS}" ]]; then
-        echo "${ip_address}"
-      else
-        get_source_address "${ip_address}"
-      fi
-      return
-    done
-  done
-  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
-}
-
-# Prints the address from which this machine reaches another.
-get_source_address() {
-  local ip_address="$1"
-  ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
-}
-
-# == settings.sh
-# A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
-
-# Prints the settings that Docker knows now, as JSON.
-get_swarm_settings() {
-  local docker_root state=''
-  docker_root=$(get_docker_info .DockerRootDir) || return
-  if [[ -r "${docker_root}/swarm/docker-state.json" ]]; then
-    state=$(jq -Rsc 'fromjson? | objects' "${docker_root}/swarm/docker-state.json") || return
-  fi
-  jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
-}
-
-# Sets SWARM_SETTINGS by merging four sources, of which a later one overrides an earlier one: this host's newest
-# archive, the backup that is being restored, the Swarm that this recovery has left, and Docker.
-load_swarm_settings() {
-  SWARM_SETTINGS=$(
-    {
-      get_archived_swarm_settings
-      get_recorded .swarm
-      if [[ -e "${RUN_DIR:-${SCRATCH}}/swarm-settings" ]]; then cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings"; fi
-      get_swarm_settings
-    } | jq -sc add
-  )
-}
-
-get_archived_swarm_settings() {
-  local archive
-  is_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
-  archive=$(list_archives | sed -n 1p)
-  if [[ -z "${archive}" ]]; then return 0; fi
-  timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' || true
-} 2>/dev/null
-
-get_swarm_setting() {
-  local filter="$1"
-  jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
-}
-
-# If the given address reaches this machine through NAT, prints the local address to listen on. Docker refuses to choose
-# among several interfaces by itself.
-get_address_behind_nat() {
-  local address="$1"
-  if is_own_address "${address}" && ! has_address "${address}"; then get_source_address "${address}"; fi
-}
-
-# == stack.sh
-
-# Prints NAME NODE_ID for each service of the stack that is pinned to a node.
-get_pins() {
-  local deployed host
-  local -a stack_services=()
-  deployed=$(get_deployed_hosts "${HOSTS[@]}")
-  if [[ -z "${deployed}" ]]; then return 0; fi
-  for host in ${deployed}; do stack_services+=("${SERVICE_OF["${host}"]}"); done
-  docker_retry service inspect "${stack_services[@]}" | jq -r --arg prefix "${STACK}_" '.[].Spec
-    | (.Name | ltrimstr($prefix)) + " "
-      + (.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id)'
-}
-
-record_pins() {
-  local pins=''
-  if has_marker pins; then return; fi
-  if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_pins); fi # in a new Swarm, every node is new
-  run write_file "${RUN_DIR}/pins" <<<"${pins}"
-}
-
-# == revival-addresses.jq
-
-# Reads this node's docker-state.json, and prints the options that keep its addresses in a revival, one word per line.
-# A node with no recorded address advertises $address. If $interface is set, a node that listened on all addresses
-# listens on $interface instead.
-jq_revival_addresses() {
-  jq '
-    if $interface == "" then . else .ListenAddr |= (. // "0.0.0.0:2377" | sub("^0\\.0\\.0\\.0"; $interface)) end
-    | with_entries(select(.value | IN("", "0.0.0.0:2377") | not))
-    | {
-      "--advertise-addr": (.AdvertiseAddr // .LocalAddr // $address),
-      "--listen-addr": .ListenAddr,
-      "--data-path-addr": .DataPathAddr
-    }
-    | to_entries[] | select(.value) | .key, .value' "$@"
-}
-
-# == swarm-init-options.jq
-
-# Reads a Swarm's settings, and prints the options of "docker swarm init" for the cluster-wide settings that differ from
-# Docker's defaults, one word per line.
-jq_swarm_init_options() {
-  jq '
-    def option($name; $default): values | select(. != $default) | $name, .;
-    def duration: values | "\(. / 1e6 | floor)ms";
-
-    (.dataPathPort | option("--data-path-port"; 4789)),
-    (select(.addressPools[0] and (.addressPools != ["10.0.0.0/8"] or (.subnetSize // 24) != 24))
-      | (.addressPools[] | "--default-addr-pool", .), "--default-addr-pool-mask-length", .subnetSize // 24),
-    (.taskHistoryLimit | option("--task-history-limit"; 5)),
-    (.heartbeat | duration | option("--dispatcher-heartbeat"; "5000ms")),
-    (.certificateExpiry | duration | option("--cert-expiry"; "7776000000ms")),
-    (.snapshotInterval | option("--snapshot-interval"; 10000)),
-    (.maxSnapshots | option("--max-snapshots"; 0))' "$@"
-}
-
-# == swarm-settings.jq
-
-# Reads "docker info" and then this node's docker-state.json, and prints what they say about how the Swarm was set up.
-# Only a manager with a leader reports the cluster's settings, and only the node that created it keeps some on disk.
-jq_swarm_settings() {
-  jq '
-    def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
-
-    input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster
-    | ([$swarm.RemoteManagers[]?] | sort_by(.NodeID != $swarm.NodeID)[0].Addr | endpoint // {}) as $manager
-    | ($node.ListenAddr | endpoint // {}) as $listen
-    | {
-      managerPort: $manager.port,
-      listenAddress: $listen.address,
-      listenPort: $listen.port,
-      advertiseAddress: $swarm.NodeAddr,
-      dataPathAddress: $node.DataPathAddr,
-      dataPathPort: ($cluster.DataPathPort // $node.DataPathPort),
-      addressPools: ($cluster.DefaultAddrPool // $node.DefaultAddressPool),
-      subnetSize: ($cluster.SubnetSize // $node.SubnetSize),
-      taskHistoryLimit: $cluster.Spec.Orchestration.TaskHistoryRetentionLimit,
-      heartbeat: $cluster.Spec.Dispatcher.HeartbeatPeriod,
-      certificateExpiry: $cluster.Spec.CAConfig.NodeCertExpiry,
-      snapshotInterval: $cluster.Spec.Raft.SnapshotInterval,
-      maxSnapshots: $cluster.Spec.Raft.KeepOldSnapshots,
-      notKept: (($cluster.Spec | values | [(select(.EncryptionConfig.AutoLockManagers) | "autolock"),
-        (.CAConfig.ExternalCAs[0] | values | "external CA"), (.TaskDefaults.LogDriver | values | "default log driver")]) // null)
-    }
-    | del(.dataPathPort, .subnetSize | select(. == 0)) | del(.[] | select(. == null or . == ""))' "$@"
-}
-
-# ==== 10. Databases ===================================================================================================
-# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
-# may be out of date, so evidence about the data itself comes from Postgres.
-#
-# State in $RUN_DIR: failed-before, from-backup
-# State in plan-recovery/, on disk or in etcd: incident, repairs
-
-# == api.sh
-# Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
-
-# Prints the databases as a JSON array, or fails. Control Plane 0.6 responds with {} if there are none.
-get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
-
-list_databases() { get_databases | jq -r '.[].id'; }
-
-# Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
-# They include private keys.
-get_database_resources() {
-  local database="$1"
-  get_stored_value "/resource_state/${database}" \
-    | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
-}
-
-# Prints the database's instances that belong on this host but have no data directory here.
-list_lost_instances() {
-  local database="$1"
-  local instance directory
-  get_database_resources "${database}" \
-    | jq -r --arg host "${HOST}" '.["filesystem.dir"] as $directories | .["database.instance"] // {} | keys[]
-      | . as $id | $directories["\($id)-data"] | select(.host_id == $host) | "\($id) \(.full_path)"' \
-    | while read -r instance directory; do
-      if [[ ! -d "${directory}" ]]; then echo "${instance}"; fi
-    done
-}
-
-# Prints a database's tasks as a JSON array, oldest first, or fails.
-get_database_tasks() {
-  local database="$1"
-  api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
-}
-
-# Prints the instances that an operator stopped through the API.
-list_stopped_instances() {
-  local database="$1"
-  get_database_tasks "${database}" | jq_list_stopped_instances -nr
-}
-
-die_unreadable() {
-  local database="$1"
-  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
-}
-
-# Records which databases and instances the Control Plane already lists as failed, so that the final verification does
-# not blame those failures on the recovery.
-record_database_state() {
-  local file="${RUN_DIR}/failed-before"
-  if [[ -e "${file}" ]]; then return 0; fi
-  get_databases | jq -r '.[] | ., .instances[]? | select(.state == "failed").id' >"${file}.new" \
-    || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
-  run mv -T -- "${file}.new" "${file}"
-}
-
-# == drift.sh
-# A backup of the Control Plane does not reflect databases that were created or deleted after it was taken. Once such a
-# backup has been restored, these functions find and report those databases. They delete nothing.
-
-# Prints the databases that are deployed but unknown to the Control Plane.
-list_unknown_databases() {
-  local known deployed
-  known=$(list_databases) || return
-  deployed=$(list_deployed_databases) || return
-  jq -Rsr --rawfile known /dev/fd/4 '. / "\n" - $known / "\n" - [""] | unique[]' 4<<<"${known}" <<<"${deployed}"
-}
-
-# Prints the database of each instance on this host. A Patroni scope (cluster name) has the form DATABASE:NODE.
-list_patroni_databases() { list_local_instances | sed 's/:.*//'; }
-
-# Prints SCOPE NAME for each instance that has a patroni.yaml on this host.
-list_local_instances() {
-  local file
-  list_patroni_configs | while IFS= read -r file; do
-    if [[ -f "${file}" ]]; then
-      awk '/^(scope|name): / { gsub(/"/, ""); value[$1] = $2 } END { print value["scope:"], value["name:"] }' "${file}" || return
-    fi
-  done
-}
-
-# Records and prints a warning for each instance on this host that was added to its node after the backup. The restored
-# etcd has no login for such an instance, so the node picks a primary without considering it, even though it may have
-# the newest commits.
-note_unknown_instances() {
-  local instances unknown scope instance note
-  instances=$(read_records | jq -c .instances)
-  unknown=$(list_local_instances | jq -Rr --slurpfile known /dev/fd/4 '
-    (. / " ") as [$scope, $id] | select(IN($scope; $known[0][].scope) and (IN($id; $known[0][].id) | not))' \
-    4<<<"${instances}")
-  if [[ -z "${unknown}" ]]; then return 0; fi
-  while read -r scope instance; do
-    note="${instance} on ${HOST} is not in the backup, and may have been the primary of ${scope}: keep a copy of its \
-data before you add it again, which rewinds it"
-    # Change: etcdctl put plan-recovery/repairs/<instance> ...
-    run etcdctl_timed put "plan-recovery/repairs/${scope%:*}/${instance}" "${note}" </dev/null
-    warn "${note}"
-  done <<<"${unknown}"
-}
-
-describe_created_database() {
-  local database="$1"
-  local stop_advice
-  stop_advice=$(describe_stopping_instances "${database}")
-  echo "created after the backup, so Patroni cannot log in to etcd. To adopt its data, ${stop_advice}, then POST \
-its original id and spec to ${RECOVERY_API}/v1/databases"
-}
-
-# Warns about differences between the restored backup and the databases that are really deployed. A difference is not an
-# error, because the recovery must continue either way. Verification compares them again when all hosts are back.
-report_database_drift() {
-  local unknown known database lost advice
-  set_marker from-backup
-  note_unknown_instances
-  if ! unknown=$(list_unknown_databases) || ! known=$(list_databases); then
-    warn 'could not compare the deployed databases with the backup. Verification will try again'
-    return 0
-  fi
-  for database in ${unknown}; do
-    advice=$(describe_created_database "${database}")
-    warn "database ${database} was ${advice}"
-  done
-  for database in ${known}; do
-    if ! lost=$(list_lost_instances "${database}"); then
-      warn "could not check that database ${database} has its data on ${HOST}. Verification will try again"
-    elif [[ -n "${lost}" ]]; then
-      warn "database ${database} has no data on ${HOST}: it was deleted after the backup, or this disk is new. \
-Verification will show the remedy"
-    fi
-  done
-  if [[ -n "${known}" ]]; then
-    warn 'database specs are as old as the backup. Submit later changes again, or the next update will revert them'
-  fi
-}
-
-# == records.sh
-# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
-
-# Prints the output of an etcdctl query, or exits.
-read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
-
-die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
-
-# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
-# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
-# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
-# login, so it is looked up only if the first read fails.
-# shellcheck disable=SC2120  # most callers need no further prefix
-read_records() {
-  local records root
-  if ! records=$(read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null); then
-    root=$(retry_once get_key_root) || die_etcd_unreadable
-    records=$(read_records_below "${root}" "$@") || die_etcd_unreadable
-  fi
-  printf '%s\n' "${records}"
-}
-
-read_records_below() {
-  local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
-  local requests response values value
-  printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
-    plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
-  response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
-  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
-  for value in ${values//\"/}; do
-    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
-  done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
-}
-
-# == swarm/database-instances.sh
-# Finds and queries the Postgres instances of a Swarm cluster.
-
-# Prints the services of all databases as a JSON array, or nothing if there are none.
-get_database_services() {
-  local service_ids
-  local -a services
-  service_ids=$(docker_retry service ls --quiet --filter label=pgedge.database.id) || return
-  if [[ -z "${service_ids}" ]]; then return 0; fi
-  mapfile -t services <<<"${service_ids}"
-  docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
-}
-
-list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
-
-# Prints the databases that have a service in the Swarm or an instance on this host's disk.
-list_deployed_databases() {
-  list_patroni_databases || return
-  get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
-}
-
-describe_stopping_instances() {
-  local database="$1"
-  echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
-}
-
-# == swarm/database-services.sh
-# Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs,
-# but cannot deploy them again by itself: every update needs a running primary.
-
-# Creates what is missing for the hosts that are in this Swarm. One database that cannot be restored must not
-# hold up the others or the recovery, so it only causes a warning here, and fails verification later.
-restore_database_services() {
-  local databases database node_ids nodes
-  databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
-  if [[ -z "${databases}" ]]; then return 0; fi
-  node_ids=$(docker_retry node ls --quiet)
-  # A host that has not returned yet still reports its node id in the old Swarm.
-  # shellcheck disable=SC2016  # jq variables
-  nodes=$(api_query /v1/hosts -c --arg ids "${node_ids}" '
-    .hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
-    ') || die 75 "could not read the hosts from the API at ${RECOVERY_API}" 'run this script again in a minute'
-  for database in ${databases}; do
-    restore_database "${database}" "${nodes}"
-  done
-  repin_database_services "${nodes}"
-}
-
-# Updates the placement constraints of the databases' services. A host that has left the Swarm and joined it again has a
-# new Swarm node id, but its services are still pinned to the old id and cannot start.
-repin_database_services() {
-  local nodes="$1"
-  local changes service old_constraint new_constraint
-  changes=$(get_database_services | jq -r --argjson nodes "${nodes}" '
-    .[].Spec | "node.id==\($nodes[.Labels["pgedge.host.id"]] // empty)" as $new
-    | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
-  if [[ -z "${changes}" ]]; then return 0; fi
-  while read -r service old_constraint new_constraint; do
-    # Change: docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
-    run docker_retry service update --detach --no-resolve-image \
-      --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
-  done <<<"${changes}"
-}
-
-restore_database() {
-  local database="$1" nodes="$2"
-  local resources stopped networks services requests kind name body
-  resources=$(get_database_resources "${database}") || die_unreadable "${database}"
-  if [[ "${resources}" == '{}' ]]; then return 0; fi
-  stopped=$(list_stopped_instances "${database}")
-  networks=$(docker_retry network ls --format '{{.Name}}')
-  services=$(get_service_names)
-  requests=$(jq_build_swarm_requests -r --argjson nodes "${nodes}" --arg stopped "${stopped}" \
-    --rawfile networks /dev/fd/4 --rawfile services /dev/fd/5 4<<<"${networks}" 5<<<"${services}" <<<"${resources}")
-  if [[ -z "${requests}" ]]; then return 0; fi
-  while read -r kind name body; do
-    create_swarm_object "${kind}" "${name}" <<<"${body}"
-  done <<<"${requests}"
-}
-
-# Posts the spec on standard input to the Docker Engine API, because the CLI does not accept a spec.
-create_swarm_object() {
-  local kind="$1" name="$2"
-  local socket="${DOCKER_HOST:-unix:///var/run/docker.sock}" response_file="${SCRATCH}/docker-response" status
-  debug "run: POST /${kind}s/create for ${name}"
-  # Change: POST http://localhost/{networks,services}/create (on Docker's socket, for each one that a database lacks)
-  status=$(http_request "${DEADLINE_SWARM}" --unix-socket "${socket#unix://}" -o "${response_file}" \
-    -w '%{http_code}' -H 'Content-Type: application/json' --data-binary @- "http://localhost/${kind}s/create") \
-    || die 75 "Docker did not respond to the request to create ${kind} ${name}" 'run this script again'
-  case "${status}" in
-    201) info "Recreated ${kind} ${name}" ;;
-    409) ;; # Another returning host has just created it.
-    *) warn "could not recreate ${kind} ${name}, verification will try again: $(<"${response_file}")" ;;
-  esac
-}
-
-# == decode-records.jq
-
-# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
-# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
-# Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before. A quarantine record therefore applies only if
-# its creation time matches the instance's.
-jq_decode_records() {
-  jq '
-    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
-    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
-    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
-      select(below("\($root)/hosts/") != {})
-    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
-      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
-      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
-        scope: "\(.database_id):\(.node_name)", created_at}]}
-      + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]
-        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
-    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
-      | select($record.created_at == .created_at) | . + $record]' "$@"
-}
-
-# == list-stopped-instances.jq
-
-# Reads a database's tasks, oldest first, and prints the instances that an operator has stopped and not started again.
-# The API also reports a crashed instance as stopped, so only the task history tells the two apart. An update or an
-# upgrade starts every instance.
-jq_list_stopped_instances() {
-  jq '
-    reduce (input[] | select(.status == "completed")) as $task ([];
-      if $task.type == "stop_instance" then . + [$task.instance_id]
-      elif $task.type == "start_instance" then . - [$task.instance_id]
-      elif $task.type | IN("create", "update", "upgrade") then []
-      else . end)
-    | unique[]' "$@"
-}
-
-# == swarm/build-swarm-requests.jq
-
-# Reads a database's resources, and prints a Docker API request, as KIND NAME BODY, for each network and service that is
-# missing from $networks and $services (one name per line). A network keeps its old subnet, because pg_hba.conf depends
-# on the subnet. A service is pinned to its host's new Swarm node id from $nodes, and refers to networks by name instead
-# of by their old ids. The service of an instance listed in $stopped is created with 0 replicas.
-jq_build_swarm_requests() {
-  jq '
-    def listed($lines): IN($lines / "\n" | .[]);
-
-    [.["swarm.network"][]? | select(.network_id != "")] as $stored
-    | ($stored | map({key: .network_id, value: .name}) | from_entries) as $network_names
-    | ($stored[] | select(.name | listed($networks) | not)
-        | {Name: .name, Driver: .driver, Scope: .scope, CheckDuplicate: true,
-          IPAM: {Config: [{Subnet: .subnet, Gateway: .gateway}]}}
-        | "network \(.Name) \(tojson)"),
-      (.["swarm.postgres_service_spec", "swarm.service_instance_spec"][]?.spec
-        | select(.Name and (.Name | listed($services) | not))
-        | ($nodes[.Labels["pgedge.host.id"]] // empty) as $node
-        | .TaskTemplate.Placement.Constraints |= map(sub("^node.id==.*"; "node.id==\($node)"))
-        | .TaskTemplate.Networks[].Target |= ($network_names[.] // .)
-        | .Mode = {Replicated: {Replicas: (if .Labels["pgedge.instance.id"] | listed($stopped) then 0 else 1 end)}}
-        | "service \(.Name) \(tojson)")' "$@"
-}
-
-# ==== 12. Promotion ===================================================================================================
-# A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
-# held: none of its instances is promoted until queries on Postgres itself have shown which one has the most commits.
-#
-# Sets: EXIT_HOOKS
-# State in plan-recovery/, on disk or in etcd: holds, stopped
-
-# == consequences.sh
-# Describes what the promote script may do. These lines appear in the confirmation prompt of that script, and of every
-# script that starts it.
-
-announce_held_nodes() {
-  local holds="$1"
-  local scope
-  for scope in ${holds}; do
-    announce_consequence "${scope}" 'has no primary. Its most advanced instance is promoted, unless it has to wait for one'
-  done
-  if [[ -n "${holds}" ]]; then add_irreversible 'promoting a replica'; fi
-}
-
-# == promote-script.sh
-# Only the promote script promotes replicas. Other scripts start it through these functions, if it may have work to do.
-
-# Starts the promote script if a hold, a quarantine or an unfinished promotion is on record. This host's files are
-# checked before etcd, because that is faster, and a held node accepts no writes in the meantime.
-start_promotions() {
-  local records
-  if has_any_file plan-recovery/{holds,stopped}/*; then records='local'; else records=$(list_promotion_keys); fi
-  if [[ -n "${records}" ]]; then run_promote_script --apply; fi
-}
-
-list_promotion_keys() {
-  read_etcd get --prefix --keys-only plan-recovery/ | sed -nE '/^plan-recovery\/(holds|quarantine|promotions)\//p'
-}
-
-# Runs the promote script with the given arguments and this script's common options, and exits if it fails.
-run_promote_script() {
-  local arguments=("$@")
-  local script="${SELF%/*}/${PROMOTE_SCRIPT}" status=0
-  local given
-  local -a options=()
-  if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
-  given=$(list_given_options --address --moved --incident --verbose --wait-factor --also)
-  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
-  EXIT_HOOKS+=(stop_child_scripts)
-  run_child_script promote "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # the child has printed its error: see `die`
-}
-
-# == promotion-hold.sh
-# Blocks promotions that would be based on stale etcd data.
-#
-# Problem: the restored etcd may predate a failover. Patroni would then promote the old primary and rewind the newer
-# one, which discards commits.
-# Rule: a node with replicas is "held" unless its restored leader key is known to be right. A hold sets Patroni's leader
-# key to a member that does not exist.
-# Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
-# promoted or rewound. The key has no lease, so a hold outlasts reboots.
-
-# Prints each node, as DATABASE:NODE, that is recorded as held either in etcd or in this host's files.
-list_recorded_holds() {
-  local records="$1"
-  { list_local_holds && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u
-}
-
-# Prints the held nodes that still have no primary. Normally only etcd is consulted, because the recovery host's files
-# can still list a hold that another host has ended. If a rollback has stopped instances, the files count too, because
-# the nodes of those instances are about to be held again.
-list_active_holds() {
-  local records="$1"
-  if has_any_file plan-recovery/stopped/*; then
-    list_recorded_holds "${records}"
-  else
-    jq -r '.holds | keys[]' <<<"${records}"
-  fi
-}
-
-list_local_holds() {
-  local file
-  for file in plan-recovery/holds/*:*; do
-    if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
-  done
 }
 
 # ---- runtime: the same in every script

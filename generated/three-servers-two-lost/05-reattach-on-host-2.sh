@@ -3,7 +3,7 @@
 #
 # Plan acme-host-1-06c4b23ddce6 of cluster acme. Run as root on host-2 (192.168.104.2), after 04-start-on-host-1.sh.
 # Without --apply this is a dry run: it runs the preflight checks and lists the steps. If interrupted, run it again.
-# It runs in strict mode (set -Eeuo pipefail, at the end of this file). To read it, start at "---- main".
+# It runs in strict mode (set -Eeuo pipefail, at the end of this file).
 #
 # Only its etcd membership is replaced. The old etcd/ is set aside, not deleted.
 # If a database node or instance is waiting for this host, its last step starts if-needed/promote-on-host-2.sh.
@@ -20,6 +20,14 @@
 #
 # Exit status: 0 done, 1 a command failed, 3 dry run passed and changes are pending, 64 usage error, 69 missing
 # tool or service, 75 temporary failure (run it again), 77 not root, 78 refused.
+#
+# Contents. Search for a heading to go there.
+#   ---- main         the list of preflight checks, and the list of steps. Start here
+#   #### Steps        every change on the usual path, in the order of the steps
+#   #### Checks       what the usual path reads and requires. A review of that path can stop after these
+#   #### Rarer paths  what only an unusual incident or a failure reaches
+#   #### Helpers      messages, options, waits and files, which all scripts share
+#   ---- runtime      the dry run, the lock, the log and error handling, which are the same in every script
 #
 # Changes, by step. Paths are relative to /data/pgedge/control-plane. Addresses are those of the inventory.
 # ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x> are known only at run time.
@@ -136,6 +144,7 @@ readonly -A OPTION_SYNTAX=(
   ['--incident']='N'
   ['--wait-factor']='FACTOR'
   ['--verbose']=''
+  ['----']='runtime'
   ['--swarm-token-file']='FILE'
 )
 declare IRREVERSIBLE='promoting a database replica that was waiting for this host, or replacing its Swarm node.'
@@ -303,6 +312,2817 @@ start_member() {
 }
 
 # ---- functions
+
+# #### Steps ###########################################################################################################
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
+#
+# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == changes.sh
+
+# Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
+# in. If the command of a step is given, prints only the changes of that step.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_detail "    ${change}"
+  done <<<"${listing}"
+}
+
+# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
+# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
+# conditions are already met.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name in a text, and then each ${TABLE[key]}, with the variable's value. A variable that has no value
+# yet is left as it is. The text is never run as shell code.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# == new-addresses.sh
+# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
+# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
+#
+# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
+# host with its new one.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
+#
+# Sets: ETCDCTL_ENDPOINTS, FATE_OF, RECOVERY_ID, RUN_DIR
+# State in $RUN_DIR: attempt, before, copying, fates, id
+# State in plan-recovery/, on disk or in etcd: incident, joined
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+
+set_marker() {
+  local name="$1"
+  run touch -- "${RUN_DIR}/${name}"
+  run sync -- "${RUN_DIR}"
+}
+
+has_finished_start() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
+
+# Creates RUN_DIR for the recovery RECOVERY_ID, unless that is done. All earlier recoveries on this host are marked as
+# superseded, so they can no longer be resumed or rolled back.
+begin_run() {
+  local directory suffix
+  if is_current_run; then return; fi
+  if has_marker id; then
+    suffix=$(openssl rand -hex 4)
+    run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
+  fi
+  for directory in plan-recovery/*-*; do # skips snapshots/, which may be a hung mount
+    if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
+      run touch -- "${directory}/superseded"
+    fi
+  done
+  run mkdir -p -- "${RUN_DIR}"
+  run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
+}
+
+open_gate() {
+  run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
+  run sync -- plan-recovery/joined
+}
+
+close_gate() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
+
+# == decisions.sh
+# Remembers which hosts the operator has declared permanently lost.
+#
+# Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
+# have to say so only once.
+# Rule: the map FATE_OF has `replace` or `retire` for each permanently lost host. Every other host is expected to
+# return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry is deleted
+# when its host is back or has been removed, and all entries expire with the recovery.
+# A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
+# of a removal.
+# The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
+
+# Sets FATE_OF to the recorded decisions about lost hosts. The argument is the incident record from etcd. The caller
+# must stop if it cannot read that record, because an empty argument means that there are no decisions.
+load_decisions() {
+  local record="$1"
+  local entry entries=''
+  declare -gA FATE_OF=()
+  if is_restoring; then
+    if has_marker fates; then entries=$(<"${RUN_DIR}/fates"); fi
+  elif [[ "${record}" == open* ]]; then
+    entries="${record#open}"
+  fi
+  for entry in ${entries}; do FATE_OF["${entry%=*}"]="${entry#*=}"; done
+}
+
+# Deletes the recorded decision to replace or retire a host. The decision must not apply to a host that has come back
+# after all, or to its replacement, which has the same name.
+end_decision() {
+  local host="$1"
+  local record
+  record=$(get_incident)
+  load_decisions "${record}"
+  if [[ -z "${FATE_OF["${host}"]:-}" ]]; then return 0; fi
+  unset 'FATE_OF[${host}]'
+  # Rarely: the host had been given up
+  publish_decisions
+}
+
+# Succeeds on the recovery host, between the first change of the recovery in RUN_DIR and the end of phase 4.
+is_restoring() { [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_in_state begun restored started && ! has_finished_start; }
+
+# == incident.sh
+# The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
+#   open HOST=FATE...                 the hosts have not been verified since the restore or the last removal. FATE is
+#                                     the operator's decision to replace or retire that host: see decisions.sh
+#   checked                           the hosts have passed verification, but the databases have not yet
+#   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
+#                                     listed with `repair:` still needs a decision from the operator
+
+get_incident() { etcdctl_timed get --print-value-only plan-recovery/incident; }
+
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: DOCKER_INFO, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
+# State in plan-recovery/, on disk or in etcd: joined, machine-id
+
+# == swarm/service.sh
+
+# Prints running or stopped for this host's Control Plane.
+get_service_state() {
+  local containers
+  containers=$(get_containers) || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+# Kills the containers, because without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
+kill_containers() {
+  local containers id
+  containers=$(get_containers)
+  # Change: docker kill <container> (of ${SERVICE})
+  for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
+  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" 'run systemctl restart docker here' \
+    stopped get_service_state
+}
+
+# Stops a returning host's Control Plane once its gate is closed. This needs no manager: see gate_service.
+# When: its Control Plane is running
+stop_returning_service() { kill_containers; }
+
+# Starts a returning host's Control Plane once its gate is open, and waits until its API answers.
+start_returning_service() {
+  local recovery_id="$1"
+  local replicas
+  # Swarm starts a gated service by itself, but a rollback may have scaled it down.
+  replicas=$(probe_replicas "${SERVICE}") || replicas='' # only a manager can ask
+  # Rarely: a rollback has scaled it down
+  # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE}
+  if [[ "${replicas}" == 0 ]]; then gate_service "${SERVICE}" "${DATA_DIR}" "${recovery_id}"; fi
+  poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized|swarm error' probe_returning_service || true
+  if ! is_one_of "${LAST_STATE}" serving uninitialized 'swarm error'; then require_no_service_error "${SERVICE}"; fi
+  if is_one_of "${LAST_STATE}" 'swarm error' 'no container'; then
+    die_timed_out "Docker does not start ${SERVICE}: ${LAST_STATE}" \
+      'systemctl restart docker, wait a minute, then run this script again'
+  fi
+}
+
+# Exits with the error of a service's latest task, unless one is running or the Swarm cannot be asked. Tasks are
+# listed newest first, and one that is waiting for the restart delay has no error yet.
+require_no_service_error() {
+  local service="$1"
+  local error
+  error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
+    | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
+  if [[ -n "${error}" ]]; then
+    die 75 "${service} does not start: ${error}" \
+      "correct the cause (docker service logs ${service} may say more), then run this script again"
+  fi
+}
+
+# Prints the state of a returning host's API, or why no container is running. "swarm error" is permanent: Docker stops
+# trying after one failure to rejoin a Swarm that was revived without it.
+probe_returning_service() {
+  local service_state node_state
+  service_state=$(get_service_state) || return
+  if [[ "${service_state}" == 'running' ]]; then
+    probe_api "${API_URL}" || return
+    return
+  fi
+  node_state=$(docker_once info --format '{{json .}}' | jq -r .Swarm.LocalNodeState) || return
+  if [[ "${node_state}" == 'error' ]]; then echo 'swarm error'; else echo 'no container'; fi
+}
+
+# == swarm/docker.sh
+
+get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
+
+# Prints a service's replica count. It does not wait for the Swarm to find a leader.
+probe_replicas() {
+  local service="$1"
+  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
+} 2>/dev/null
+
+# ==== 5. State ========================================================================================================
+
+# == set-aside.sh
+# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
+
+# Moves files or directories from the data directory into RUN_DIR/before. If an earlier attempt has already put an entry
+# of that name there, the new one goes to RUN_DIR/attempt-N, so the original is never overwritten.
+set_aside() {
+  local name target attempt
+  for name in "$@"; do
+    if [[ ! -e "${name}" ]]; then continue; fi
+    target="${RUN_DIR}/before" attempt=0
+    while [[ -e "${target}/${name}" ]]; do
+      attempt=$((attempt + 1))
+      target="${RUN_DIR}/attempt-${attempt}"
+    done
+    run mkdir -p -- "${target}"
+    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
+    run mv -T -- "${name}" "${target}/${name}"
+  done
+}
+
+# Like set_aside, but leaves the entries in place.
+keep_copies() {
+  local name
+  run mkdir -p -- "${RUN_DIR}/before"
+  for name in "$@"; do
+    if [[ ! -e "${RUN_DIR}/before/${name}" ]]; then copy_atomically "${name}" "${RUN_DIR}/before/${name}"; fi
+  done
+}
+
+copy_atomically() {
+  local source="$1" target="$2"
+  run rm -rf -- "${RUN_DIR:?}/copying"
+  run cp -a -- "${source}" "${RUN_DIR}/copying"
+  run find "${RUN_DIR}/copying" -exec sync -- '{}' +
+  run mv -T -- "${RUN_DIR}/copying" "${target}"
+}
+
+# ==== 13. Hosts =======================================================================================================
+# Lets a new or emptied machine join the cluster as a host, after any data of its dropped instances has been moved
+# aside. This also works in a cluster that has kept its quorum.
+#
+# Sets: CLEARING_WORK
+# State in plan-recovery/, on disk or in etcd: cleared
+
+# == credentials.sh
+# The Control Plane does not fsync the credentials that it writes when a host joins or is reattached. Linux may keep
+# them in the page cache for 30 s, by which time the host is already a voting member of etcd. A power failure would then
+# leave a member that cannot start, and in a cluster of two members that loses quorum.
+
+# Sets the synchronous-write attribute on the credentials, so that they reach the disk as soon as the Control Plane
+# writes them, even if no script is running on this host then. New files in certificates/ inherit the attribute.
+# generated.config.json must exist to get the attribute, so an empty placeholder is created. The Control Plane treats
+# the placeholder like a missing file, and overwrites it in place, which keeps the attribute.
+make_credentials_synchronous() {
+  local owner="${OWNER/#reference/--reference=.}"
+  if [[ ! -e certificates ]]; then
+    run mkdir -- certificates
+    # Change: chown ... certificates (an empty directory, for the Control Plane to fill)
+    run chown "${owner}" -- certificates
+  fi
+  if [[ ! -e generated.config.json ]]; then
+    # Change: write ./generated.config.json (a placeholder, for the Control Plane to fill)
+    run write_file ./generated.config.json <<<'{}'
+    # Change: chown ... generated.config.json
+    run chown "${owner}" -- generated.config.json
+  fi
+  # Change: chattr -R +S certificates generated.config.json (so that a power cut cannot leave them empty)
+  if ! type -P 'chattr' >/dev/null || ! run chattr -R +S certificates generated.config.json; then
+    advise_flushing_credentials
+  fi
+}
+
+# Tells the operator of a client host to run sync after the join. A server needs no such advice, because its own script
+# flushes its credentials. A client host is joined by a script on the recovery host, which cannot do that.
+advise_flushing_credentials() {
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then return 0; fi
+  warn "chattr +S does not work in ${DATA_DIR}. As soon as ${HOST} has joined, run sync here, or a power cut may empty its credentials"
+}
+
+# Flushes the credentials to disk, because not every file system supports the synchronous-write attribute.
+flush_credentials() { run sync -- generated.config.json certificates/* certificates .; }
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: HOST_ENTRIES, HOST_STATES, REGISTERED_HOSTS, REVISION_OF, STATE_OF, VOTERS_OF
+
+# == etcd-client.sh
+
+get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
+
+# Removes any etcd learner that a failed join of this server has left behind, because it would block every later join.
+remove_stale_learner() {
+  local host="$1"
+  local ids id
+  ids=$(get_members_of "${host}" | awk '$3 == "learner" { print $1 }')
+  # Rarely: a failed join has left a learner
+  # Change: etcdctl member remove <learner>
+  for id in ${ids}; do run etcdctl_timed member remove "${id}"; done
+}
+
+report_fault_tolerance() {
+  local count="$1"
+  local state
+  state="${count} of ${#SERVERS[@]} servers are voting members"
+  if ((count == 1)); then state="1 of ${#SERVERS[@]} servers is a voting member"; fi
+  state+="; the cluster tolerates the loss of $(((count - 1) / 2))"
+  advise "${state}"
+  add_to_summary "Cluster: ${state}"
+  # Two voting members are a normal intermediate state under recover.sh, which goes on to the remaining servers. So
+  # under recover.sh, only the final verification warns about it.
+  if ((count == 2)) && { ! is_guided || [[ "${SELF##*/}" == *-verify-on-* ]]; }; then
+    warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
+  fi
+}
+
+# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
+# by looking for the key of this host's own entry.
+get_key_root() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+get_stored_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_key_root)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
+# ==== 10. Databases ===================================================================================================
+# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
+# may be out of date, so evidence about the data itself comes from Postgres.
+#
+# State in $RUN_DIR: from-backup
+# State in plan-recovery/, on disk or in etcd: incident, repairs, repointing
+
+# == relocation.sh
+# Updates a host's certificates and configuration when that host, or the recovery host, has moved to a new address.
+
+# Succeeds if the instances on this host need new addresses. If the recovery host has moved, Patroni cannot reach etcd.
+# If this host has moved, Patroni advertises an address at which its instance cannot be reached.
+must_repoint_instances() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
+
+# ==== 13. Hosts =======================================================================================================
+
+# == join.sh
+
+verify_rejoined_server() {
+  local count
+  flush_credentials
+  wait_for "${DEADLINE_JOIN}" "${HOST} to become a voting member" \
+    "check the log of ${SERVICE}, and that every server can reach ${PEER_URL}" voter probe_membership "${HOST}"
+  wait_for_healthy_hosts "${HOST}"
+  count=$(get_voters | wc -l)
+  report_fault_tolerance "${count}"
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == api.sh
+
+wait_for_healthy_hosts() {
+  local now
+  now=$(date +%s)
+  if ! poll_until "${DEADLINE_FRESH}" 'healthy hosts' healthy probe_hosts "${now}" "$@"; then
+    die_timed_out "timed out after $((DEADLINE_FRESH * WAIT_FACTOR)) s waiting for healthy hosts: ${LAST_STATE}" \
+      'check that the host is up and its clock is right, run bash recover.sh there, then run this script again'
+  fi
+}
+
+# Prints `healthy` if all the given hosts are, and otherwise what is wrong with the first that is not. The API lists a
+# dead host as healthy for another 30 s. So each host must also have sent a heartbeat since the given Unix time, or
+# answer on its own API.
+probe_hosts() {
+  local since="$1"
+  local statuses
+  statuses=$(api_query /v1/hosts -r '.hosts[] | "\(.id) \(.status.state) \(.status.updated_at)"') || return
+  ask_each "${*:2}" probe_host_health "${since}" "${statuses}" | find_unhealthy
+}
+
+probe_host_health() {
+  local since="$1" statuses="$2" host="$3"
+  local entry state updated_at reported api_state
+  entry=$(sed -n "s/^${host} //p" <<<"${statuses}") || return
+  read -r state updated_at <<<"${entry}"
+  if [[ "${state}" != 'healthy' ]]; then
+    echo "${host} is ${state:-not listed}"
+  elif reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then
+    echo healthy
+  else
+    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 3) || return
+    if [[ "${api_state}" == 'serving' ]]; then echo healthy; else echo "${host} has not reported since ${updated_at}"; fi
+  fi
+}
+
+# Reads states, and prints the first that is not `healthy`, or else that word.
+find_unhealthy() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
+
+# ==== 8. Swarm ========================================================================================================
+# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
+# etcd's data, but does not undo these changes to the Swarm.
+#
+# Sets: DOCKER_INFO, SWARM_MANAGER, SWARM_MEMBERSHIP, SWARM_NODE, SWARM_SETTINGS, SWARM_TOKEN
+# State in plan-recovery/, on disk or in etcd: snapshots
+
+# == images.sh
+# The hosts may have no registry, or Docker may have been told never to pull. See no-registry.md.
+
+has_image() {
+  local image="$1"
+  is_successful '^1 .*(no such (image|object)|invalid reference)' retry_once docker_once image inspect "${image}"
+}
+
+# Prints the image of this host's latest Control Plane container, or nothing if there is no container. This also works
+# on a Swarm worker.
+probe_own_image() {
+  local id
+  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
+  if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
+}
+
+# Gives the Control Plane's image its tag. Swarm pulls NAME:TAG@DIGEST, and Docker then knows the image only by its
+# digest. A service that is deployed without a registry asks for NAME:TAG, and would not start here. A failure is only a
+# warning, because most hosts have a registry.
+tag_own_image() {
+  local image
+  if image=$(retry_once probe_own_image); then
+    tag_image "${image}"
+  else
+    warn "could not check that the image of ${SERVICE} has its tag, which it needs without a registry: see no-registry.md"
+  fi
+}
+
+# A tag that names another image is left alone, because the operator may have pulled it for an upgrade.
+tag_image() {
+  local image="$1" tag="${1%@*}"
+  local pinned_id tagged_id
+  if [[ "${image}" != *@* ]] || ! has_tag "${image}" || ! has_image "${image}"; then return 0; fi
+  if ! has_image "${tag}"; then
+    # When: the image here has a digest, but no tag
+    # Change: docker tag <image> <its tag>
+    if run docker_once tag "${image}" "${tag}"; then
+      info "Tagged the image of ${SERVICE} as ${tag}, so that it also starts without a registry"
+    else
+      warn "could not tag the image of ${SERVICE}. Run: docker tag ${image} ${tag}"
+    fi
+    return
+  fi
+  pinned_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${image}")
+  tagged_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${tag}")
+  if [[ "${pinned_id}" != "${tagged_id}" ]]; then
+    warn "${tag} on this machine is not the image that ${SERVICE} runs, so a deploy could change its version. Unless you are upgrading, run: docker tag ${image} ${tag}"
+  fi
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/registry.sh
+
+# Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
+has_tag() {
+  local name="${1%@*}"
+  [[ "${name##*/}" == *:* ]]
+}
+
+# ==== 13. Hosts =======================================================================================================
+
+# == cleared-hosts.sh
+# Keeps a new instance from starting on the data of a dropped one.
+#
+# Problem: the Control Plane reuses any data that it finds in an instance's directory, and the recovery host cannot see
+# whether another host still has such data.
+# Rule: a host whose instances were dropped gets no new ones until it is "cleared": it has moved their data aside, and
+# that is recorded in etcd under plan-recovery/cleared/. Each removal deletes that record.
+# Reason: a node that started on old data would lack every change made since it was dropped.
+
+# Prints what this host still has to clear, or nothing. On other hosts, that is each database that is waiting for the
+# host to be recorded as cleared. On the recovery host, it is only the directories of dropped instances: that host needs
+# no record, because the re-add script runs there and inspects the disk itself.
+list_clearing_work() {
+  local records="$1"
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
+    list_dropped_directories "${records}"
+  else
+    jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}"
+  fi
+}
+
+# Prints the directories of this host's instances that have been dropped. Each is checked against the current spec,
+# because a removal is recorded before its request is sent, and so may never have happened.
+list_dropped_directories() {
+  local records="$1"
+  local databases database directories spec
+  databases=$(jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}") || return
+  for database in ${databases}; do
+    directories=$(list_instance_directories)
+    spec=$(get_stored_value "/database_specs/${database}") || die_unreadable "${database}"
+    jq_list_dropped_directories -r --arg host "${HOST}" --arg id "${database}" --arg directories "${directories}" \
+      <<<"${spec:-null}" || return
+  done
+}
+
+# Sets CLEARING_WORK, which is empty unless this host still has to set dropped instances aside, or to record that it
+# has.
+assess_dropped_instances() {
+  local records
+  records=$(read_records)
+  CLEARING_WORK=$(list_clearing_work "${records}")
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == records.sh
+# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
+
+# Prints the output of an etcdctl query, or exits.
+read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
+
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+
+# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
+# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
+# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
+# login, so it is looked up only if the first read fails.
+# shellcheck disable=SC2120  # most callers need no further prefix
+read_records() {
+  local records root
+  if ! records=$(read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null); then
+    root=$(retry_once get_key_root) || die_etcd_unreadable
+    records=$(read_records_below "${root}" "$@") || die_etcd_unreadable
+  fi
+  printf '%s\n' "${records}"
+}
+
+read_records_below() {
+  local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
+  local requests response values value
+  printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
+    plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
+  response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
+  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
+  for value in ${values//\"/}; do
+    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
+  done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
+}
+
+# == decode-records.jq
+
+# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
+# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
+# Control Plane's key prefix.
+# An instance that was removed and added again has the same id as before. A quarantine record therefore applies only if
+# its creation time matches the instance's.
+jq_decode_records() {
+  jq '
+    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
+    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
+    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
+      select(below("\($root)/hosts/") != {})
+    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
+      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
+        scope: "\(.database_id):\(.node_name)", created_at}]}
+      + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]
+        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
+      | select($record.created_at == .created_at) | . + $record]' "$@"
+}
+
+# ==== 13. Hosts =======================================================================================================
+
+# == list-waiting-databases.jq
+
+# Reads the result of read_records, and prints the databases from which an instance on $host has been dropped. Prints
+# nothing if $host has already recorded that it has moved the data of those instances aside.
+jq_list_waiting_databases() {
+  jq '
+    select(.cleared[$host] == null and .removed != {})
+    | (.removed | map_values(.hosts[$host])) + (.restore | map_values(.request.spec))
+    | to_entries[] | select(.value | IN(.nodes[]?.host_ids[]; $host) and (.is_rebuilt | not)).key' "$@"
+}
+
+# == swarm/old-instances.sh
+
+list_instance_directories() {
+  local directory
+  for directory in "${DATA_DIR_OF["${HOST}"]}"/instances/*; do
+    if [[ -d "${directory}" ]]; then echo "${directory}"; fi
+  done
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == api.sh
+# Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
+
+die_unreadable() {
+  local database="$1"
+  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
+}
+
+# ==== 13. Hosts =======================================================================================================
+
+# == list-dropped-directories.jq
+
+# Reads the stored spec of database $id. Prints those of $directories that belong to this database, and to a node that
+# the spec no longer places on $host. Each directory is named after its instance, as DATABASE-NODE-HASH.
+jq_list_dropped_directories() {
+  jq '
+    [.nodes[]? | select(IN(.host_ids[]; $host)).name] as $kept
+    | $directories / "\n" | .[]
+    | select(capture("/(?<database>[^/]+)-(?<node>n[0-9]+)-[^-/]+$")
+      | .database == $id and (IN(.node; $kept[]) | not))' "$@"
+}
+
+# ==== 12. Promotion ===================================================================================================
+# A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
+# held: none of its instances is promoted until queries on Postgres itself have shown which one has the most commits.
+#
+# Sets: EXIT_HOOKS
+# State in plan-recovery/, on disk or in etcd: holds, promotions, stopped
+
+# == promote-script.sh
+# Only the promote script promotes replicas. Other scripts start it through these functions, if it may have work to do.
+
+# Starts the promote script if a hold, a quarantine or an unfinished promotion is on record. This host's files are
+# checked before etcd, because that is faster, and a held node accepts no writes in the meantime.
+start_promotions() {
+  local records
+  if has_any_file plan-recovery/{holds,stopped}/*; then records='local'; else records=$(list_promotion_keys); fi
+  if [[ -n "${records}" ]]; then run_promote_script --apply; fi
+}
+
+list_promotion_keys() {
+  read_etcd get --prefix --keys-only plan-recovery/ | sed -nE '/^plan-recovery\/(holds|quarantine|promotions)\//p'
+}
+
+# Runs the promote script with the given arguments and this script's common options, and exits if it fails.
+run_promote_script() {
+  local arguments=("$@")
+  local script="${SELF%/*}/${PROMOTE_SCRIPT}" status=0
+  local given
+  local -a options=()
+  if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
+  given=$(list_given_options --address --moved --incident --verbose --wait-factor --also)
+  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
+  EXIT_HOOKS+=(stop_child_scripts)
+  run_child_script promote "${script}" "${arguments[@]}" "${options[@]}" || status=$?
+  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # the child has printed its error: see `die`
+}
+
+# #### Checks ##########################################################################################################
+
+# ==== 4. Service ======================================================================================================
+
+# == machine.sh
+
+# Requires that this is the script's host, and that it has the tools that every script needs.
+require_this_machine() {
+  require_commands jq curl openssl getent ip
+  require_base_tools
+  require_service_manager
+  require_host_address
+  require_machine_id
+}
+
+require_host_address() {
+  local translation
+  if has_address "${ADDRESS}"; then return; fi
+  if ! is_own_address "${ADDRESS}"; then
+    translation=$(describe_declaring_translation "${ADDRESS}")
+    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
+      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
+  fi
+  require_hairpin
+}
+
+# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
+# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
+require_machine_id() {
+  local actual='missing' recorded='none'
+  if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
+  if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
+  if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
+  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
+    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
+      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
+  fi
+}
+
+# == swarm/service.sh
+
+require_service_manager() { require_commands 'docker'; }
+
+# Requires that the Control Plane's service has the inventory's data directory and ports. On other ports, a healthy
+# cluster looks like a lost one, and another directory can be a copy that was left behind when the data was moved.
+require_service_as_planned() {
+  local container service
+  container=$(get_latest_container)
+  if [[ -z "${container}" ]]; then
+    # A stopped container may have been pruned. Only a manager with a leader can read the service instead, so phase 1
+    # checks it again in require_startable_service.
+    service=$(probe_own_service) || return 0
+    container=$(jq_describe_planned_container -c <<<"${service}")
+  fi
+  require_container_as_planned "${container}"
+}
+
+# Prints this host's service as "docker service inspect" does. It does not wait for the Swarm to find a leader.
+probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
+
+require_container_as_planned() {
+  local container="$1"
+  local sources environment config
+  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
+  if [[ "${sources}" != *'{{'* ]] && ! has_data_dir_among "${sources}"; then # Swarm fills in templates
+    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
+  fi
+  environment=$(jq -r '.Config.Env[]' <<<"${container}")
+  require_planned_data_dir "${container}" "${environment}"
+  config=$(get_config_path "${container}")
+  require_planned_ports "${SERVICE}" "${environment}" "${config}"
+}
+
+# Checks PGEDGE_DATA_DIR as well as the mounts. If the service mounts a parent directory and the data has moved within
+# that parent, the inventory's path is still mounted, but may contain an old copy.
+require_planned_data_dir() {
+  local container="$1" environment="$2"
+  local path mounts actual planned
+  path=$(sed -n 's/^PGEDGE_DATA_DIR=//p' <<<"${environment}" | tail -n 1)
+  if [[ "${path}" != /* || "${path}" == "${DATA_DIR}" ]]; then return 0; fi
+  mounts=$(jq -c .Mounts <<<"${container}")
+  path=$(map_container_paths "${mounts}" <<<"${path}")
+  if [[ -z "${path}" || "${path}" == *'{{'* ]]; then return 0; fi
+  actual=$(realpath -m -- "${path}")
+  planned=$(realpath -m -- "${DATA_DIR}")
+  if [[ "${actual}" != "${planned}" ]]; then
+    die 78 "${SERVICE} keeps its data in ${path}, not in ${DATA_DIR}" 'correct the inventory, and compile again'
+  fi
+}
+
+# Compares the Control Plane's ports with the inventory. The NAME=VALUE lines override the configuration file.
+require_planned_ports() {
+  local subject="$1" environment="$2" config="$3"
+  local key variable port
+  local -A planned=([http.port]="${API_URL##*:}")
+  local -A purpose=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
+  if is_one_of "${HOST}" "${SERVERS[@]}"; then
+    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
+  fi
+  for key in "${!planned[@]}"; do
+    variable="PGEDGE_${key/./__}"
+    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
+    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
+    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
+      die 78 "${subject} serves ${purpose["${key}"]} on port ${port}, not ${planned["${key}"]}" \
+        'correct the inventory, and compile again'
+    fi
+  done
+}
+
+# Prints where a container's configuration file is on this host, or nothing.
+get_config_path() {
+  local container="$1"
+  local path mounts
+  if [[ "${container}" != *'"-c'* && "${container}" != *'"--config-path'* ]]; then return 0; fi # saves starting jq
+  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}") || return
+  if [[ -z "${path}" ]]; then return 0; fi
+  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
+  map_container_paths "${mounts}" <<<"${path}"
+}
+
+has_data_dir_among() {
+  local sources="$1"
+  local data_dir source resolved
+  data_dir=$(realpath -m -- "${DATA_DIR}") || abort
+  while IFS= read -r source; do
+    resolved=$(realpath -m -- "${source:-/nonexistent}") || abort
+    if [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
+  done <<<"${sources}"
+  return 1
+}
+
+# ==== 2. Addresses ====================================================================================================
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
+# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
+# /etc/plan-nat-addresses.
+
+list_translated_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_addresses ip_address
+  if has_address "${address}"; then return 0; fi
+  translated=$(list_translated_addresses) || abort
+  if [[ -z "${translated}" ]]; then return 1; fi
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+describe_declaring_translation() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
+# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
+# listening on loopback either, because the Control Plane is then simply stopped.
+require_hairpin() {
+  local port
+  port=$(probe_port "${API_URL}")
+  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
+    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
+      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
+  fi
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/power-cut.sh
+
+# Requires that Docker can write its state, and that the clock fits its Swarm certificate.
+# Docker is not asked where its state is, because it may not have started, and takes 20 s to answer without a leader.
+# The argument is `revival` in the script that can revive the Swarm.
+require_sound_machine() {
+  local purpose="${1:-}"
+  local docker_root='' certificate
+  if [[ -f /etc/docker/daemon.json ]]; then
+    docker_root=$(jq -Rsr 'fromjson? | objects | ."data-root" | strings' /etc/docker/daemon.json)
+  fi
+  require_writable_directory "${docker_root:=/var/lib/docker}"
+  certificate="${docker_root}/swarm/certificates/swarm-node.crt"
+  if [[ "${purpose}" == 'revival' ]] && can_renew_by_revival "${certificate}"; then
+    warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart Docker or this machine: reviving the Swarm renews the certificate, but only while this manager is still running"
+    return
+  fi
+  require_clock_within "${certificate}" \
+    'if it is wrong, set the clock (timedatectl), systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
+}
+
+# Succeeds if the Swarm certificate has expired, but this manager is still running. A Swarm without a leader renews no
+# certificates. "docker swarm init --force-new-cluster" accepts an expired certificate, but needs a running manager, and
+# Docker cannot restart its manager with that certificate.
+can_renew_by_revival() {
+  local certificate="$1"
+  local end now DOCKER_INFO
+  if ! is_certificate "${certificate}"; then return 1; fi
+  end=$(openssl x509 -noout -enddate -in "${certificate}") || abort
+  end=$(date -d "${end#*=}" +%s) || abort
+  now=$(date +%s) || abort
+  if ((now <= end)); then return 1; fi
+  load_docker_info || abort
+  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"
+}
+
+# Swarm does not start a service that is placed by a former host name. Takes the output of "docker service inspect".
+require_placement_here() {
+  local service="$1"
+  local constraints
+  if [[ "${service}" != *node.hostname* ]]; then return 0; fi
+  constraints=$(jq -r '.[0].Spec.TaskTemplate.Placement.Constraints[]?' <<<"${service}")
+  require_host_name_in "${constraints}"
+}
+
+# Refuses if one of these placement constraints asks for another host name. Swarm ignores the case of both.
+require_host_name_in() {
+  local constraints="$1"
+  local constraint wanted current node DOCKER_INFO="${DOCKER_INFO:-}"
+  if [[ -z "${DOCKER_INFO}" ]]; then load_docker_info; fi
+  current=$(get_docker_info .Name)
+  node=$(get_docker_info .Swarm.NodeID)
+  while IFS= read -r constraint; do
+    if [[ ! "${constraint// /}" =~ ^node\.hostname==(.+) ]]; then continue; fi
+    wanted="${BASH_REMATCH[1]}"
+    if [[ "${wanted,,}" == "${current,,}" ]]; then continue; fi
+    die 78 "${SERVICE} is placed on the host name ${wanted}, but this machine is called ${current}, so it would not start" \
+      "run hostnamectl set-hostname ${wanted}; systemctl restart docker. Or, if the Swarm has a leader, keep the name and run: docker service update --detach --constraint-rm ${constraint@Q} --constraint-add node.id==${node} ${SERVICE}; then run this script again"
+  done <<<"${constraints}"
+}
+
+# Requires that the service of a returning host is not placed by a former host name, if the Swarm can be asked.
+require_returning_placement() {
+  local service
+  service=$(probe_own_service) || return 0 # only a manager with a leader can ask
+  require_placement_here "${service}"
+}
+
+# == power-cut.sh
+# After a power cut, a wrong clock or a read-only disk can look like damaged data or a broken cluster. These checks
+# report the real cause first.
+
+# Requires that the clock is within the validity of a certificate. Other checks report an unreadable certificate.
+require_clock_within() {
+  local certificate="$1" fix="$2"
+  local dates first last now
+  if ! is_certificate "${certificate}"; then return 0; fi
+  dates=$(openssl x509 -noout -dates -in "${certificate}" | cut -d = -f 2)
+  first=$(date -d "${dates%$'\n'*}" +%s)
+  last=$(date -d "${dates#*$'\n'}" +%s)
+  now=$(date +%s)
+  if ((now >= first && now <= last)); then return 0; fi
+  now=$(date -u '+%b %e %T %Y GMT')
+  die 78 "the clock says ${now}, but ${certificate} is valid from ${dates/$'\n'/ to }" "${fix}"
+}
+
+require_writable_directory() {
+  local directory="$1"
+  if [[ -d "${directory}" && ! -w "${directory}" ]]; then
+    die 78 "${directory} is read-only" \
+      "check its file system (findmnt -T ${directory}, dmesg), and remount it read-write or reboot; then run this script again"
+  fi
+}
+
+# == swarm/docker.sh
+
+# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
+# unless the command has taken effect.
+# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
+docker_retry() {
+  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
+  local output error deadline now spec_before LAST_STATE reported=''
+  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
+  # can block changes to the Swarm for minutes, so allow more time.
+  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
+  spec_before=$(get_spec_before_update "$@") || return
+  deadline=$(get_deadline "${limit}") || return
+  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
+    error=$(tail -n 1 -- "${error_file}") || return
+    now=$(get_uptime) || return
+    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
+      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
+    elif ((now >= deadline)); then
+      die_timed_out "docker $* failed: ${error:-no answer}" \
+        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
+    fi
+    if [[ -z "${reported}" ]]; then
+      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
+    fi
+    reported='yes'
+    sleep 3
+    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
+      'done|repeatable' probe_docker_result "${spec_before}" "$@"
+    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
+  done
+  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
+}
+
+# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+# Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
+load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
+
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+# Prints the newest container of this host's service as JSON, or nothing if there is none.
+get_latest_container() {
+  local id container
+  for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
+    id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
+    if [[ -z "${id}" ]]; then return; fi
+    if container=$(docker_once inspect "${id}" 2>&1); then
+      jq -c '.[0]' <<<"${container}"
+      return
+    fi
+  done
+  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
+}
+
+# == swarm/repetition.sh
+# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
+# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
+
+# Prints the spec of a service if this command is an update of it that must not be repeated.
+get_spec_before_update() {
+  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
+    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
+  fi
+}
+
+# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
+probe_docker_result() {
+  local spec_before="$1" command="${*:2}" target="${*: -1}"
+  local is_done='false' name
+  if [[ -n "${spec_before}" ]]; then
+    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
+  elif [[ "${command}" == 'swarm leave '* ]]; then
+    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
+  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
+    name="${BASH_REMATCH[1]}"
+    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
+  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
+    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
+  elif [[ "${command}" == 'service rm '* ]]; then
+    is_done=$(probe_service_existence "${target}" false true) || return
+  fi
+  case "${is_done}" in
+    true) echo 'done' ;;
+    false) echo repeatable ;;
+    *) return 1 ;;
+  esac
+} 2>/dev/null
+
+# Prints one answer if a service exists and the other if it does not.
+probe_service_existence() {
+  local service="$1" if_present="$2" if_absent="$3"
+  local error
+  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
+    echo "${if_present}"
+  elif [[ "${error,,}" == *'no such service'* ]]; then
+    echo "${if_absent}"
+  else
+    return 1
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == api.sh
+
+# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints the body of a successful GET on the recovery host, or fails.
+api_get() {
+  local path="$1"
+  api_request 15 -f "${RECOVERY_API}${path}"
+}
+
+# Prints the result of a jq program on the response to a GET. If the program fails or prints nothing, logs the reason
+# and returns 22, which is curl's status for an HTTP error.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result status=0
+  body=$(api_get "${path}") || return
+  result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
+  if ! has_answered '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
+    if ((status > 128)); then return "${status}"; fi
+    printf '%s\n' "${result}" >&2
+    return 1
+  fi
+  if ((status != 0)) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 22
+  fi
+  printf '%s\n' "${result}"
+}
+
+# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
+# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
+    || return
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo silent ;;
+  esac
+}
+
+# Reads the list of hosts from the API, or fails. Sets HOST_ENTRIES to that list as a JSON array, HOST_STATES to lines
+# of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
+read_host_entries() {
+  local answer
+  answer=$(api_query /v1/hosts -rc '.hosts | arrays
+    | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
+  # shellcheck disable=SC2034  # not every script reads the entries
+  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
+  # shellcheck disable=SC2034  # nor the names
+  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
+  learn_new_addresses "${HOST_STATES}"
+}
+
+load_host_entries() {
+  if ! read_host_entries; then
+    die_timed_out "could not read the hosts from the API at ${RECOVERY_API}" \
+      "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
+  fi
+  debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
+}
+
+# Prints the Swarm node that the cluster has on record for a host, or nothing.
+get_recorded_node() {
+  local host="$1"
+  awk -v host="${host}" '$1 == host "" && $3 != "null" { print $3 }' <<<"${HOST_STATES}"
+}
+
+is_registered() {
+  local host="$1"
+  is_listed "${host}" "${REGISTERED_HOSTS}"
+}
+
+# Prints a field of a host entry, given as a jq path, or nothing.
+get_host_field() {
+  local host="$1" path="$2"
+  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
+}
+
+# Requires that this host's clock is within 15 s of the recovery host's.
+# The Control Plane lists a host whose clock is 30 s off as unreachable.
+require_synchronized_clock() {
+  local header remote_time local_time skew
+  header=$(api_request 5 -o /dev/null -D - "${RECOVERY_API}/v1/version" | sed -n 's/\r$//; s/^[Dd]ate: //p') \
+    || header=''
+  if [[ -z "${header}" ]]; then die 75 "could not read the time at ${RECOVERY_API}" 'run this script again in a minute'; fi
+  remote_time=$(date -d "${header}" +%s)
+  local_time=$(date +%s)
+  skew=$((remote_time - local_time))
+  if ((${skew#-} > 15)); then
+    die 78 "the clocks of ${HOST} and ${RECOVERY_HOST} differ by ${skew#-} s" \
+      'synchronize them, then run this script again'
+  fi
+}
+
+# Requires that this machine has any certificates that the API asks for.
+require_api_certificates() {
+  local argument
+  for argument in "${API_TLS[@]}"; do
+    if [[ "${argument}" == /* && ! -s "${argument}" && ! -s "${SCRATCH}/backup/files${argument}" ]]; then
+      die 78 "${argument}, which is needed to call the API, is missing" 'copy it to this machine'
+    fi
+  done
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == credentials.sh
+
+# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
+# with them.
+require_credentials() {
+  local directory="$1" fix="$2"
+  local damage
+  damage=$(describe_damaged_credentials "${directory}")
+  if [[ -n "${damage}" ]]; then
+    die 78 "${damage}" "${fix}"
+  elif ! load_credentials "${directory}"; then
+    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
+  fi
+  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
+    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
+      "run this script on ${HOST}, with its own data directory"
+  fi
+}
+
+# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
+# fsync these files, so a power cut soon after a join can damage them.
+describe_damaged_credentials() {
+  local directory="$1"
+  local file damaged=''
+  if ! has_generated_config "${directory}"; then return 0; fi
+  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
+    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+  done
+  if [[ -z "${damaged}" ]]; then return 0; fi
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+}
+
+# Succeeds if a file can be read, but lacks the text with which it should end.
+is_cut_off() {
+  local file="$1" ending="$2"
+  local text
+  [[ -r "${file}" ]] || return
+  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
+  [[ ! "${text}" =~ ${ending} ]]
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  export ETCDCTL_USER=''
+  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
+  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
+    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# ==== 5. State ========================================================================================================
+
+# == run-directory.sh
+
+# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
+# get_recovery_state instead of testing markers.
+has_marker() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+exit_already_done() {
+  if is_guided; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
+  exit 0
+}
+
+# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
+# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
+is_own_recovery() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+# Requires that no rollback was interrupted on this host.
+require_no_partial_rollback() {
+  if is_in_state rolling-back; then
+    die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
+  fi
+}
+
+is_current_run() { has_marker id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_abandoned; }
+
+# The gate is a directory that exists only on hosts whose etcd data belongs to this recovery. A gated service cannot
+# start without that directory, so a server with old data stays down. The gate is outside RUN_DIR, so that deleting
+# RUN_DIR to free space never keeps a service from starting.
+is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
+
+get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
+
+# Requires that etcd answers, accepts this host's certificate and password, and was restored by this plan. Sets
+# RECOVERY_ID and RUN_DIR from the ID that phase 4 has written to etcd.
+require_restored_cluster() {
+  local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
+  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
+  if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
+  if ! { RECOVERY_ID=$(get_published_recovery_id); } 2>"${SCRATCH}/error"; then
+    require_accepted_login "$(<"${SCRATCH}/error")"
+    die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
+  fi
+  if ! is_own_recovery "${RECOVERY_ID}"; then
+    die 78 "the cluster at ${RECOVERY_ETCD} was not restored by this plan" \
+      "${finish}. If quorum was never lost, just start the hosts that are down"
+  fi
+  RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
+  require_matching_incident
+}
+
+require_accepted_login() {
+  local error="$1"
+  if is_login_denied "${error}"; then
+    die 78 "the cluster rejects ${HOST}'s password: authentication failed" "${REJOIN_ADVICE}"
+  elif [[ "${error}" =~ tls:\ [^\"\\]* ]]; then
+    die 78 "the TLS handshake with ${RECOVERY_ETCD} failed: ${BASH_REMATCH[0]}" \
+      "correct the clock (date). If it is right and the certificates are damaged, ${REJOIN_ADVICE}"
+  fi
+}
+
+require_matching_incident() {
+  local number="${RUN_DIR##*-}"
+  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
+    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
+  fi
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == etcd-client.sh
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
+# report_failed_read can say which request has failed.
+etcdctl_within() {
+  local seconds="$1"
+  local status=0 limit="$((seconds * ${WAIT_FACTOR:-1}))s"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
+  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
+    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
+  fi
+  return "${status}"
+}
+
+# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
+# and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
+get_members() {
+  etcdctl_timed member list \
+    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
+}
+
+# Prints the lines of get_members that belong to a server.
+get_members_of() {
+  local host="$1"
+  get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
+    '$4 == name "" || index("," $2 ",", "," url ",")'
+}
+
+# Prints voter, learner or absent.
+probe_membership() {
+  local host="$1"
+  local entry role
+  entry=$(get_members_of "${host}" 2>/dev/null) || return
+  read -r _ _ role _ <<<"${entry}"
+  echo "${role:-absent}"
+}
+
+# == etcd-server.sh
+
+# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
+# separate exit status for that.
+is_login_denied() {
+  local error="$1"
+  [[ "${error}" == *'authentication failed'* ]]
+}
+
+# ==== 5. State ========================================================================================================
+
+# == progress.sh
+# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
+# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
+# stage. The file names of earlier releases are recognized too.
+
+# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
+# furthest stage that the recovery has reached:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local directory="$1"
+  if [[ -e "${directory}/quorum-intact" ]]; then
+    echo quorum-intact
+  elif [[ -e "${directory}/superseded" ]]; then
+    echo superseded
+  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${directory}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${directory}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
+# superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
+    echo finished
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+    echo started
+  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
+# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
+has_opened_own_gate() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}") || abort
+  is_one_of "${state}" "$@"
+}
+
+is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# ==== 2. Addresses ====================================================================================================
+
+# == new-addresses.sh
+
+# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
+# options. The arguments are data directories, and the first one that has a file of saved moves is used.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
+  # may move to the same new address.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Detects other servers that have moved, from the addresses in the API's list of hosts. If a server is already known to
+# have moved and is not healthy, its entry is ignored, because the entry may still have the former address.
+learn_new_addresses() {
+  local host_states="$1"
+  local host state addresses known
+  while read -r host state _ addresses; do
+    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
+    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
+    known="${ADDRESSES_OF["${host}"]}"
+    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
+  done <<<"${host_states}"
+}
+
+# Succeeds if the reported addresses are IP addresses that all differ from the known ones. A host that uses a host name
+# never counts as moved, because name resolution takes care of its new address.
+are_new_addresses() {
+  local addresses="$1" known="$2"
+  local address
+  for address in ${addresses}; do
+    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
+  done
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
+}
+
+record_new_addresses() {
+  local moves
+  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
+  moves=$(list_moves)
+  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
+}
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Succeeds if this host's certificates and configuration may contain an outdated address. That includes the case where
+# --address gives the address that is in the inventory, which may be newer than those files.
+is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local moved_host
+  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
+  done | sort
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == relocation.sh
+
+# Requires that a host that has moved does not have the address of another. Another host may have moved to this address,
+# or have been added at it.
+require_free_address() {
+  local owner
+  if ! has_moved "${HOST}"; then return 0; fi
+  owner=$(jq -r --arg host "${HOST}" --arg address "${ADDRESS}" \
+    'first(.[] | select(.id != $host and IN(.peer_addresses[]?; $address)).id)' <<<"${HOST_ENTRIES}")
+  if [[ -n "${owner}" && "${FORMER_ADDRESS_OF["${owner}"]:-}" != "${FORMER_ADDRESS_OF["${HOST}"]}" ]]; then
+    die 78 "${ADDRESS} is the address of ${owner}" "give ${HOST} an address of its own"
+  fi
+}
+
+# ==== 13. Hosts =======================================================================================================
+
+# == join.sh
+
+# Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
+has_joined() {
+  local host="$1" api_url="$2"
+  local api_state
+  [[ $'\n'"${HOST_STATES}" == *$'\n'"${host} healthy "* ]] || return
+  api_state=$(probe_api "${api_url}") || abort
+  [[ "${api_state}" == 'serving' ]]
+}
+
+report_split_brain() {
+  local host="$1"
+  warn "split brain: ${host} is serving the old cluster. Finish bash recover.sh there, or power it off now"
+  info "Data loss: whatever the old cluster accepted on ${host}. It remains in the etcd/ that is set aside there"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == set-aside.sh
+
+is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+
+# ==== 3. Cluster ======================================================================================================
+
+# == members.sh
+
+# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
+# cannot accept a login.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints yes, no or silent: whether the member at a client URL has a leader.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || is_peer_failure || return
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo silent ;;
+  esac
+}
+
+# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
+# even without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+get_revision_from_metrics() {
+  local client_url="$1"
+  etcd_http_request 5 "${client_url}/metrics" \
+    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
+}
+
+# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
+# even for a member that has had no leader since it started, and so does not serve its client port yet.
+get_revision_from_peer() {
+  local peer_url="$1"
+  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
+    | jq -ne 'input.header.revision | numbers' 2>/dev/null
+}
+
+# Prints the state of a server, from the first of its addresses that answers:
+#   serving                   it has a leader
+#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
+#   uninitialized             it has no data
+#   unreachable               no port accepts a connection, which does not prove that it is off
+#   unknown                   a port is open, but there is no usable answer
+# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
+probe_server() {
+  local host="$1" seconds="${2:-1.3}"
+  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
+  # If this host has moved, its certificate may not cover the new address yet, so it is probed on loopback.
+  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
+  for address in ${addresses}; do
+    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
+    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}") || return
+    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}") || return
+    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
+    if [[ -n "${listening}" ]]; then
+      probe_server_at "${api_url}" "${client_url}" "${peer_url}" || return
+      return
+    fi
+  done
+  echo unreachable
+}
+
+probe_server_at() {
+  local api_url="$1" client_url="$2" peer_url="$3"
+  local has_leader api_state='silent' voters revision
+  has_leader=$(probe_leader "${client_url}") || return
+  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
+
+  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif voters=$(get_known_voters "${peer_url}"); then
+    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
+      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
+    fi
+    echo "running ${revision} ${voters}"
+  else
+    echo "${api_state/silent/unknown}"
+  fi
+}
+
+# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
+survey_servers() {
+  local surveyed="$1" seconds="${2:-}"
+  local answers host state revision voters
+  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
+  if [[ -z "${surveyed}" ]]; then return; fi
+  answers=$(ask_each "${surveyed}" describe_server "${seconds}")
+  while read -r host state revision voters; do
+    STATE_OF["${host}"]="${state}"
+    REVISION_OF["${host}"]="${revision:-unknown}"
+    VOTERS_OF["${host}"]="${voters}"
+    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
+  done <<<"${answers}"
+}
+
+describe_server() {
+  local seconds="$1" host="$2"
+  printf '%s ' "${host}"
+  probe_server "${host}" "${seconds}"
+}
+
+# Probes the servers that are not members of the restored cluster. If one of them has a leader, the old cluster is still
+# running.
+survey_non_members() {
+  local names host
+  local -a outsiders=()
+  names=$(get_members | awk '{ print $4 }')
+  for host in "${SERVERS[@]}"; do
+    if ! is_listed "${host}" "${names}"; then outsiders+=("${host}"); fi
+  done
+  survey_servers "${outsiders[*]}"
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/describe-planned-container.jq
+
+# Converts the output of "docker service inspect" to the fields that "docker inspect" would print for its container.
+# The source of a volume is a name, and its files are taken to be in Docker's default place.
+jq_describe_planned_container() {
+  jq '
+    .[0].Spec.TaskTemplate.ContainerSpec
+    | {
+        Args: (.Command[1:] + .Args),
+        Config: {Env: (.Env // [])},
+        Mounts: [.Mounts[]? | select(.Source) | {
+          Source: (if .Type == "volume" then "/var/lib/docker/volumes/\(.Source)/_data" else .Source end),
+          Destination: .Target
+        }]
+      }' "$@"
+}
+
+# == swarm/installation.sh
+# How the Control Plane is installed on this host: its version and the files that it reads.
+
+# Reads paths inside a container, and prints where its mounts put them on this host.
+map_container_paths() {
+  local mounts="$1"
+  jq -Rr --argjson mounts "${mounts}" '. as $path
+    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
+    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
+}
+
+# ==== 8. Swarm ========================================================================================================
+
+# == membership.sh
+
+# Requires that this machine is in the recovery host's Swarm, or has a token to join it.
+# Sets SWARM_MEMBERSHIP to member, foreign (in another Swarm, or at an outdated address) or none. If the machine has to
+# join, this also reads the join token for the given role.
+assess_swarm_membership() {
+  local role="$1"
+  poll_until "${DEADLINE_SWARM}" "Docker to reconnect to ${RECOVERY_HOST}" 'member .*|foreign|none|locked|error' \
+    probe_swarm_membership || true
+  read -r SWARM_MEMBERSHIP SWARM_NODE <<<"${LAST_STATE}"
+  debug "Swarm membership: ${SWARM_MEMBERSHIP} ${SWARM_NODE}"
+  case "${SWARM_MEMBERSHIP}" in
+    member) ;;
+    foreign | none) require_swarm_token "${role}" ;;
+    locked) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
+    *)
+      die 75 "Docker has not reconnected to the Swarm of ${RECOVERY_HOST}: its state is ${LAST_STATE}" \
+        "systemctl restart docker, wait a minute, then run this script again. If docker node ls fails on ${RECOVERY_HOST}, first run bash recover.sh on ${RECOVERY_HOST}, to revive the Swarm. If that does not help: docker swarm leave --force"
+      ;;
+  esac
+}
+
+# Prints this machine's relation to the recovery host's Swarm. It compares node IDs rather than addresses, because the
+# Swarm may use another network than etcd. While Docker reconnects, its list of managers is incomplete, so a list
+# without the recovery host does not prove that this machine is in another Swarm.
+probe_swarm_membership() {
+  local fields node_state node manager known_managers
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return
+  printf '%s\n' "${DOCKER_INFO}" >"${SCRATCH}/docker-info" # for join_swarm, because asking can take 20 s
+  fields=$(get_docker_info '.Swarm | [.LocalNodeState, .NodeID, .RemoteManagers[]?.NodeID] | join(",")') || return
+  IFS=, read -r node_state node known_managers <<<"${fields}"
+  manager=$(get_recorded_node "${RECOVERY_HOST}") || return
+  if [[ "${node_state}" == 'inactive' ]]; then
+    echo none
+  elif has_stale_swarm_address; then
+    echo foreign
+  elif is_one_of "${node_state}" active pending && is_listed "${manager}" "${known_managers}"; then
+    echo "member ${node}"
+  elif is_only_manager || has_foreign_swarm_certificate; then
+    echo foreign
+  else
+    echo "${node_state}"
+  fi
+}
+
+# Succeeds if this machine is the only manager of its Swarm. That detects a second revival on this machine, which splits
+# off a separate Swarm with the same certificates. Docker reports the number of managers only if it has a leader.
+is_only_manager() {
+  is_true '.Swarm | .ControlAvailable and .Managers == 1 and [.RemoteManagers[]?.NodeID] == [.NodeID]' \
+    <<<"${DOCKER_INFO}"
+}
+
+has_foreign_swarm_certificate() {
+  local docker_root own_id port remote_id
+  docker_root=$(get_docker_info .DockerRootDir) || abort
+  own_id=$(get_swarm_id <"${docker_root}/swarm/certificates/swarm-node.crt") || true
+  port=$(get_swarm_settings | jq '.managerPort // 2377') || abort
+  remote_id=$(with_timeout 10 openssl s_client -connect "${RECOVERY_MANAGER%:*}:${port}" </dev/null | get_swarm_id) \
+    || true
+  [[ -n "${own_id}" && -n "${remote_id}" && "${own_id}" != "${remote_id}" ]]
+} 2>/dev/null
+
+get_swarm_id() { openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
+
+# Sets SWARM_TOKEN from --swarm-token-file, or asks for it. A dry run does not read a pipe or a terminal.
+# If the input is Docker's whole join command, this also sets SWARM_MANAGER to the address in that command, because the
+# Swarm may use another network or port than the script assumes.
+require_swarm_token() {
+  local role="$1"
+  local file="${OPTIONS['--swarm-token-file']:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token ${role}"
+  SWARM_TOKEN=''
+  if is_dry_run && [[ "${file:--}" == '-' || -p "${file}" ]]; then
+    info "You will need the Swarm's join token. To get it, ${how}"
+    return
+  elif [[ "${file}" == '-' ]] || [[ -z "${file}" && -t 0 ]]; then
+    SWARM_TOKEN=$(ask_for_secret "Paste the line with the Swarm's join token (${how})" SWMTKN-)
+  elif [[ -r "${file}" ]]; then
+    SWARM_TOKEN=$(<"${file}")
+  fi
+  if [[ ! "${SWARM_TOKEN}" =~ (SWMTKN-[A-Za-z0-9-]+)(\ +([^[:space:]]+:[0-9]+))? ]]; then
+    die 64 "the Swarm's join token is required${file:+, and ${file} does not contain one}" \
+      "${how}; then add --swarm-token-file FILE here, or - to paste it"
+  fi
+  SWARM_TOKEN="${BASH_REMATCH[1]}"
+  SWARM_MANAGER="${BASH_REMATCH[3]}"
+}
+
+announce_swarm_membership() {
+  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
+    announce_consequence "${HOST}" "leaves its Swarm for that of ${RECOVERY_HOST}, which stops its containers"
+    add_irreversible 'leaving that Swarm'
+  elif [[ "${SWARM_MEMBERSHIP}" == 'none' ]]; then
+    announce_consequence "${HOST}" "joins the Swarm of ${RECOVERY_HOST}"
+  fi
+}
+
+announce_node_replacement() {
+  local host="$1"
+  announce_consequence "${host}" 'takes the place of its former node in the Swarm'
+  add_irreversible "removing the former node of ${host} from the Swarm"
+}
+
+# Succeeds if this machine's Swarm node ID differs from the one that the cluster has recorded, or will after the join.
+is_new_node() {
+  local recorded
+  recorded=$(get_recorded_node "${HOST}") || abort
+  [[ "${SWARM_MEMBERSHIP}" != 'member' || "${SWARM_NODE:-${recorded}}" != "${recorded}" ]]
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/new-address.sh
+
+# Succeeds if this host is moving, and its Swarm node has an address that the machine no longer has. A node keeps the
+# address with which it joined, even through a revival. That address stays valid if the Swarm uses a network that has
+# not changed.
+has_stale_swarm_address() {
+  local address docker_root
+  is_relocating || return 1
+  address=$(get_docker_info .Swarm.NodeAddr) || abort
+  if [[ -z "${address}" ]]; then
+    docker_root=$(get_docker_info .DockerRootDir) || abort
+    if [[ ! -s "${docker_root}/swarm/docker-state.json" ]]; then return 1; fi
+    address=$(jq -r 'first(.AdvertiseAddr, .LocalAddr | select(. != ""))' "${docker_root}/swarm/docker-state.json") \
+      || abort
+    if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
+  fi
+  is_ip_address "${address}" && ! is_own_address "${address}"
+} 2>/dev/null
+
+# ==== 8. Swarm ========================================================================================================
+
+# == settings.sh
+# A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
+
+# Prints the settings that Docker knows now, as JSON.
+get_swarm_settings() {
+  local docker_root state=''
+  docker_root=$(get_docker_info .DockerRootDir) || return
+  if [[ -r "${docker_root}/swarm/docker-state.json" ]]; then
+    state=$(jq -Rsc 'fromjson? | objects' "${docker_root}/swarm/docker-state.json") || return
+  fi
+  jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
+}
+
+# == swarm-settings.jq
+
+# Reads "docker info" and then this node's docker-state.json, and prints what they say about how the Swarm was set up.
+# Only a manager with a leader reports the cluster's settings, and only the node that created it keeps some on disk.
+jq_swarm_settings() {
+  jq '
+    def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
+
+    input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster
+    | ([$swarm.RemoteManagers[]?] | sort_by(.NodeID != $swarm.NodeID)[0].Addr | endpoint // {}) as $manager
+    | ($node.ListenAddr | endpoint // {}) as $listen
+    | {
+      managerPort: $manager.port,
+      listenAddress: $listen.address,
+      listenPort: $listen.port,
+      advertiseAddress: $swarm.NodeAddr,
+      dataPathAddress: $node.DataPathAddr,
+      dataPathPort: ($cluster.DataPathPort // $node.DataPathPort),
+      addressPools: ($cluster.DefaultAddrPool // $node.DefaultAddressPool),
+      subnetSize: ($cluster.SubnetSize // $node.SubnetSize),
+      taskHistoryLimit: $cluster.Spec.Orchestration.TaskHistoryRetentionLimit,
+      heartbeat: $cluster.Spec.Dispatcher.HeartbeatPeriod,
+      certificateExpiry: $cluster.Spec.CAConfig.NodeCertExpiry,
+      snapshotInterval: $cluster.Spec.Raft.SnapshotInterval,
+      maxSnapshots: $cluster.Spec.Raft.KeepOldSnapshots,
+      notKept: (($cluster.Spec | values | [(select(.EncryptionConfig.AutoLockManagers) | "autolock"),
+        (.CAConfig.ExternalCAs[0] | values | "external CA"), (.TaskDefaults.LogDriver | values | "default log driver")]) // null)
+    }
+    | del(.dataPathPort, .subnetSize | select(. == 0)) | del(.[] | select(. == null or . == ""))' "$@"
+}
+
+# ==== 13. Hosts =======================================================================================================
+
+# == returning-instances.sh
+
+announce_returning_instances() {
+  local records consequences
+  records=$(read_records)
+  consequences=$(jq -r --arg host "${HOST}" \
+    '.instances[] | select(.host == $host).scope | "\(.) keeps its instance on \($host)"' <<<"${records}")
+  announce_consequences "${consequences}"
+  announce_repointing
+  announce_dropped_instances "${records}"
+  announce_promotion_work "${records}"
+}
+
+announce_repointing() {
+  if must_repoint_instances; then announce_consequence "${HOST}" 'restarts its database instances with the new addresses'; fi
+}
+
+# == cleared-hosts.sh
+
+announce_dropped_instances() {
+  local records="$1"
+  local work directories
+  work=$(list_clearing_work "${records}")
+  if [[ -z "${work}" ]]; then return 0; fi
+  directories=$(list_dropped_directories "${records}")
+  announce_old_instances "${directories}"
+  announce_consequence "${HOST}" 'is recorded as ready for new copies of its dropped instances, which is a later step'
+}
+
+# == old-instances.sh
+# Moves aside the data of instances that were dropped when their host was removed. If a node is added again and its old
+# directory is still there, the Control Plane starts the node on that stale data instead of copying it from another
+# node.
+
+announce_old_instances() {
+  local directories="$1"
+  local directory
+  while IFS= read -r directory && [[ -n "${directory}" ]]; do
+    announce_consequence "${directory##*/}" 'has been dropped. Its data here is set aside, not deleted'
+  done <<<"${directories}"
+}
+
+# ==== 12. Promotion ===================================================================================================
+
+# == consequences.sh
+# Describes what the promote script may do. These lines appear in the confirmation prompt of that script, and of every
+# script that starts it.
+
+announce_held_nodes() {
+  local holds="$1"
+  local scope
+  for scope in ${holds}; do
+    announce_consequence "${scope}" 'has no primary. Its most advanced instance is promoted, unless it has to wait for one'
+  done
+  if [[ -n "${holds}" ]]; then add_irreversible 'promoting a replica'; fi
+}
+
+announce_unfinished_promotions() {
+  local keys key scope
+  keys=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
+  for key in ${keys}; do
+    scope="${key##*/}"
+    announce_consequence "${scope}" 'resumes replication with any other node that is back'
+  done
+  if [[ -n "${keys}" ]]; then add_irreversible 'moving the subscriptions to where they resume'; fi
+}
+
+announce_promotion_work() {
+  local records="$1"
+  local holds rejoining
+  holds=$(list_active_holds "${records}")
+  announce_held_nodes "${holds}"
+  announce_unfinished_promotions
+  rejoining=$(jq -r --arg host "${HOST}" '.quarantine[] | select(.host == $host) | .scope
+    | "\(.) gets its replica on \($host) back. If that has commits of its own, its data is set aside"' <<<"${records}")
+  announce_consequences "${rejoining}"
+}
+
+# == promotion-hold.sh
+# Blocks promotions that would be based on stale etcd data.
+#
+# Problem: the restored etcd may predate a failover. Patroni would then promote the old primary and rewind the newer
+# one, which discards commits.
+# Rule: a node with replicas is "held" unless its restored leader key is known to be right. A hold sets Patroni's leader
+# key to a member that does not exist.
+# Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
+# promoted or rewound. The key has no lease, so a hold outlasts reboots.
+
+# Prints each node, as DATABASE:NODE, that is recorded as held either in etcd or in this host's files.
+list_recorded_holds() {
+  local records="$1"
+  { list_local_holds && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u
+}
+
+# Prints the held nodes that still have no primary. Normally only etcd is consulted, because the recovery host's files
+# can still list a hold that another host has ended. If a rollback has stopped instances, the files count too, because
+# the nodes of those instances are about to be held again.
+list_active_holds() {
+  local records="$1"
+  if has_any_file plan-recovery/stopped/*; then
+    list_recorded_holds "${records}"
+  else
+    jq -r '.holds | keys[]' <<<"${records}"
+  fi
+}
+
+list_local_holds() {
+  local file
+  for file in plan-recovery/holds/*:*; do
+    if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
+  done
+}
+
+# #### Rarer paths #####################################################################################################
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/docker.sh
+
+get_service_names() { docker_retry service ls --format '{{.Name}}'; }
+
+# Prints a value of a service's spec, given as a jq filter, or nothing.
+get_service_spec() {
+  local service="$1" filter="$2"
+  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
+}
+
+# == swarm/gate.sh
+
+# Gates the service of a lost server, so that it cannot start with its old data. The gate is a bind mount whose source
+# exists only once the recovery script on that server has created it. Swarm retries the task until then, and so starts
+# the server as soon as the gate is open. Labels save the original settings for ungate_service.
+gate_service() {
+  local service="$1" data_dir="$2" recovery_id="$3"
+  local gate="${data_dir}/plan-recovery/joined/${recovery_id}"
+  local settings saved_delay delay mode limits limit
+  local -a changes=()
+  local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
+  settings=$(docker_retry service inspect "${service}" | jq_settings_before_gate -r)
+  IFS=';' read -r saved_delay delay mode limits <<<"${settings}"
+  if [[ -z "${saved_delay}" ]]; then
+    changes=(--label-add "plan.recovery.env=${delay}s")
+    if [[ -n "${mode}" ]]; then changes+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
+  fi
+  if [[ -n "${limits}" ]]; then changes+=(--label-add "plan.recovery.limits=${limits}"); fi
+  for limit in ${limits}; do changes+=("--${limit%=*}" "${unlimited["${limit%=*}"]}"); done
+  # Docker reads a mount as a CSV record.
+  run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
+    "${changes[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
+}
+
+# == swarm/new-address.sh
+
+apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
+
+# The Control Plane advertises the addresses in its environment to etcd, and puts them into its certificate.
+set_service_address() {
+  local host="$1" service="$2"
+  local settings setting
+  local -a changes=()
+  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' | jq_readdress_environment -Rnr \
+    --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}")
+  if [[ -z "${settings}" ]]; then return 0; fi
+  for setting in ${settings}; do changes+=(--env-add "${setting}"); done
+  # Change: docker service update --env-add PGEDGE_<addresses>=<new address> ... ${service}
+  run docker_retry service update --detach "${changes[@]}" "${service}"
+}
+
+leave_swarm() {
+  # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
+  run docker_retry swarm leave --force
+}
+
+# Restarts an instance by stopping its container, which Swarm then replaces.
+restart_running_instance() {
+  local instance="$1"
+  local containers id
+  containers=$(docker_retry ps --quiet --filter "label=pgedge.instance.id=${instance}")
+  # Change: docker stop <container> (of that instance, if it is running)
+  for id in ${containers}; do run docker_once stop "${id}" || true; done # it may have just exited
+}
+
+# Copies the configuration unchanged: on Swarm, instances connect over their database's own network, whose addresses do
+# not change when a host moves.
+admit_moved_hosts() { cat; }
+
+# On Swarm there is nothing to renew, because an instance's certificate has only its name on the database's network.
+renew_instance_certificate() { :; }
+
+# == swarm/placement.sh
+
+# Prints the node ID in a service's constraints, or nothing.
+get_pinned_node() {
+  local service="$1"
+  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
+}
+
+probe_node() {
+  local node="$1"
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
+} 2>/dev/null
+
+# Pins a service to the node of a replacement machine, and drops the node that it replaces.
+pin_service() {
+  local service="$1" node="$2"
+  local old_node constraints constraint
+  local -a changes=()
+  old_node=$(get_pinned_node "${service}")
+  if [[ "${old_node}" == "${node}" ]]; then return; fi
+  constraints=$(get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]?')
+  while IFS= read -r constraint; do # a new node has none of the old one's labels, and may have another name
+    if [[ "${constraint// /}" =~ ^node\.(id|hostname|labels\..*)== ]]; then
+      changes+=(--constraint-rm "${constraint}")
+    fi
+  done <<<"${constraints}"
+  # Change: docker service update ... --constraint-add node.id==<node> ${service}
+  run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
+  if [[ -n "${old_node}" ]] && ! is_unknown_node "${old_node}"; then
+    # Irreversible: docker node demote <old node>
+    run docker_once node demote "${old_node}" || true
+    # Irreversible: docker node rm --force <old node>
+    run docker_once node rm --force "${old_node}" \
+      || warn "could not remove the former Swarm node. Run: docker node demote ${old_node}; docker node rm --force ${old_node}"
+  fi
+}
+
+# Succeeds only if Docker says that the node does not exist, as a new Swarm does for the nodes of the old one. After any
+# other error, the node may still exist.
+is_unknown_node() {
+  local node="$1"
+  local error
+  if error=$(docker_once node inspect "${node}" 2>&1 >/dev/null); then return 1; fi
+  [[ "${error,,}" == *'no such node'* || "${error}" == *"node ${node} not found"* ]]
+}
+
+# == swarm/readdress-environment.jq
+
+# Reads a Control Plane's NAME=VALUE lines, and prints those that change when it moves from $former to $address.
+jq_readdress_environment() {
+  jq '
+    ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
+      | from_entries) as $old
+    | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
+    | .PGEDGE_PEER_ADDRESSES //= [$address]
+    | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"' "$@"
+}
+
+# == swarm/settings-before-gate.jq
+
+# Reads a service, and prints the settings that gating changes, separated by semicolons: the restart delay that an
+# earlier gate has saved, the current delay, the etcd mode, and OPTION=VALUE for each setting that limits retries. A
+# gated task fails until the gate opens, so with those settings Swarm would stop retrying it.
+jq_settings_before_gate() {
+  jq '
+    .[0].Spec | [
+      .Labels["plan.recovery.env"] // "",
+      ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),
+      ([.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))] | last // ""),
+      (["restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
+        "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
+        "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" "))
+    ] | join(";")' "$@"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == decisions.sh
+
+publish_decisions() {
+  local entries
+  entries=$(format_decisions)
+  record_incident "open${entries:+ ${entries}}"
+}
+
+# Prints HOST=FATE for each entry, in the order of the inventory.
+format_decisions() {
+  local host entries=''
+  for host in "${HOSTS[@]}"; do
+    if [[ -n "${FATE_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${FATE_OF["${host}"]}"; fi
+  done
+  echo "${entries}"
+}
+
+# == incident.sh
+
+record_incident() {
+  local record="$1"
+  # Change: etcdctl put plan-recovery/incident ...
+  run etcdctl_timed put plan-recovery/incident "${record}"
+}
+
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+#
+# State in plan-recovery/, on disk or in etcd: snapshots
+
+# == archive.sh
+# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db.
+# A bare etcd snapshot is a backup too, but holds no certificates or configuration.
+
+# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
+# their names, because the clock may have been wrong.
+list_archives() {
+  local candidate
+  for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
+    if [[ "${candidate}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
+      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${candidate}"
+    fi
+  done | sort -rn | cut -f 2-
+}
+
+# == files.sh
+# The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
+# host's archive.
+
+# Prints values that the opened backup has recorded about the running Control Plane, given as a jq filter. Bare
+# snapshots and archives of earlier releases have none.
+get_recorded() {
+  local filter="$1"
+  local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
+  if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
+}
+
+# == share.sh
+# Backups may be on a network share, which the same outage may have made unreachable.
+
+# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
+# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
+is_responding() {
+  local path="$1"
+  local status=0 killed=137
+  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
+  ((status != killed))
+} >/dev/null 2>&1
+
+# ==== 8. Swarm ========================================================================================================
+
+# == membership.sh
+
+# Joins through Docker's socket, because the CLI takes the token only as an argument, which any user can read.
+join_swarm() {
+  local error
+  DOCKER_INFO=$(<"${SCRATCH}/docker-info")
+  load_swarm_settings
+  if [[ -z "${SWARM_MANAGER}" ]]; then
+    SWARM_MANAGER="${RECOVERY_MANAGER%:*}:$(get_swarm_setting '.managerPort // 2377')"
+  fi
+  build_join_request >"${SCRATCH}/swarm-join"
+  tag_own_image # leaving a Swarm removes the container that names the image
+  # Rarely: this machine is in another Swarm, or has moved
+  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
+    resign_as_manager
+    leave_swarm
+  fi
+  # Change: POST http://docker/swarm/join (on Docker's socket)
+  run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_SOCKET}" -H 'Content-Type: application/json' \
+    --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
+  error=$(<"${SCRATCH}/output")
+  if [[ -z "${error}" ]]; then return; fi
+  # Docker reports a timeout after 20 s, but keeps trying, so the join may still succeed. If the manager has refused the
+  # join, the state is "none" and the wait ends at once.
+  poll_until "${DEADLINE_SWARM}" 'Docker to join the Swarm' 'member .*|none|error' probe_swarm_membership || true
+  if [[ "${LAST_STATE}" != member* ]]; then
+    die_timed_out "could not join the Swarm at ${SWARM_MANAGER}: ${error}" \
+      "give the whole line with the token and the manager's address, and check ports ${SWARM_MANAGER##*:} and 7946; or run docker swarm join yourself. Then run this script again. If the join has timed out, the manager may be busy: wait a minute, and if it happens again, restart Docker here"
+  fi
+}
+
+# Prints the body of the join request. Unless a listen port is recorded, this machine uses the manager's port.
+build_join_request() {
+  local address='' listen_address port data_path_address
+  # Without an address, Docker advertises the one from which it reaches the manager.
+  if [[ "${SWARM_MANAGER%:*}" == "${RECOVERY_MANAGER%:*}" ]]; then address=$(get_advertise_address); fi
+  port=$(get_swarm_setting ".listenPort // ${SWARM_MANAGER##*:}")
+  listen_address=$(get_kept_address listenAddress)
+  listen_address=$(join_host_port "${listen_address:-0.0.0.0}" "${port}")
+  data_path_address=$(get_kept_address dataPathAddress)
+  jq -R --arg listen "${listen_address}" --arg own "${address}" --arg data "${data_path_address}" \
+    --arg remote "${SWARM_MANAGER}" '{ListenAddr: $listen, AdvertiseAddr: $own, DataPathAddr: $data,
+      RemoteAddrs: [$remote], JoinToken: .}' <<<"${SWARM_TOKEN}"
+}
+
+# Demotes this machine before it leaves the Swarm because of a new address. It may have become a manager of the recovery
+# host's Swarm again, and a manager that leaves without being demoted still counts towards the quorum.
+resign_as_manager() {
+  local node state
+  is_relocating || return 0
+  load_docker_info
+  node=$(get_docker_info .Swarm.NodeID)
+  state=$(probe_manager_role)
+  if [[ "${state}" == 'manager' ]]; then state=$(probe_recovery_node) || return 0; fi # it has no leader
+  if [[ "${state}" != 'ready' ]]; then return 0; fi
+  # Change: docker node demote <this node>
+  run docker_retry node demote "${node}"
+  wait_for "${DEADLINE_SWARM}" 'this machine to stop being a manager' \
+    "run on ${RECOVERY_HOST}: docker node demote ${node}" other probe_manager_role
+}
+
+probe_manager_role() {
+  docker_once info --format '{{json .}}' | jq -ner 'if input.Swarm.ControlAvailable then "manager" else "other" end'
+} 2>/dev/null
+
+wait_to_become_manager() {
+  wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" \
+    "restart Docker here, and check that ${RECOVERY_HOST} can reach its port 2377" ready probe_recovery_node
+}
+
+pin_service_here() {
+  local node
+  wait_to_become_manager
+  load_docker_info
+  node=$(get_docker_info .Swarm.NodeID)
+  pin_service "${SERVICE}" "${node}"
+}
+
+# Prints the state of the recovery host's Swarm node. Having a leader is not enough: the old managers may have elected
+# their own, and their Swarm shows the recovery host as down.
+probe_recovery_node() {
+  local node
+  node=$(get_recorded_node "${RECOVERY_HOST}") || return
+  probe_node "${node}"
+}
+
+# == revival.sh
+
+# Prints the IP address for Docker to advertise, because Docker accepts no host name. Debian resolves a machine's own
+# name to loopback, so the fallback is the source address of this machine's route to a server.
+get_advertise_address() {
+  local address ip_addresses ip_address
+  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
+    ip_addresses=$(get_ip_addresses "${address}")
+    for ip_address in ${ip_addresses}; do
+      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
+      if [[ "${address}" == "${ADDRESS}" ]]; then
+        echo "${ip_address}"
+      else
+        get_source_address "${ip_address}"
+      fi
+      return
+    done
+  done
+  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
+}
+
+# Prints the address from which this machine reaches another.
+get_source_address() {
+  local ip_address="$1"
+  ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
+}
+
+# == settings.sh
+
+# Sets SWARM_SETTINGS by merging four sources, of which a later one overrides an earlier one: this host's newest
+# archive, the backup that is being restored, the Swarm that this recovery has left, and Docker.
+load_swarm_settings() {
+  SWARM_SETTINGS=$(
+    {
+      get_archived_swarm_settings
+      get_recorded .swarm
+      if [[ -e "${RUN_DIR:-${SCRATCH}}/swarm-settings" ]]; then cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings"; fi
+      get_swarm_settings
+    } | jq -sc add
+  )
+}
+
+get_archived_swarm_settings() {
+  local archive
+  is_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
+  archive=$(list_archives | sed -n 1p)
+  if [[ -z "${archive}" ]]; then return 0; fi
+  timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' || true
+} 2>/dev/null
+
+get_swarm_setting() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
+}
+
+# Prints the named address from the settings, but only if this machine still has that address. The settings may come
+# from a lost machine or a former network.
+get_kept_address() {
+  local name="$1"
+  local address
+  address=$(get_swarm_setting ".${name}")
+  if is_ip_address "${address}" && [[ ! "${address}" =~ ^(0\.0\.0\.0|::)$ ]] && is_own_address "${address}"; then
+    echo "${address}"
+  fi
+}
+
+join_host_port() {
+  local address="$1" port="$2"
+  if [[ "${address}" == *:* ]]; then echo "[${address}]:${port}"; else echo "${address}:${port}"; fi
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == api.sh
+
+# Prints the databases as a JSON array, or fails. Control Plane 0.6 responds with {} if there are none.
+get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
+
+list_databases() { get_databases | jq -r '.[].id'; }
+
+# Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
+# They include private keys.
+get_database_resources() {
+  local database="$1"
+  get_stored_value "/resource_state/${database}" \
+    | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
+}
+
+# Prints the database's instances that belong on this host but have no data directory here.
+list_lost_instances() {
+  local database="$1"
+  local instance directory
+  get_database_resources "${database}" \
+    | jq -r --arg host "${HOST}" '.["filesystem.dir"] as $directories | .["database.instance"] // {} | keys[]
+      | . as $id | $directories["\($id)-data"] | select(.host_id == $host) | "\($id) \(.full_path)"' \
+    | while read -r instance directory; do
+      if [[ ! -d "${directory}" ]]; then echo "${instance}"; fi
+    done
+}
+
+# Prints a database's tasks as a JSON array, oldest first, or fails.
+get_database_tasks() {
+  local database="$1"
+  api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
+}
+
+# Prints the instances that an operator stopped through the API.
+list_stopped_instances() {
+  local database="$1"
+  get_database_tasks "${database}" | jq_list_stopped_instances -nr
+}
+
+# == drift.sh
+# A backup of the Control Plane does not reflect databases that were created or deleted after it was taken. Once such a
+# backup has been restored, these functions find and report those databases. They delete nothing.
+
+# Prints the databases that are deployed but unknown to the Control Plane.
+list_unknown_databases() {
+  local known deployed
+  known=$(list_databases) || return
+  deployed=$(list_deployed_databases) || return
+  jq -Rsr --rawfile known /dev/fd/4 '. / "\n" - $known / "\n" - [""] | unique[]' 4<<<"${known}" <<<"${deployed}"
+}
+
+# Prints the database of each instance on this host. A Patroni scope (cluster name) has the form DATABASE:NODE.
+list_patroni_databases() { list_local_instances | sed 's/:.*//'; }
+
+# Prints SCOPE NAME for each instance that has a patroni.yaml on this host.
+list_local_instances() {
+  local file
+  list_patroni_configs | while IFS= read -r file; do
+    if [[ -f "${file}" ]]; then
+      awk '/^(scope|name): / { gsub(/"/, ""); value[$1] = $2 } END { print value["scope:"], value["name:"] }' "${file}" || return
+    fi
+  done
+}
+
+# Records and prints a warning for each instance on this host that was added to its node after the backup. The restored
+# etcd has no login for such an instance, so the node picks a primary without considering it, even though it may have
+# the newest commits.
+note_unknown_instances() {
+  local instances unknown scope instance note
+  instances=$(read_records | jq -c .instances)
+  unknown=$(list_local_instances | jq -Rr --slurpfile known /dev/fd/4 '
+    (. / " ") as [$scope, $id] | select(IN($scope; $known[0][].scope) and (IN($id; $known[0][].id) | not))' \
+    4<<<"${instances}")
+  if [[ -z "${unknown}" ]]; then return 0; fi
+  while read -r scope instance; do
+    note="${instance} on ${HOST} is not in the backup, and may have been the primary of ${scope}: keep a copy of its \
+data before you add it again, which rewinds it"
+    # Change: etcdctl put plan-recovery/repairs/<instance> ...
+    run etcdctl_timed put "plan-recovery/repairs/${scope%:*}/${instance}" "${note}" </dev/null
+    warn "${note}"
+  done <<<"${unknown}"
+}
+
+describe_created_database() {
+  local database="$1"
+  local stop_advice
+  stop_advice=$(describe_stopping_instances "${database}")
+  echo "created after the backup, so Patroni cannot log in to etcd. To adopt its data, ${stop_advice}, then POST \
+its original id and spec to ${RECOVERY_API}/v1/databases"
+}
+
+# Warns about differences between the restored backup and the databases that are really deployed. A difference is not an
+# error, because the recovery must continue either way. Verification compares them again when all hosts are back.
+report_database_drift() {
+  local unknown known database lost advice
+  set_marker from-backup
+  note_unknown_instances
+  if ! unknown=$(list_unknown_databases) || ! known=$(list_databases); then
+    warn 'could not compare the deployed databases with the backup. Verification will try again'
+    return 0
+  fi
+  for database in ${unknown}; do
+    advice=$(describe_created_database "${database}")
+    warn "database ${database} was ${advice}"
+  done
+  for database in ${known}; do
+    if ! lost=$(list_lost_instances "${database}"); then
+      warn "could not check that database ${database} has its data on ${HOST}. Verification will try again"
+    elif [[ -n "${lost}" ]]; then
+      warn "database ${database} has no data on ${HOST}: it was deleted after the backup, or this disk is new. \
+Verification will show the remedy"
+    fi
+  done
+  if [[ -n "${known}" ]]; then
+    warn 'database specs are as old as the backup. Submit later changes again, or the next update will revert them'
+  fi
+}
+
+# == relocation.sh
+
+# Writes the new addresses into each patroni.yaml on this host. The Control Plane would correct those files only in a
+# database update, but an update needs a primary, and there is no primary until Patroni can reach etcd. Running
+# instances are restarted, because Patroni reads the etcd endpoints only at startup.
+repoint_instances() {
+  local files file
+  files=$(list_patroni_configs)
+  while IFS= read -r file; do
+    if [[ -f "${file}" ]]; then repoint_instance "${file%/configs/*}" </dev/null; fi
+  done <<<"${files}"
+}
+
+repoint_instance() {
+  local directory="$1"
+  local file="${directory}/configs/patroni.yaml" marker="plan-recovery/repointing.${directory##*/}" corrected
+  corrected=$(replace_former_addresses . <"${file}")
+  if [[ "${corrected}" != "$(<"${file}")" ]]; then
+    run touch -- "${marker}"
+    corrected=$(admit_moved_hosts <<<"${corrected}")
+    # Change: write <instance directory>/configs/patroni.yaml... (with the new addresses; the original is kept)
+    rewrite_file "${file}" <<<"${corrected}"
+  fi
+  if [[ ! -e "${marker}" ]]; then return 0; fi
+  renew_instance_certificate "${directory}"
+  restart_running_instance "${directory##*/}"
+  run rm -- "${marker}"
+}
+
+# == swarm/database-instances.sh
+# Finds and queries the Postgres instances of a Swarm cluster.
+
+# Prints the services of all databases as a JSON array, or nothing if there are none.
+get_database_services() {
+  local service_ids
+  local -a services
+  service_ids=$(docker_retry service ls --quiet --filter label=pgedge.database.id) || return
+  if [[ -z "${service_ids}" ]]; then return 0; fi
+  mapfile -t services <<<"${service_ids}"
+  docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
+}
+
+list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
+
+# Prints the databases that have a service in the Swarm or an instance on this host's disk.
+list_deployed_databases() {
+  list_patroni_databases || return
+  get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
+}
+
+describe_stopping_instances() {
+  local database="$1"
+  echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
+}
+
+# == swarm/database-services.sh
+# Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs,
+# but cannot deploy them again by itself: every update needs a running primary.
+
+# Creates what is missing for the hosts that are in this Swarm. One database that cannot be restored must not
+# hold up the others or the recovery, so it only causes a warning here, and fails verification later.
+restore_database_services() {
+  local databases database node_ids nodes
+  databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
+  if [[ -z "${databases}" ]]; then return 0; fi
+  node_ids=$(docker_retry node ls --quiet)
+  # A host that has not returned yet still reports its node id in the old Swarm.
+  # shellcheck disable=SC2016  # jq variables
+  nodes=$(api_query /v1/hosts -c --arg ids "${node_ids}" '
+    .hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
+    ') || die 75 "could not read the hosts from the API at ${RECOVERY_API}" 'run this script again in a minute'
+  for database in ${databases}; do
+    restore_database "${database}" "${nodes}"
+  done
+  repin_database_services "${nodes}"
+}
+
+# Updates the placement constraints of the databases' services. A host that has left the Swarm and joined it again has a
+# new Swarm node id, but its services are still pinned to the old id and cannot start.
+repin_database_services() {
+  local nodes="$1"
+  local changes service old_constraint new_constraint
+  changes=$(get_database_services | jq -r --argjson nodes "${nodes}" '
+    .[].Spec | "node.id==\($nodes[.Labels["pgedge.host.id"]] // empty)" as $new
+    | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
+  if [[ -z "${changes}" ]]; then return 0; fi
+  while read -r service old_constraint new_constraint; do
+    # Change: docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
+    run docker_retry service update --detach --no-resolve-image \
+      --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
+  done <<<"${changes}"
+}
+
+restore_database() {
+  local database="$1" nodes="$2"
+  local resources stopped networks services requests kind name body
+  resources=$(get_database_resources "${database}") || die_unreadable "${database}"
+  if [[ "${resources}" == '{}' ]]; then return 0; fi
+  stopped=$(list_stopped_instances "${database}")
+  networks=$(docker_retry network ls --format '{{.Name}}')
+  services=$(get_service_names)
+  requests=$(jq_build_swarm_requests -r --argjson nodes "${nodes}" --arg stopped "${stopped}" \
+    --rawfile networks /dev/fd/4 --rawfile services /dev/fd/5 4<<<"${networks}" 5<<<"${services}" <<<"${resources}")
+  if [[ -z "${requests}" ]]; then return 0; fi
+  while read -r kind name body; do
+    create_swarm_object "${kind}" "${name}" <<<"${body}"
+  done <<<"${requests}"
+}
+
+# Posts the spec on standard input to the Docker Engine API, because the CLI does not accept a spec.
+create_swarm_object() {
+  local kind="$1" name="$2"
+  local socket="${DOCKER_HOST:-unix:///var/run/docker.sock}" response_file="${SCRATCH}/docker-response" status
+  debug "run: POST /${kind}s/create for ${name}"
+  # Change: POST http://localhost/{networks,services}/create (on Docker's socket, for each one that a database lacks)
+  status=$(http_request "${DEADLINE_SWARM}" --unix-socket "${socket#unix://}" -o "${response_file}" \
+    -w '%{http_code}' -H 'Content-Type: application/json' --data-binary @- "http://localhost/${kind}s/create") \
+    || die 75 "Docker did not respond to the request to create ${kind} ${name}" 'run this script again'
+  case "${status}" in
+    201) info "Recreated ${kind} ${name}" ;;
+    409) ;; # Another returning host has just created it.
+    *) warn "could not recreate ${kind} ${name}, verification will try again: $(<"${response_file}")" ;;
+  esac
+}
+
+# == list-stopped-instances.jq
+
+# Reads a database's tasks, oldest first, and prints the instances that an operator has stopped and not started again.
+# The API also reports a crashed instance as stopped, so only the task history tells the two apart. An update or an
+# upgrade starts every instance.
+jq_list_stopped_instances() {
+  jq '
+    reduce (input[] | select(.status == "completed")) as $task ([];
+      if $task.type == "stop_instance" then . + [$task.instance_id]
+      elif $task.type == "start_instance" then . - [$task.instance_id]
+      elif $task.type | IN("create", "update", "upgrade") then []
+      else . end)
+    | unique[]' "$@"
+}
+
+# == swarm/build-swarm-requests.jq
+
+# Reads a database's resources, and prints a Docker API request, as KIND NAME BODY, for each network and service that is
+# missing from $networks and $services (one name per line). A network keeps its old subnet, because pg_hba.conf depends
+# on the subnet. A service is pinned to its host's new Swarm node id from $nodes, and refers to networks by name instead
+# of by their old ids. The service of an instance listed in $stopped is created with 0 replicas.
+jq_build_swarm_requests() {
+  jq '
+    def listed($lines): IN($lines / "\n" | .[]);
+
+    [.["swarm.network"][]? | select(.network_id != "")] as $stored
+    | ($stored | map({key: .network_id, value: .name}) | from_entries) as $network_names
+    | ($stored[] | select(.name | listed($networks) | not)
+        | {Name: .name, Driver: .driver, Scope: .scope, CheckDuplicate: true,
+          IPAM: {Config: [{Subnet: .subnet, Gateway: .gateway}]}}
+        | "network \(.Name) \(tojson)"),
+      (.["swarm.postgres_service_spec", "swarm.service_instance_spec"][]?.spec
+        | select(.Name and (.Name | listed($services) | not))
+        | ($nodes[.Labels["pgedge.host.id"]] // empty) as $node
+        | .TaskTemplate.Placement.Constraints |= map(sub("^node.id==.*"; "node.id==\($node)"))
+        | .TaskTemplate.Networks[].Target |= ($network_names[.] // .)
+        | .Mode = {Replicated: {Replicas: (if .Labels["pgedge.instance.id"] | listed($stopped) then 0 else 1 end)}}
+        | "service \(.Name) \(tojson)")' "$@"
+}
+
+# ==== 13. Hosts =======================================================================================================
+
+# == cleared-hosts.sh
+
+record_cleared_host() {
+  local host="$1"
+  # Change: etcdctl put plan-recovery/cleared/${host}
+  run etcdctl_timed put "plan-recovery/cleared/${host}" <<<yes
+}
+
+clear_dropped_instances() {
+  local records directories RECOVERY_ID RUN_DIR
+  RECOVERY_ID=$(read_etcd get --print-value-only plan-recovery)
+  RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
+  records=$(read_records)
+  directories=$(list_dropped_directories "${records}")
+  exit_at_mount_point 1 "${directories}"
+  if [[ -n "${directories}" ]]; then run mkdir -p -- "${RUN_DIR}"; fi
+  set_instances_aside "${directories}"
+  record_cleared_host "${HOST}"
+}
+
+# == old-instances.sh
+
+exit_at_mount_point() {
+  local status="$1" directories="$2"
+  local directory
+  while IFS= read -r directory; do
+    if [[ -n "${directory}" ]] && is_mount_point "${directory}"; then
+      die "${status}" "${directory} holds a dropped database instance, and is a mount point" \
+        'unmount it and remove the empty directory, then run this script again'
+    fi
+  done <<<"${directories}"
+}
+
+# Stops the instances in these directories, and moves each directory into a subdirectory of its parent. Databases often
+# have a file system of their own, so moving them anywhere else could mean copying all their data.
+set_instances_aside() {
+  local listing="$1"
+  local directory target
+  local -a directories=()
+  if [[ -n "${listing}" ]]; then mapfile -t directories <<<"${listing}"; fi
+  for directory in "${directories[@]}"; do
+    target="${directory%/*}/.before-${RECOVERY_ID}"
+    stop_old_instance "${directory##*/}"
+    if [[ -e "${directory}" ]]; then
+      run mkdir -p -- "${target}"
+      # Change: mv <an old instance's directory> <next to it>/.before-${RECOVERY_ID}/...
+      run mv -T --backup=numbered -- "${directory}" "${target}/${directory##*/}"
+      info "Moved ${directory} to ${target}"
+    fi
+    forget_old_instance "${directory##*/}"
+  done
+}
+
+# == swarm/old-instances.sh
+
+# Waits for the container of a dropped instance to stop. The removal has deleted the instance's service, so a container
+# that keeps running belongs to a service that the cluster does not know about, and is left to the operator.
+stop_old_instance() {
+  local instance="$1"
+  if ! poll_until "${DEADLINE_STOP}" "instance ${instance} to stop" stopped probe_instance_container "${instance}"; then
+    die_timed_out "instance ${instance} is ${LAST_STATE} here, although it has been dropped" \
+      "save its data if you need it. On a manager: docker service ls -qf label=pgedge.instance.id=${instance} | xargs -r docker service rm; then run this script again"
+  fi
+}
+
+probe_instance_container() {
+  local instance="$1"
+  local containers
+  containers=$(docker_once ps --quiet --filter "label=pgedge.instance.id=${instance}") || return
+  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
+}
+
+# Nothing to do on Swarm: once its service is deleted, nothing on the host would start an instance again.
+forget_old_instance() { :; }
+
+# #### Helpers #########################################################################################################
 
 # ==== 1. Base =========================================================================================================
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
@@ -839,7 +3659,7 @@ set_option() {
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
-    FACTOR) pattern='^[1-9][0-9]{0,3}$' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' placeholder='with a whole number from 1 to 9999' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -1216,2701 +4036,6 @@ require_no_busybox() {
     die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
       'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
   fi
-}
-
-# ==== 2. Addresses ====================================================================================================
-# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
-# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
-#
-# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
-# State in plan-recovery/, on disk or in etcd: addresses
-
-# == changes.sh
-
-# Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
-# in. If the command of a step is given, prints only the changes of that step.
-show_changes() {
-  local listing_script="$1" listed_step="${2:-}"
-  local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
-  if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
-  while IFS= read -r change; do
-    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
-    change=$(fill_in_variables "${change}")
-    print_detail "    ${change}"
-  done <<<"${listing}"
-}
-
-# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
-# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
-# conditions are already met.
-get_listed_changes() {
-  local script="$1" step_command="$2"
-  STEP_COMMAND="${step_command}" awk '
-    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
-    /^$/ { exit }
-    /^#   [a-z_]+:/ {
-      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
-      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
-    }
-    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
-}
-
-# Replaces each $name in a text, and then each ${TABLE[key]}, with the variable's value. A variable that has no value
-# yet is left as it is. The text is never run as shell code.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  # shellcheck disable=SC2016  # regular expressions
-  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
-}
-
-# == new-addresses.sh
-# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
-# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
-#
-# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
-# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
-
-# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
-# options. The arguments are data directories, and the first one that has a file of saved moves is used.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_move() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
-  fi
-  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
-  # may move to the same new address.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
-    fi
-  done
-}
-
-# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
-# script does not define are skipped.
-move_host() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
-  done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
-}
-
-# Detects other servers that have moved, from the addresses in the API's list of hosts. If a server is already known to
-# have moved and is not healthy, its entry is ignored, because the entry may still have the former address.
-learn_new_addresses() {
-  local host_states="$1"
-  local host state addresses known
-  while read -r host state _ addresses; do
-    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
-    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
-    known="${ADDRESSES_OF["${host}"]}"
-    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
-  done <<<"${host_states}"
-}
-
-# Succeeds if the reported addresses are IP addresses that all differ from the known ones. A host that uses a host name
-# never counts as moved, because name resolution takes care of its new address.
-are_new_addresses() {
-  local addresses="$1" known="$2"
-  local address
-  for address in ${addresses}; do
-    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
-  done
-  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
-}
-
-record_new_addresses() {
-  local moves
-  if ! has_moves && [[ -z "${RECORDED_MOVES}" ]]; then return 0; fi
-  moves=$(list_moves)
-  if [[ "${moves}" != "${RECORDED_MOVES}" ]]; then run write_file plan-recovery/addresses <<<"${moves}"; fi
-}
-
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
-
-has_moved() {
-  local host="$1"
-  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
-}
-
-# Succeeds if this host's certificates and configuration may contain an outdated address. That includes the case where
-# --address gives the address that is in the inventory, which may be newer than those files.
-is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
-  local moved_host
-  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
-  done | sort
-}
-
-# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
-# host with its new one.
-replace_former_addresses() {
-  local line_pattern="$1"
-  local host former boundary program=''
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
-    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
-    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
-  done
-  sed -E "${program}"
-}
-
-# == translation.sh
-# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
-# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
-# /etc/plan-nat-addresses.
-
-list_translated_addresses() {
-  local address
-  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
-  while read -r address _ || [[ -n "${address}" ]]; do
-    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
-  done </etc/plan-nat-addresses
-}
-
-# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
-is_own_address() {
-  local address="$1"
-  local translated ip_addresses ip_address
-  if has_address "${address}"; then return 0; fi
-  translated=$(list_translated_addresses) || abort
-  if [[ -z "${translated}" ]]; then return 1; fi
-  ip_addresses=$(get_ip_addresses "${address}") || abort
-  for ip_address in ${ip_addresses}; do
-    if is_listed "${ip_address}" "${translated}"; then return 0; fi
-  done
-  return 1
-}
-
-describe_declaring_translation() {
-  local address="$1"
-  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
-}
-
-# Exits unless this machine can connect to its own translated address (hairpin NAT). The scripts reach this host's API
-# and etcd at that address, and not every router supports that. A refused connection counts as success if the API is not
-# listening on loopback either, because the Control Plane is then simply stopped.
-require_hairpin() {
-  local port
-  port=$(probe_port "${API_URL}")
-  if [[ "${port}" == 'silent' ]] || { [[ "${port}" == 'refused' ]] && is_listening "127.0.0.1:${API_URL##*:}"; }; then
-    die 75 "this machine cannot reach itself at ${API_URL}, although /etc/plan-nat-addresses lists that address" \
-      "if ${HOST} has moved, correct that file. Otherwise enable hairpin NAT on the router, or run (until the next reboot): ip address add ${ADDRESS} dev lo"
-  fi
-}
-
-# ==== 3. Cluster ======================================================================================================
-# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
-# Credentials reach a client through its environment or a file, never as an argument.
-#
-# Sets: HOST_ENTRIES, HOST_STATES, REGISTERED_HOSTS, REVISION_OF, STATE_OF, VOTERS_OF
-
-# == api.sh
-
-# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# Prints the body of a successful GET on the recovery host, or fails.
-api_get() {
-  local path="$1"
-  api_request 15 -f "${RECOVERY_API}${path}"
-}
-
-# Prints the result of a jq program on the response to a GET. If the program fails or prints nothing, logs the reason
-# and returns 22, which is curl's status for an HTTP error.
-api_query() {
-  local path="$1" jq_arguments=("${@:2}")
-  local body result status=0
-  body=$(api_get "${path}") || return
-  result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
-  if ! has_answered '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
-    if ((status > 128)); then return "${status}"; fi
-    printf '%s\n' "${result}" >&2
-    return 1
-  fi
-  if ((status != 0)) || [[ -z "${result}" ]]; then
-    debug "Unexpected response to GET ${path}${result:+: ${result}}"
-    return 22
-  fi
-  printf '%s\n' "${result}"
-}
-
-# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
-# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
-probe_api() {
-  local url="$1" seconds="${2:-5}"
-  local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
-    || return
-  case "${http_status}" in
-    200) echo serving ;;
-    409) echo uninitialized ;;
-    *) echo silent ;;
-  esac
-}
-
-# Reads the list of hosts from the API, or fails. Sets HOST_ENTRIES to that list as a JSON array, HOST_STATES to lines
-# of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
-read_host_entries() {
-  local answer
-  answer=$(api_query /v1/hosts -rc '.hosts | arrays
-    | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
-  # shellcheck disable=SC2034  # not every script reads the entries
-  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
-  # shellcheck disable=SC2034  # nor the names
-  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
-  learn_new_addresses "${HOST_STATES}"
-}
-
-load_host_entries() {
-  if ! read_host_entries; then
-    die_timed_out "could not read the hosts from the API at ${RECOVERY_API}" \
-      "run this script again in a minute; if the API stays down, run on ${RECOVERY_HOST}: bash recover.sh"
-  fi
-  debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
-}
-
-# Prints the Swarm node that the cluster has on record for a host, or nothing.
-get_recorded_node() {
-  local host="$1"
-  awk -v host="${host}" '$1 == host "" && $3 != "null" { print $3 }' <<<"${HOST_STATES}"
-}
-
-is_registered() {
-  local host="$1"
-  is_listed "${host}" "${REGISTERED_HOSTS}"
-}
-
-# Prints a field of a host entry, given as a jq path, or nothing.
-get_host_field() {
-  local host="$1" path="$2"
-  jq -r --arg id "${host}" ".[] | select(.id == \$id) | ${path} // empty" <<<"${HOST_ENTRIES}"
-}
-
-wait_for_healthy_hosts() {
-  local now
-  now=$(date +%s)
-  if ! poll_until "${DEADLINE_FRESH}" 'healthy hosts' healthy probe_hosts "${now}" "$@"; then
-    die_timed_out "timed out after $((DEADLINE_FRESH * WAIT_FACTOR)) s waiting for healthy hosts: ${LAST_STATE}" \
-      'check that the host is up and its clock is right, run bash recover.sh there, then run this script again'
-  fi
-}
-
-# Prints `healthy` if all the given hosts are, and otherwise what is wrong with the first that is not. The API lists a
-# dead host as healthy for another 30 s. So each host must also have sent a heartbeat since the given Unix time, or
-# answer on its own API.
-probe_hosts() {
-  local since="$1"
-  local statuses
-  statuses=$(api_query /v1/hosts -r '.hosts[] | "\(.id) \(.status.state) \(.status.updated_at)"') || return
-  ask_each "${*:2}" probe_host_health "${since}" "${statuses}" | find_unhealthy
-}
-
-probe_host_health() {
-  local since="$1" statuses="$2" host="$3"
-  local entry state updated_at reported api_state
-  entry=$(sed -n "s/^${host} //p" <<<"${statuses}") || return
-  read -r state updated_at <<<"${entry}"
-  if [[ "${state}" != 'healthy' ]]; then
-    echo "${host} is ${state:-not listed}"
-  elif reported=$(date -d "${updated_at}" +%s) && ((reported > since)); then
-    echo healthy
-  else
-    api_state=$(probe_api "${API_URL_OF["${host}"]:-}" 3) || return
-    if [[ "${api_state}" == 'serving' ]]; then echo healthy; else echo "${host} has not reported since ${updated_at}"; fi
-  fi
-}
-
-# Reads states, and prints the first that is not `healthy`, or else that word.
-find_unhealthy() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
-
-# Requires that this host's clock is within 15 s of the recovery host's.
-# The Control Plane lists a host whose clock is 30 s off as unreachable.
-require_synchronized_clock() {
-  local header remote_time local_time skew
-  header=$(api_request 5 -o /dev/null -D - "${RECOVERY_API}/v1/version" | sed -n 's/\r$//; s/^[Dd]ate: //p') \
-    || header=''
-  if [[ -z "${header}" ]]; then die 75 "could not read the time at ${RECOVERY_API}" 'run this script again in a minute'; fi
-  remote_time=$(date -d "${header}" +%s)
-  local_time=$(date +%s)
-  skew=$((remote_time - local_time))
-  if ((${skew#-} > 15)); then
-    die 78 "the clocks of ${HOST} and ${RECOVERY_HOST} differ by ${skew#-} s" \
-      'synchronize them, then run this script again'
-  fi
-}
-
-# Requires that this machine has any certificates that the API asks for.
-require_api_certificates() {
-  local argument
-  for argument in "${API_TLS[@]}"; do
-    if [[ "${argument}" == /* && ! -s "${argument}" && ! -s "${SCRATCH}/backup/files${argument}" ]]; then
-      die 78 "${argument}, which is needed to call the API, is missing" 'copy it to this machine'
-    fi
-  done
-}
-
-# == etcd-client.sh
-
-etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
-
-# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
-# report_failed_read can say which request has failed.
-etcdctl_within() {
-  local seconds="$1"
-  local status=0 limit="$((seconds * ${WAIT_FACTOR:-1}))s"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
-  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
-    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
-  fi
-  return "${status}"
-}
-
-# Prints ID, PEER_URL, `voter` or `learner`, and NAME for each etcd member. A member that has never started has no name,
-# and is listed as a learner. This parses etcdctl's text output rather than JSON, because jq rounds 64-bit IDs.
-get_members() {
-  etcdctl_timed member list \
-    | awk -F ', ' '{ print $1, $4, ($2 == "started" && $NF == "false" ? "voter" : "learner"), $3 }'
-}
-
-get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
-
-# Prints the lines of get_members that belong to a server.
-get_members_of() {
-  local host="$1"
-  get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
-    '$4 == name "" || index("," $2 ",", "," url ",")'
-}
-
-# Prints voter, learner or absent.
-probe_membership() {
-  local host="$1"
-  local entry role
-  entry=$(get_members_of "${host}" 2>/dev/null) || return
-  read -r _ _ role _ <<<"${entry}"
-  echo "${role:-absent}"
-}
-
-# Removes any etcd learner that a failed join of this server has left behind, because it would block every later join.
-remove_stale_learner() {
-  local host="$1"
-  local ids id
-  ids=$(get_members_of "${host}" | awk '$3 == "learner" { print $1 }')
-  # Rarely: a failed join has left a learner
-  # Change: etcdctl member remove <learner>
-  for id in ${ids}; do run etcdctl_timed member remove "${id}"; done
-}
-
-report_fault_tolerance() {
-  local count="$1"
-  local state
-  state="${count} of ${#SERVERS[@]} servers are voting members"
-  if ((count == 1)); then state="1 of ${#SERVERS[@]} servers is a voting member"; fi
-  state+="; the cluster tolerates the loss of $(((count - 1) / 2))"
-  advise "${state}"
-  add_to_summary "Cluster: ${state}"
-  # Two voting members are a normal intermediate state under recover.sh, which goes on to the remaining servers. So
-  # under recover.sh, only the final verification warns about it.
-  if ((count == 2)) && { ! is_guided || [[ "${SELF##*/}" == *-verify-on-* ]]; }; then
-    warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
-  fi
-}
-
-# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
-# by looking for the key of this host's own entry.
-get_key_root() {
-  local suffix="/hosts/${HOST}"
-  local key
-  key=$(etcdctl_timed get --keys-only "${suffix}") || return
-  if [[ -z "${key}" ]]; then
-    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
-  fi
-  printf '%s\n' "${key%"${suffix}"}"
-}
-
-# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
-get_stored_value() {
-  local key="$1"
-  local root
-  root="${KEY_ROOT-$(get_key_root)}" || return
-  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
-}
-
-# == etcd-server.sh
-
-# Succeeds if an error from etcdctl means a wrong user or password. The text has to be matched, because etcdctl has no
-# separate exit status for that.
-is_login_denied() {
-  local error="$1"
-  [[ "${error}" == *'authentication failed'* ]]
-}
-
-# == members.sh
-
-# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
-# cannot accept a login.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
-}
-
-# Prints yes, no or silent: whether the member at a client URL has a leader.
-probe_leader() {
-  local client_url="$1"
-  local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || is_peer_failure || return
-  case "${health}" in
-    *'"health":"true"'*) echo yes ;;
-    *'RAFT NO LEADER'*) echo no ;;
-    *) echo silent ;;
-  esac
-}
-
-# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
-# even without a leader.
-get_known_voters() {
-  local peer_url="$1"
-  etcd_http_request 5 --http1.1 "${peer_url}/members" \
-    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
-        | select(length > 0) | join(",")' 2>/dev/null
-}
-
-get_revision_from_metrics() {
-  local client_url="$1"
-  etcd_http_request 5 "${client_url}/metrics" \
-    | awk '$1 == "etcd_debugging_mvcc_current_revision" { printf "%.0f\n", $2; found = 1 } END { exit !found }'
-}
-
-# Prints a member's revision, using the endpoint on the peer port through which members compare their data. That works
-# even for a member that has had no leader since it started, and so does not serve its client port yet.
-get_revision_from_peer() {
-  local peer_url="$1"
-  etcd_http_request "${DEADLINE_ETCD}" --http1.1 -X GET --data-binary '{}' "${peer_url}/members/hashkv" \
-    | jq -ne 'input.header.revision | numbers' 2>/dev/null
-}
-
-# Prints the state of a server, from the first of its addresses that answers:
-#   serving                   it has a leader
-#   running REVISION VOTERS   its etcd answers and shows no leader; REVISION may be `unknown`
-#   uninitialized             it has no data
-#   unreachable               no port accepts a connection, which does not prove that it is off
-#   unknown                   a port is open, but there is no usable answer
-# The default connection timeout, 1.3 s, leaves time for TCP to retransmit one lost packet.
-probe_server() {
-  local host="$1" seconds="${2:-1.3}"
-  local addresses="${ADDRESSES_OF["${host}"]}" address api_url client_url peer_url listening
-  # If this host has moved, its certificate may not cover the new address yet, so it is probed on loopback.
-  if [[ "${host}" == "${HOST}" ]] && is_relocating; then addresses='127.0.0.1'; fi
-  for address in ${addresses}; do
-    api_url=$(get_url_at "${API_URL_OF["${host}"]}" "${address}") || return
-    client_url=$(get_url_at "${CLIENT_URL_OF["${host}"]}" "${address}") || return
-    peer_url=$(get_url_at "${PEER_URL_OF["${host}"]}" "${address}") || return
-    listening=$(get_listening "${seconds}" "${api_url}" "${client_url}" "${peer_url}") || return
-    if [[ -n "${listening}" ]]; then
-      probe_server_at "${api_url}" "${client_url}" "${peer_url}" || return
-      return
-    fi
-  done
-  echo unreachable
-}
-
-probe_server_at() {
-  local api_url="$1" client_url="$2" peer_url="$3"
-  local has_leader api_state='silent' voters revision
-  has_leader=$(probe_leader "${client_url}") || return
-  if [[ "${has_leader}" == 'silent' ]]; then api_state=$(probe_api "${api_url}" 2) || return; fi
-
-  if [[ "${has_leader}" == 'yes' || "${api_state}" == 'serving' ]]; then
-    echo serving
-  elif voters=$(get_known_voters "${peer_url}"); then
-    if [[ "${has_leader}" == 'silent' ]] || ! revision=$(get_revision_from_metrics "${client_url}"); then
-      revision=$(retry_once get_revision_from_peer "${peer_url}") || revision='unknown'
-    fi
-    echo "running ${revision} ${voters}"
-  else
-    echo "${api_state/silent/unknown}"
-  fi
-}
-
-# Probes servers in parallel, and sets STATE_OF, REVISION_OF and VOTERS_OF for each.
-survey_servers() {
-  local surveyed="$1" seconds="${2:-}"
-  local answers host state revision voters
-  declare -gA STATE_OF=() REVISION_OF=() VOTERS_OF=()
-  if [[ -z "${surveyed}" ]]; then return; fi
-  answers=$(ask_each "${surveyed}" describe_server "${seconds}")
-  while read -r host state revision voters; do
-    STATE_OF["${host}"]="${state}"
-    REVISION_OF["${host}"]="${revision:-unknown}"
-    VOTERS_OF["${host}"]="${voters}"
-    debug "${host}: ${STATE_OF["${host}"]}, revision ${REVISION_OF["${host}"]}, voters ${VOTERS_OF["${host}"]:-unknown}"
-  done <<<"${answers}"
-}
-
-describe_server() {
-  local seconds="$1" host="$2"
-  printf '%s ' "${host}"
-  probe_server "${host}" "${seconds}"
-}
-
-# Probes the servers that are not members of the restored cluster. If one of them has a leader, the old cluster is still
-# running.
-survey_non_members() {
-  local names host
-  local -a outsiders=()
-  names=$(get_members | awk '{ print $4 }')
-  for host in "${SERVERS[@]}"; do
-    if ! is_listed "${host}" "${names}"; then outsiders+=("${host}"); fi
-  done
-  survey_servers "${outsiders[*]}"
-}
-
-# ==== 4. Service ======================================================================================================
-# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
-# own version of these functions, and a script has only one, so later subjects need not tell them apart.
-#
-# Sets: DOCKER_INFO, ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER
-# State in plan-recovery/, on disk or in etcd: joined, machine-id
-
-# == credentials.sh
-
-# Requires that the etcd credentials in the data directory, or in an opened backup, are this host's own. Logs etcdctl in
-# with them.
-require_credentials() {
-  local directory="$1" fix="$2"
-  local damage
-  damage=$(describe_damaged_credentials "${directory}")
-  if [[ -n "${damage}" ]]; then
-    die 78 "${damage}" "${fix}"
-  elif ! load_credentials "${directory}"; then
-    die 78 "${directory}/generated.config.json is missing or has no etcd credentials" "${fix}"
-  fi
-  if [[ "${ETCDCTL_USER%%:*}" != "host-${HOST}" ]]; then
-    die 78 "${directory} belongs to etcd user ${ETCDCTL_USER%%:*}, not host-${HOST}" \
-      "run this script on ${HOST}, with its own data directory"
-  fi
-}
-
-# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
-# fsync these files, so a power cut soon after a join can damage them.
-describe_damaged_credentials() {
-  local directory="$1"
-  local file damaged=''
-  if ! has_generated_config "${directory}"; then return 0; fi
-  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
-  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
-    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
-  done
-  if [[ -z "${damaged}" ]]; then return 0; fi
-  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
-}
-
-# Succeeds if a file can be read, but lacks the text with which it should end.
-is_cut_off() {
-  local file="$1" ending="$2"
-  local text
-  [[ -r "${file}" ]] || return
-  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
-  [[ ! "${text}" =~ ${ending} ]]
-}
-
-# The password goes into the environment, because any user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  export ETCDCTL_USER=''
-  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
-  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
-    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
-# == machine.sh
-
-# Requires that this is the script's host, and that it has the tools that every script needs.
-require_this_machine() {
-  require_commands jq curl openssl getent ip
-  require_base_tools
-  require_service_manager
-  require_host_address
-  require_machine_id
-}
-
-require_host_address() {
-  local translation
-  if has_address "${ADDRESS}"; then return; fi
-  if ! is_own_address "${ADDRESS}"; then
-    translation=$(describe_declaring_translation "${ADDRESS}")
-    die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
-      "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
-  fi
-  require_hairpin
-}
-
-# Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
-# machine has no credentials. After that, the ID that record_machine_id has saved is accepted too.
-require_machine_id() {
-  local actual='missing' recorded='none'
-  if [[ -z "${MACHINE_ID}" ]] || ! has_generated_config .; then return; fi
-  if [[ -r /etc/machine-id ]]; then actual=$(</etc/machine-id); fi
-  if [[ -r plan-recovery/machine-id ]]; then recorded=$(<plan-recovery/machine-id); fi
-  if ! is_one_of "${actual}" "${MACHINE_ID}" "${recorded}"; then
-    die 78 "this machine's ID is ${actual}, but the inventory has ${MACHINE_ID} for ${HOST}" \
-      "run this script on ${HOST}; if this is its replacement: install -D /etc/machine-id ${DATA_DIR@Q}/plan-recovery/machine-id"
-  fi
-}
-
-# == power-cut.sh
-# After a power cut, a wrong clock or a read-only disk can look like damaged data or a broken cluster. These checks
-# report the real cause first.
-
-# Requires that the clock is within the validity of a certificate. Other checks report an unreadable certificate.
-require_clock_within() {
-  local certificate="$1" fix="$2"
-  local dates first last now
-  if ! is_certificate "${certificate}"; then return 0; fi
-  dates=$(openssl x509 -noout -dates -in "${certificate}" | cut -d = -f 2)
-  first=$(date -d "${dates%$'\n'*}" +%s)
-  last=$(date -d "${dates#*$'\n'}" +%s)
-  now=$(date +%s)
-  if ((now >= first && now <= last)); then return 0; fi
-  now=$(date -u '+%b %e %T %Y GMT')
-  die 78 "the clock says ${now}, but ${certificate} is valid from ${dates/$'\n'/ to }" "${fix}"
-}
-
-require_writable_directory() {
-  local directory="$1"
-  if [[ -d "${directory}" && ! -w "${directory}" ]]; then
-    die 78 "${directory} is read-only" \
-      "check its file system (findmnt -T ${directory}, dmesg), and remount it read-write or reboot; then run this script again"
-  fi
-}
-
-# == swarm/docker.sh
-
-# Runs a Docker command. For a minute after it loses managers, a Swarm answers late or with errors, so this retries
-# unless the command has taken effect.
-# Docker's exit status does not tell a permanent error from a temporary one; only its message does.
-docker_retry() {
-  local error_file="${SCRATCH}/docker-error.${BASHPID}" limit="${DEADLINE_SWARM}"
-  local output error deadline now spec_before LAST_STATE reported=''
-  # Adding a constraint pins a service to a manager that has just joined. If that manager is in another region, its join
-  # can block changes to the Swarm for minutes, so allow more time.
-  if is_one_of --constraint-add "$@"; then limit="${DEADLINE_JOIN}"; fi
-  spec_before=$(get_spec_before_update "$@") || return
-  deadline=$(get_deadline "${limit}") || return
-  until { output=$(docker_once "$@"); } 2>"${error_file}"; do
-    error=$(tail -n 1 -- "${error_file}") || return
-    now=$(get_uptime) || return
-    if grep -qiE 'no such|not found|unknown flag|InvalidArgument' -- "${error_file}"; then
-      die 75 "docker $* failed: ${error}" 'check docker info, then run this script again'
-    elif ((now >= deadline)); then
-      die_timed_out "docker $* failed: ${error:-no answer}" \
-        'check docker info, then run this script again; if Docker hangs: systemctl restart docker'
-    fi
-    if [[ -z "${reported}" ]]; then
-      info "Retrying docker ${*:1:2} for up to $((limit * ${WAIT_FACTOR:-1})) s: ${error:-no answer}"
-    fi
-    reported='yes'
-    sleep 3
-    wait_for "${DEADLINE_SWARM}" "the result of docker ${*:1:2}" 'run systemctl restart docker here' \
-      'done|repeatable' probe_docker_result "${spec_before}" "$@"
-    if [[ "${LAST_STATE}" == 'done' ]]; then return; fi
-  done
-  if [[ -n "${output}" ]]; then printf '%s\n' "${output}"; fi
-}
-
-# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
-docker_once() { with_timeout 30 'docker' "$@"; }
-
-# Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
-load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
-
-get_docker_info() {
-  local filter="$1"
-  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
-}
-
-get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}"; }
-
-# Prints the newest container of this host's service as JSON, or nothing if there is none.
-get_latest_container() {
-  local id container
-  for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
-    id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
-    if [[ -z "${id}" ]]; then return; fi
-    if container=$(docker_once inspect "${id}" 2>&1); then
-      jq -c '.[0]' <<<"${container}"
-      return
-    fi
-  done
-  die 75 "could not inspect container ${id}: ${container}" 'run this script again in a minute'
-}
-
-get_service_names() { docker_retry service ls --format '{{.Name}}'; }
-
-# Prints a value of a service's spec, given as a jq filter, or nothing.
-get_service_spec() {
-  local service="$1" filter="$2"
-  docker_retry service inspect "${service}" | jq -r ".[0].Spec | ${filter} // empty"
-}
-
-# Prints a service's replica count. It does not wait for the Swarm to find a leader.
-probe_replicas() {
-  local service="$1"
-  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
-} 2>/dev/null
-
-# == swarm/gate.sh
-
-# Gates the service of a lost server, so that it cannot start with its old data. The gate is a bind mount whose source
-# exists only once the recovery script on that server has created it. Swarm retries the task until then, and so starts
-# the server as soon as the gate is open. Labels save the original settings for ungate_service.
-gate_service() {
-  local service="$1" data_dir="$2" recovery_id="$3"
-  local gate="${data_dir}/plan-recovery/joined/${recovery_id}"
-  local settings saved_delay delay mode limits limit
-  local -a changes=()
-  local -A unlimited=(['restart-condition']=any ['restart-max-attempts']=0 ['update-failure-action']=pause)
-  settings=$(docker_retry service inspect "${service}" | jq_settings_before_gate -r)
-  IFS=';' read -r saved_delay delay mode limits <<<"${settings}"
-  if [[ -z "${saved_delay}" ]]; then
-    changes=(--label-add "plan.recovery.env=${delay}s")
-    if [[ -n "${mode}" ]]; then changes+=(--label-add "plan.recovery.mode=${mode#*=}"); fi
-  fi
-  if [[ -n "${limits}" ]]; then changes+=(--label-add "plan.recovery.limits=${limits}"); fi
-  for limit in ${limits}; do changes+=("--${limit%=*}" "${unlimited["${limit%=*}"]}"); done
-  # Docker reads a mount as a CSV record.
-  run docker_retry service update --detach --replicas 1 --env-add PGEDGE_ETCD_MODE=server --restart-delay 1s \
-    "${changes[@]}" --mount-add "type=bind,\"source=${gate//\"/\"\"}\",target=/plan-recovery" "${service}"
-}
-
-# == swarm/installation.sh
-# How the Control Plane is installed on this host: its version and the files that it reads.
-
-# Reads paths inside a container, and prints where its mounts put them on this host.
-map_container_paths() {
-  local mounts="$1"
-  jq -Rr --argjson mounts "${mounts}" '. as $path
-    | $mounts | map(select(.Destination as $target | "\($path)/" | startswith("\($target)/")))
-    | max_by(.Destination | length) | values | .Source + $path[(.Destination | length):]'
-}
-
-# == swarm/new-address.sh
-
-apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
-
-# The Control Plane advertises the addresses in its environment to etcd, and puts them into its certificate.
-set_service_address() {
-  local host="$1" service="$2"
-  local settings setting
-  local -a changes=()
-  settings=$(get_service_spec "${service}" '.TaskTemplate.ContainerSpec.Env[]?' | jq_readdress_environment -Rnr \
-    --arg former "${FORMER_ADDRESS_OF["${host}"]:-}" --arg address "${ADDRESSES_OF["${host}"]%% *}")
-  if [[ -z "${settings}" ]]; then return 0; fi
-  for setting in ${settings}; do changes+=(--env-add "${setting}"); done
-  # Change: docker service update --env-add PGEDGE_<addresses>=<new address> ... ${service}
-  run docker_retry service update --detach "${changes[@]}" "${service}"
-}
-
-# Succeeds if this host is moving, and its Swarm node has an address that the machine no longer has. A node keeps the
-# address with which it joined, even through a revival. That address stays valid if the Swarm uses a network that has
-# not changed.
-has_stale_swarm_address() {
-  local address docker_root
-  is_relocating || return 1
-  address=$(get_docker_info .Swarm.NodeAddr) || abort
-  if [[ -z "${address}" ]]; then
-    docker_root=$(get_docker_info .DockerRootDir) || abort
-    if [[ ! -s "${docker_root}/swarm/docker-state.json" ]]; then return 1; fi
-    address=$(jq -r 'first(.AdvertiseAddr, .LocalAddr | select(. != ""))' "${docker_root}/swarm/docker-state.json") \
-      || abort
-    if [[ "${address}" =~ ^\[(.*)\]|^([0-9.]+): ]]; then address="${BASH_REMATCH[1]}${BASH_REMATCH[2]}"; fi
-  fi
-  is_ip_address "${address}" && ! is_own_address "${address}"
-} 2>/dev/null
-
-leave_swarm() {
-  # Irreversible: docker swarm leave --force (stops all of that Swarm's containers here)
-  run docker_retry swarm leave --force
-}
-
-# Restarts an instance by stopping its container, which Swarm then replaces.
-restart_running_instance() {
-  local instance="$1"
-  local containers id
-  containers=$(docker_retry ps --quiet --filter "label=pgedge.instance.id=${instance}")
-  # Change: docker stop <container> (of that instance, if it is running)
-  for id in ${containers}; do run docker_once stop "${id}" || true; done # it may have just exited
-}
-
-# Copies the configuration unchanged: on Swarm, instances connect over their database's own network, whose addresses do
-# not change when a host moves.
-admit_moved_hosts() { cat; }
-
-# On Swarm there is nothing to renew, because an instance's certificate has only its name on the database's network.
-renew_instance_certificate() { :; }
-
-# == swarm/placement.sh
-
-# Prints the node ID in a service's constraints, or nothing.
-get_pinned_node() {
-  local service="$1"
-  get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id'
-}
-
-probe_node() {
-  local node="$1"
-  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
-} 2>/dev/null
-
-# Pins a service to the node of a replacement machine, and drops the node that it replaces.
-pin_service() {
-  local service="$1" node="$2"
-  local old_node constraints constraint
-  local -a changes=()
-  old_node=$(get_pinned_node "${service}")
-  if [[ "${old_node}" == "${node}" ]]; then return; fi
-  constraints=$(get_service_spec "${service}" '.TaskTemplate.Placement.Constraints[]?')
-  while IFS= read -r constraint; do # a new node has none of the old one's labels, and may have another name
-    if [[ "${constraint// /}" =~ ^node\.(id|hostname|labels\..*)== ]]; then
-      changes+=(--constraint-rm "${constraint}")
-    fi
-  done <<<"${constraints}"
-  # Change: docker service update ... --constraint-add node.id==<node> ${service}
-  run docker_retry service update --detach "${changes[@]}" --constraint-add "node.id==${node}" "${service}"
-  if [[ -n "${old_node}" ]] && ! is_unknown_node "${old_node}"; then
-    # Irreversible: docker node demote <old node>
-    run docker_once node demote "${old_node}" || true
-    # Irreversible: docker node rm --force <old node>
-    run docker_once node rm --force "${old_node}" \
-      || warn "could not remove the former Swarm node. Run: docker node demote ${old_node}; docker node rm --force ${old_node}"
-  fi
-}
-
-# Succeeds only if Docker says that the node does not exist, as a new Swarm does for the nodes of the old one. After any
-# other error, the node may still exist.
-is_unknown_node() {
-  local node="$1"
-  local error
-  if error=$(docker_once node inspect "${node}" 2>&1 >/dev/null); then return 1; fi
-  [[ "${error,,}" == *'no such node'* || "${error}" == *"node ${node} not found"* ]]
-}
-
-# == swarm/power-cut.sh
-
-# Requires that Docker can write its state, and that the clock fits its Swarm certificate.
-# Docker is not asked where its state is, because it may not have started, and takes 20 s to answer without a leader.
-# The argument is `revival` in the script that can revive the Swarm.
-require_sound_machine() {
-  local purpose="${1:-}"
-  local docker_root='' certificate
-  if [[ -f /etc/docker/daemon.json ]]; then
-    docker_root=$(jq -Rsr 'fromjson? | objects | ."data-root" | strings' /etc/docker/daemon.json)
-  fi
-  require_writable_directory "${docker_root:=/var/lib/docker}"
-  certificate="${docker_root}/swarm/certificates/swarm-node.crt"
-  if [[ "${purpose}" == 'revival' ]] && can_renew_by_revival "${certificate}"; then
-    warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart Docker or this machine: reviving the Swarm renews the certificate, but only while this manager is still running"
-    return
-  fi
-  require_clock_within "${certificate}" \
-    'if it is wrong, set the clock (timedatectl), systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
-}
-
-# Succeeds if the Swarm certificate has expired, but this manager is still running. A Swarm without a leader renews no
-# certificates. "docker swarm init --force-new-cluster" accepts an expired certificate, but needs a running manager, and
-# Docker cannot restart its manager with that certificate.
-can_renew_by_revival() {
-  local certificate="$1"
-  local end now DOCKER_INFO
-  if ! is_certificate "${certificate}"; then return 1; fi
-  end=$(openssl x509 -noout -enddate -in "${certificate}") || abort
-  end=$(date -d "${end#*=}" +%s) || abort
-  now=$(date +%s) || abort
-  if ((now <= end)); then return 1; fi
-  load_docker_info || abort
-  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"
-}
-
-# Swarm does not start a service that is placed by a former host name. Takes the output of "docker service inspect".
-require_placement_here() {
-  local service="$1"
-  local constraints
-  if [[ "${service}" != *node.hostname* ]]; then return 0; fi
-  constraints=$(jq -r '.[0].Spec.TaskTemplate.Placement.Constraints[]?' <<<"${service}")
-  require_host_name_in "${constraints}"
-}
-
-# Refuses if one of these placement constraints asks for another host name. Swarm ignores the case of both.
-require_host_name_in() {
-  local constraints="$1"
-  local constraint wanted current node DOCKER_INFO="${DOCKER_INFO:-}"
-  if [[ -z "${DOCKER_INFO}" ]]; then load_docker_info; fi
-  current=$(get_docker_info .Name)
-  node=$(get_docker_info .Swarm.NodeID)
-  while IFS= read -r constraint; do
-    if [[ ! "${constraint// /}" =~ ^node\.hostname==(.+) ]]; then continue; fi
-    wanted="${BASH_REMATCH[1]}"
-    if [[ "${wanted,,}" == "${current,,}" ]]; then continue; fi
-    die 78 "${SERVICE} is placed on the host name ${wanted}, but this machine is called ${current}, so it would not start" \
-      "run hostnamectl set-hostname ${wanted}; systemctl restart docker. Or, if the Swarm has a leader, keep the name and run: docker service update --detach --constraint-rm ${constraint@Q} --constraint-add node.id==${node} ${SERVICE}; then run this script again"
-  done <<<"${constraints}"
-}
-
-# Requires that the service of a returning host is not placed by a former host name, if the Swarm can be asked.
-require_returning_placement() {
-  local service
-  service=$(probe_own_service) || return 0 # only a manager with a leader can ask
-  require_placement_here "${service}"
-}
-
-# == swarm/registry.sh
-
-# Succeeds if an image reference has a tag. A colon before the last slash belongs to the registry's port.
-has_tag() {
-  local name="${1%@*}"
-  [[ "${name##*/}" == *:* ]]
-}
-
-# == swarm/repetition.sh
-# A Docker command that has timed out may still have taken effect. Most can simply be repeated, but a second --force
-# restarts a service again, a second --constraint-add adds a duplicate, and the others here fail the second time.
-
-# Prints the spec of a service if this command is an update of it that must not be repeated.
-get_spec_before_update() {
-  if [[ "$*" == 'service update '* ]] && { is_one_of --force "$@" || is_one_of --constraint-add "$@"; }; then
-    docker_retry service inspect "${*: -1}" | jq -c '.[0].Spec'
-  fi
-}
-
-# Prints done if a failed Docker command has taken effect, or repeatable if it may be run again.
-probe_docker_result() {
-  local spec_before="$1" command="${*:2}" target="${*: -1}"
-  local is_done='false' name
-  if [[ -n "${spec_before}" ]]; then
-    is_done=$(docker_once service inspect "${target}" | jq --argjson old "${spec_before}" '.[0].Spec | objects != $old') || return
-  elif [[ "${command}" == 'swarm leave '* ]]; then
-    is_done=$(docker_once info --format '{{json .}}' | jq '.Swarm.LocalNodeState | strings == "inactive"') || return
-  elif [[ "${command}" =~ ^node\ update\ --label-rm\ ([^ ]+) ]]; then
-    name="${BASH_REMATCH[1]}"
-    is_done=$(docker_once node inspect "${target}" | jq --arg name "${name}" '.[0].Spec | objects | .Labels[$name] == null') || return
-  elif [[ "${command}" =~ ^service\ create\ .*--name\ ([^ ]+) ]]; then
-    is_done=$(probe_service_existence "${BASH_REMATCH[1]}" true false) || return
-  elif [[ "${command}" == 'service rm '* ]]; then
-    is_done=$(probe_service_existence "${target}" false true) || return
-  fi
-  case "${is_done}" in
-    true) echo 'done' ;;
-    false) echo repeatable ;;
-    *) return 1 ;;
-  esac
-} 2>/dev/null
-
-# Prints one answer if a service exists and the other if it does not.
-probe_service_existence() {
-  local service="$1" if_present="$2" if_absent="$3"
-  local error
-  if error=$(docker_once service inspect "${service}" 2>&1 >/dev/null); then
-    echo "${if_present}"
-  elif [[ "${error,,}" == *'no such service'* ]]; then
-    echo "${if_absent}"
-  else
-    return 1
-  fi
-}
-
-# == swarm/service.sh
-
-require_service_manager() { require_commands 'docker'; }
-
-# Prints running or stopped for this host's Control Plane.
-get_service_state() {
-  local containers
-  containers=$(get_containers) || return
-  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
-}
-
-# Requires that the Control Plane's service has the inventory's data directory and ports. On other ports, a healthy
-# cluster looks like a lost one, and another directory can be a copy that was left behind when the data was moved.
-require_service_as_planned() {
-  local container service
-  container=$(get_latest_container)
-  if [[ -z "${container}" ]]; then
-    # A stopped container may have been pruned. Only a manager with a leader can read the service instead, so phase 1
-    # checks it again in require_startable_service.
-    service=$(probe_own_service) || return 0
-    container=$(jq_describe_planned_container -c <<<"${service}")
-  fi
-  require_container_as_planned "${container}"
-}
-
-# Prints this host's service as "docker service inspect" does. It does not wait for the Swarm to find a leader.
-probe_own_service() { with_timeout 3 'docker' service inspect "${SERVICE}"; } 2>/dev/null
-
-require_container_as_planned() {
-  local container="$1"
-  local sources environment config
-  sources=$(jq -r '.Mounts[].Source' <<<"${container}")
-  if [[ "${sources}" != *'{{'* ]] && ! has_data_dir_among "${sources}"; then # Swarm fills in templates
-    die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
-  fi
-  environment=$(jq -r '.Config.Env[]' <<<"${container}")
-  require_planned_data_dir "${container}" "${environment}"
-  config=$(get_config_path "${container}")
-  require_planned_ports "${SERVICE}" "${environment}" "${config}"
-}
-
-# Checks PGEDGE_DATA_DIR as well as the mounts. If the service mounts a parent directory and the data has moved within
-# that parent, the inventory's path is still mounted, but may contain an old copy.
-require_planned_data_dir() {
-  local container="$1" environment="$2"
-  local path mounts actual planned
-  path=$(sed -n 's/^PGEDGE_DATA_DIR=//p' <<<"${environment}" | tail -n 1)
-  if [[ "${path}" != /* || "${path}" == "${DATA_DIR}" ]]; then return 0; fi
-  mounts=$(jq -c .Mounts <<<"${container}")
-  path=$(map_container_paths "${mounts}" <<<"${path}")
-  if [[ -z "${path}" || "${path}" == *'{{'* ]]; then return 0; fi
-  actual=$(realpath -m -- "${path}")
-  planned=$(realpath -m -- "${DATA_DIR}")
-  if [[ "${actual}" != "${planned}" ]]; then
-    die 78 "${SERVICE} keeps its data in ${path}, not in ${DATA_DIR}" 'correct the inventory, and compile again'
-  fi
-}
-
-# Compares the Control Plane's ports with the inventory. The NAME=VALUE lines override the configuration file.
-require_planned_ports() {
-  local subject="$1" environment="$2" config="$3"
-  local key variable port
-  local -A planned=([http.port]="${API_URL##*:}")
-  local -A purpose=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
-  if is_one_of "${HOST}" "${SERVERS[@]}"; then
-    planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
-  fi
-  for key in "${!planned[@]}"; do
-    variable="PGEDGE_${key/./__}"
-    port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
-    if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
-    if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
-      die 78 "${subject} serves ${purpose["${key}"]} on port ${port}, not ${planned["${key}"]}" \
-        'correct the inventory, and compile again'
-    fi
-  done
-}
-
-# Prints where a container's configuration file is on this host, or nothing.
-get_config_path() {
-  local container="$1"
-  local path mounts
-  if [[ "${container}" != *'"-c'* && "${container}" != *'"--config-path'* ]]; then return 0; fi # saves starting jq
-  path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}") || return
-  if [[ -z "${path}" ]]; then return 0; fi
-  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
-  map_container_paths "${mounts}" <<<"${path}"
-}
-
-has_data_dir_among() {
-  local sources="$1"
-  local data_dir source resolved
-  data_dir=$(realpath -m -- "${DATA_DIR}") || abort
-  while IFS= read -r source; do
-    resolved=$(realpath -m -- "${source:-/nonexistent}") || abort
-    if [[ "${data_dir}/" == "${resolved%/}/"* ]]; then return 0; fi
-  done <<<"${sources}"
-  return 1
-}
-
-# Kills the containers, because without quorum the Control Plane ignores SIGTERM. etcd is crash-safe.
-kill_containers() {
-  local containers id
-  containers=$(get_containers)
-  # Change: docker kill <container> (of ${SERVICE})
-  for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
-  wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" 'run systemctl restart docker here' \
-    stopped get_service_state
-}
-
-# Stops a returning host's Control Plane once its gate is closed. This needs no manager: see gate_service.
-# When: its Control Plane is running
-stop_returning_service() { kill_containers; }
-
-# Starts a returning host's Control Plane once its gate is open, and waits until its API answers.
-start_returning_service() {
-  local recovery_id="$1"
-  local replicas
-  # Swarm starts a gated service by itself, but a rollback may have scaled it down.
-  replicas=$(probe_replicas "${SERVICE}") || replicas='' # only a manager can ask
-  # Rarely: a rollback has scaled it down
-  # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE}
-  if [[ "${replicas}" == 0 ]]; then gate_service "${SERVICE}" "${DATA_DIR}" "${recovery_id}"; fi
-  poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized|swarm error' probe_returning_service || true
-  if ! is_one_of "${LAST_STATE}" serving uninitialized 'swarm error'; then require_no_service_error "${SERVICE}"; fi
-  if is_one_of "${LAST_STATE}" 'swarm error' 'no container'; then
-    die_timed_out "Docker does not start ${SERVICE}: ${LAST_STATE}" \
-      'systemctl restart docker, wait a minute, then run this script again'
-  fi
-}
-
-# Exits with the error of a service's latest task, unless one is running or the Swarm cannot be asked. Tasks are
-# listed newest first, and one that is waiting for the restart delay has no error yet.
-require_no_service_error() {
-  local service="$1"
-  local error
-  error=$(docker_once service ps --no-trunc --format '{{.CurrentState}} {{.Error}}' "${service}" 2>/dev/null \
-    | awk '$1 == "Running" || NR > 2 { exit } /"/ { print; exit }') || true
-  if [[ -n "${error}" ]]; then
-    die 75 "${service} does not start: ${error}" \
-      "correct the cause (docker service logs ${service} may say more), then run this script again"
-  fi
-}
-
-# Prints the state of a returning host's API, or why no container is running. "swarm error" is permanent: Docker stops
-# trying after one failure to rejoin a Swarm that was revived without it.
-probe_returning_service() {
-  local service_state node_state
-  service_state=$(get_service_state) || return
-  if [[ "${service_state}" == 'running' ]]; then
-    probe_api "${API_URL}" || return
-    return
-  fi
-  node_state=$(docker_once info --format '{{json .}}' | jq -r .Swarm.LocalNodeState) || return
-  if [[ "${node_state}" == 'error' ]]; then echo 'swarm error'; else echo 'no container'; fi
-}
-
-# == swarm/describe-planned-container.jq
-
-# Converts the output of "docker service inspect" to the fields that "docker inspect" would print for its container.
-# The source of a volume is a name, and its files are taken to be in Docker's default place.
-jq_describe_planned_container() {
-  jq '
-    .[0].Spec.TaskTemplate.ContainerSpec
-    | {
-        Args: (.Command[1:] + .Args),
-        Config: {Env: (.Env // [])},
-        Mounts: [.Mounts[]? | select(.Source) | {
-          Source: (if .Type == "volume" then "/var/lib/docker/volumes/\(.Source)/_data" else .Source end),
-          Destination: .Target
-        }]
-      }' "$@"
-}
-
-# == swarm/readdress-environment.jq
-
-# Reads a Control Plane's NAME=VALUE lines, and prints those that change when it moves from $former to $address.
-jq_readdress_environment() {
-  jq '
-    ([inputs | capture("^(?<key>PGEDGE_((PEER|CLIENT)_ADDRESSES|IPV4_ADDRESS))=(?<value>.*)") | .value /= ","]
-      | from_entries) as $old
-    | $old | map_values(map(if IN($former, $old.PGEDGE_PEER_ADDRESSES[0]) then $address else . end))
-    | .PGEDGE_PEER_ADDRESSES //= [$address]
-    | to_entries[] | select(.value != $old[.key]) | "\(.key)=\(.value | join(","))"' "$@"
-}
-
-# == swarm/settings-before-gate.jq
-
-# Reads a service, and prints the settings that gating changes, separated by semicolons: the restart delay that an
-# earlier gate has saved, the current delay, the etcd mode, and OPTION=VALUE for each setting that limits retries. A
-# gated task fails until the gate opens, so with those settings Swarm would stop retrying it.
-jq_settings_before_gate() {
-  jq '
-    .[0].Spec | [
-      .Labels["plan.recovery.env"] // "",
-      ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),
-      ([.TaskTemplate.ContainerSpec.Env[]? | select(startswith("PGEDGE_ETCD_MODE="))] | last // ""),
-      (["restart-condition=\(.TaskTemplate.RestartPolicy.Condition | select(IN("none", "on-failure")))",
-        "restart-max-attempts=\(.TaskTemplate.RestartPolicy.MaxAttempts | select(. > 0))",
-        "update-failure-action=\(.UpdateConfig.FailureAction | select(. == "rollback"))"] | join(" "))
-    ] | join(";")' "$@"
-}
-
-# ==== 5. State ========================================================================================================
-# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
-#
-# Sets: ETCDCTL_ENDPOINTS, FATE_OF, RECOVERY_ID, RUN_DIR
-# State in $RUN_DIR: attempt, before, copying, fates, id
-# State in plan-recovery/, on disk or in etcd: incident, joined
-
-# == decisions.sh
-# Remembers which hosts the operator has declared permanently lost.
-#
-# Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
-# have to say so only once.
-# Rule: the map FATE_OF has `replace` or `retire` for each permanently lost host. Every other host is expected to
-# return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry is deleted
-# when its host is back or has been removed, and all entries expire with the recovery.
-# A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
-# of a removal.
-# The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
-
-# Sets FATE_OF to the recorded decisions about lost hosts. The argument is the incident record from etcd. The caller
-# must stop if it cannot read that record, because an empty argument means that there are no decisions.
-load_decisions() {
-  local record="$1"
-  local entry entries=''
-  declare -gA FATE_OF=()
-  if is_restoring; then
-    if has_marker fates; then entries=$(<"${RUN_DIR}/fates"); fi
-  elif [[ "${record}" == open* ]]; then
-    entries="${record#open}"
-  fi
-  for entry in ${entries}; do FATE_OF["${entry%=*}"]="${entry#*=}"; done
-}
-
-publish_decisions() {
-  local entries
-  entries=$(format_decisions)
-  record_incident "open${entries:+ ${entries}}"
-}
-
-# Prints HOST=FATE for each entry, in the order of the inventory.
-format_decisions() {
-  local host entries=''
-  for host in "${HOSTS[@]}"; do
-    if [[ -n "${FATE_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${FATE_OF["${host}"]}"; fi
-  done
-  echo "${entries}"
-}
-
-# Deletes the recorded decision to replace or retire a host. The decision must not apply to a host that has come back
-# after all, or to its replacement, which has the same name.
-end_decision() {
-  local host="$1"
-  local record
-  record=$(get_incident)
-  load_decisions "${record}"
-  if [[ -z "${FATE_OF["${host}"]:-}" ]]; then return 0; fi
-  unset 'FATE_OF[${host}]'
-  # Rarely: the host had been given up
-  publish_decisions
-}
-
-# Succeeds on the recovery host, between the first change of the recovery in RUN_DIR and the end of phase 4.
-is_restoring() { [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_in_state begun restored started && ! has_finished_start; }
-
-# == incident.sh
-# The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
-#   open HOST=FATE...                 the hosts have not been verified since the restore or the last removal. FATE is
-#                                     the operator's decision to replace or retire that host: see decisions.sh
-#   checked                           the hosts have passed verification, but the databases have not yet
-#   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
-#                                     listed with `repair:` still needs a decision from the operator
-
-get_incident() { etcdctl_timed get --print-value-only plan-recovery/incident; }
-
-record_incident() {
-  local record="$1"
-  # Change: etcdctl put plan-recovery/incident ...
-  run etcdctl_timed put plan-recovery/incident "${record}"
-}
-
-# == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
-# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
-# stage. The file names of earlier releases are recognized too.
-
-# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
-# furthest stage that the recovery has reached:
-#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
-#   superseded      a later recovery has begun
-#   rolling-back    a rollback has begun
-#   rolled-back     the rollback has finished
-get_recovery_state() {
-  local directory="$1"
-  if [[ -e "${directory}/quorum-intact" ]]; then
-    echo quorum-intact
-  elif [[ -e "${directory}/superseded" ]]; then
-    echo superseded
-  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
-    echo rolled-back
-  elif [[ -e "${directory}/undone" ]]; then
-    echo rolling-back
-  else
-    get_recovery_stage "${directory}"
-  fi
-}
-
-# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
-# superseded.
-#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
-#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
-get_recovery_stage() {
-  local directory="$1"
-  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
-    echo finished
-  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
-    echo started
-  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
-    echo rejoined
-  elif [[ -e "${directory}/cleared" ]]; then
-    echo cleared
-  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
-    echo restored
-  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
-    echo begun
-  else
-    echo none
-  fi
-}
-
-# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
-# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
-has_opened_own_gate() {
-  local directory="$1"
-  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
-}
-
-# Succeeds if the recovery in RUN_DIR is in one of these states.
-is_in_state() {
-  local state
-  state=$(get_recovery_state "${RUN_DIR}") || abort
-  is_one_of "${state}" "$@"
-}
-
-is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; }
-
-# == run-directory.sh
-# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
-
-# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
-# get_recovery_state instead of testing markers.
-has_marker() {
-  local name="$1"
-  [[ -e "${RUN_DIR}/${name}" ]]
-}
-
-set_marker() {
-  local name="$1"
-  run touch -- "${RUN_DIR}/${name}"
-  run sync -- "${RUN_DIR}"
-}
-
-exit_already_done() {
-  if is_guided; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
-  exit 0
-}
-
-# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
-# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
-is_own_recovery() {
-  local recovery_id="$1"
-  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
-}
-
-has_finished_start() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
-
-# Requires that no rollback was interrupted on this host.
-require_no_partial_rollback() {
-  if is_in_state rolling-back; then
-    die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
-  fi
-}
-
-is_current_run() { has_marker id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_abandoned; }
-
-# Creates RUN_DIR for the recovery RECOVERY_ID, unless that is done. All earlier recoveries on this host are marked as
-# superseded, so they can no longer be resumed or rolled back.
-begin_run() {
-  local directory suffix
-  if is_current_run; then return; fi
-  if has_marker id; then
-    suffix=$(openssl rand -hex 4)
-    run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
-  fi
-  for directory in plan-recovery/*-*; do # skips snapshots/, which may be a hung mount
-    if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
-      run touch -- "${directory}/superseded"
-    fi
-  done
-  run mkdir -p -- "${RUN_DIR}"
-  run write_file "${RUN_DIR}/id" <<<"${RECOVERY_ID}"
-}
-
-# The gate is a directory that exists only on hosts whose etcd data belongs to this recovery. A gated service cannot
-# start without that directory, so a server with old data stays down. The gate is outside RUN_DIR, so that deleting
-# RUN_DIR to free space never keeps a service from starting.
-is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
-
-open_gate() {
-  run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
-  run sync -- plan-recovery/joined
-}
-
-close_gate() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
-
-get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
-
-# Requires that etcd answers, accepts this host's certificate and password, and was restored by this plan. Sets
-# RECOVERY_ID and RUN_DIR from the ID that phase 4 has written to etcd.
-require_restored_cluster() {
-  local finish="finish phases 1 to 4 first: on ${RECOVERY_HOST}, run bash recover.sh"
-  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
-  if ! is_listening "${RECOVERY_ETCD}"; then die 75 "etcd at ${RECOVERY_ETCD} does not answer" "${finish}"; fi
-  if ! { RECOVERY_ID=$(get_published_recovery_id); } 2>"${SCRATCH}/error"; then
-    require_accepted_login "$(<"${SCRATCH}/error")"
-    die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
-  fi
-  if ! is_own_recovery "${RECOVERY_ID}"; then
-    die 78 "the cluster at ${RECOVERY_ETCD} was not restored by this plan" \
-      "${finish}. If quorum was never lost, just start the hosts that are down"
-  fi
-  RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
-  require_matching_incident
-}
-
-require_accepted_login() {
-  local error="$1"
-  if is_login_denied "${error}"; then
-    die 78 "the cluster rejects ${HOST}'s password: authentication failed" "${REJOIN_ADVICE}"
-  elif [[ "${error}" =~ tls:\ [^\"\\]* ]]; then
-    die 78 "the TLS handshake with ${RECOVERY_ETCD} failed: ${BASH_REMATCH[0]}" \
-      "correct the clock (date). If it is right and the certificates are damaged, ${REJOIN_ADVICE}"
-  fi
-}
-
-require_matching_incident() {
-  local number="${RUN_DIR##*-}"
-  if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
-    die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'
-  fi
-}
-
-# == set-aside.sh
-# A recovery deletes no data. Whatever it replaces is moved to RUN_DIR/before, from where a rollback can put it back.
-
-# Moves files or directories from the data directory into RUN_DIR/before. If an earlier attempt has already put an entry
-# of that name there, the new one goes to RUN_DIR/attempt-N, so the original is never overwritten.
-set_aside() {
-  local name target attempt
-  for name in "$@"; do
-    if [[ ! -e "${name}" ]]; then continue; fi
-    target="${RUN_DIR}/before" attempt=0
-    while [[ -e "${target}/${name}" ]]; do
-      attempt=$((attempt + 1))
-      target="${RUN_DIR}/attempt-${attempt}"
-    done
-    run mkdir -p -- "${target}"
-    # Change: mv ${name} ${RUN_DIR}/... (into before/, overwriting nothing)
-    run mv -T -- "${name}" "${target}/${name}"
-  done
-}
-
-# Like set_aside, but leaves the entries in place.
-keep_copies() {
-  local name
-  run mkdir -p -- "${RUN_DIR}/before"
-  for name in "$@"; do
-    if [[ ! -e "${RUN_DIR}/before/${name}" ]]; then copy_atomically "${name}" "${RUN_DIR}/before/${name}"; fi
-  done
-}
-
-copy_atomically() {
-  local source="$1" target="$2"
-  run rm -rf -- "${RUN_DIR:?}/copying"
-  run cp -a -- "${source}" "${RUN_DIR}/copying"
-  run find "${RUN_DIR}/copying" -exec sync -- '{}' +
-  run mv -T -- "${RUN_DIR}/copying" "${target}"
-}
-
-is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
-
-# ==== 7. Archives =====================================================================================================
-# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
-# it is known to be complete and to belong to this cluster.
-#
-# State in plan-recovery/, on disk or in etcd: snapshots
-
-# == archive.sh
-# Reading backups. An archive is a tar file that starts with manifest.json and ends with snapshot.db.
-# A bare etcd snapshot is a backup too, but holds no certificates or configuration.
-
-# Prints the archives that this host has written, newest first. They are ordered by the sequence number that ends
-# their names, because the clock may have been wrong.
-list_archives() {
-  local candidate
-  for candidate in "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-"????????T??????Z-*.tar; do
-    if [[ "${candidate}" =~ Z-([1-9][0-9]*)\.tar$ ]]; then
-      printf '%s\t%s\n' "${BASH_REMATCH[1]}" "${candidate}"
-    fi
-  done | sort -rn | cut -f 2-
-}
-
-# == files.sh
-# The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
-# host's archive.
-
-# Prints values that the opened backup has recorded about the running Control Plane, given as a jq filter. Bare
-# snapshots and archives of earlier releases have none.
-get_recorded() {
-  local filter="$1"
-  local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
-  if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
-}
-
-# == share.sh
-# Backups may be on a network share, which the same outage may have made unreachable.
-
-# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
-# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
-is_responding() {
-  local path="$1"
-  local status=0 killed=137
-  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
-  ((status != killed))
-} >/dev/null 2>&1
-
-# ==== 8. Swarm ========================================================================================================
-# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
-# etcd's data, but does not undo these changes to the Swarm.
-#
-# Sets: DOCKER_INFO, SWARM_MANAGER, SWARM_MEMBERSHIP, SWARM_NODE, SWARM_SETTINGS, SWARM_TOKEN
-# State in plan-recovery/, on disk or in etcd: snapshots
-
-# == images.sh
-# The hosts may have no registry, or Docker may have been told never to pull. See no-registry.md.
-
-has_image() {
-  local image="$1"
-  is_successful '^1 .*(no such (image|object)|invalid reference)' retry_once docker_once image inspect "${image}"
-}
-
-# Prints the image of this host's latest Control Plane container, or nothing if there is no container. This also works
-# on a Swarm worker.
-probe_own_image() {
-  local id
-  id=$(docker_once ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}") || return
-  if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
-}
-
-# Gives the Control Plane's image its tag. Swarm pulls NAME:TAG@DIGEST, and Docker then knows the image only by its
-# digest. A service that is deployed without a registry asks for NAME:TAG, and would not start here. A failure is only a
-# warning, because most hosts have a registry.
-tag_own_image() {
-  local image
-  if image=$(retry_once probe_own_image); then
-    tag_image "${image}"
-  else
-    warn "could not check that the image of ${SERVICE} has its tag, which it needs without a registry: see no-registry.md"
-  fi
-}
-
-# A tag that names another image is left alone, because the operator may have pulled it for an upgrade.
-tag_image() {
-  local image="$1" tag="${1%@*}"
-  local pinned_id tagged_id
-  if [[ "${image}" != *@* ]] || ! has_tag "${image}" || ! has_image "${image}"; then return 0; fi
-  if ! has_image "${tag}"; then
-    # When: the image here has a digest, but no tag
-    # Change: docker tag <image> <its tag>
-    if run docker_once tag "${image}" "${tag}"; then
-      info "Tagged the image of ${SERVICE} as ${tag}, so that it also starts without a registry"
-    else
-      warn "could not tag the image of ${SERVICE}. Run: docker tag ${image} ${tag}"
-    fi
-    return
-  fi
-  pinned_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${image}")
-  tagged_id=$(retry_once docker_once image inspect --format '{{.Id}}' "${tag}")
-  if [[ "${pinned_id}" != "${tagged_id}" ]]; then
-    warn "${tag} on this machine is not the image that ${SERVICE} runs, so a deploy could change its version. Unless you are upgrading, run: docker tag ${image} ${tag}"
-  fi
-}
-
-# == membership.sh
-
-# Requires that this machine is in the recovery host's Swarm, or has a token to join it.
-# Sets SWARM_MEMBERSHIP to member, foreign (in another Swarm, or at an outdated address) or none. If the machine has to
-# join, this also reads the join token for the given role.
-assess_swarm_membership() {
-  local role="$1"
-  poll_until "${DEADLINE_SWARM}" "Docker to reconnect to ${RECOVERY_HOST}" 'member .*|foreign|none|locked|error' \
-    probe_swarm_membership || true
-  read -r SWARM_MEMBERSHIP SWARM_NODE <<<"${LAST_STATE}"
-  debug "Swarm membership: ${SWARM_MEMBERSHIP} ${SWARM_NODE}"
-  case "${SWARM_MEMBERSHIP}" in
-    member) ;;
-    foreign | none) require_swarm_token "${role}" ;;
-    locked) die 78 "this machine's Swarm is locked" 'docker swarm unlock, then run this script again' ;;
-    *)
-      die 75 "Docker has not reconnected to the Swarm of ${RECOVERY_HOST}: its state is ${LAST_STATE}" \
-        "systemctl restart docker, wait a minute, then run this script again. If docker node ls fails on ${RECOVERY_HOST}, first run bash recover.sh on ${RECOVERY_HOST}, to revive the Swarm. If that does not help: docker swarm leave --force"
-      ;;
-  esac
-}
-
-# Prints this machine's relation to the recovery host's Swarm. It compares node IDs rather than addresses, because the
-# Swarm may use another network than etcd. While Docker reconnects, its list of managers is incomplete, so a list
-# without the recovery host does not prove that this machine is in another Swarm.
-probe_swarm_membership() {
-  local fields node_state node manager known_managers
-  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return
-  printf '%s\n' "${DOCKER_INFO}" >"${SCRATCH}/docker-info" # for join_swarm, because asking can take 20 s
-  fields=$(get_docker_info '.Swarm | [.LocalNodeState, .NodeID, .RemoteManagers[]?.NodeID] | join(",")') || return
-  IFS=, read -r node_state node known_managers <<<"${fields}"
-  manager=$(get_recorded_node "${RECOVERY_HOST}") || return
-  if [[ "${node_state}" == 'inactive' ]]; then
-    echo none
-  elif has_stale_swarm_address; then
-    echo foreign
-  elif is_one_of "${node_state}" active pending && is_listed "${manager}" "${known_managers}"; then
-    echo "member ${node}"
-  elif is_only_manager || has_foreign_swarm_certificate; then
-    echo foreign
-  else
-    echo "${node_state}"
-  fi
-}
-
-# Succeeds if this machine is the only manager of its Swarm. That detects a second revival on this machine, which splits
-# off a separate Swarm with the same certificates. Docker reports the number of managers only if it has a leader.
-is_only_manager() {
-  is_true '.Swarm | .ControlAvailable and .Managers == 1 and [.RemoteManagers[]?.NodeID] == [.NodeID]' \
-    <<<"${DOCKER_INFO}"
-}
-
-has_foreign_swarm_certificate() {
-  local docker_root own_id port remote_id
-  docker_root=$(get_docker_info .DockerRootDir) || abort
-  own_id=$(get_swarm_id <"${docker_root}/swarm/certificates/swarm-node.crt") || true
-  port=$(get_swarm_settings | jq '.managerPort // 2377') || abort
-  remote_id=$(with_timeout 10 openssl s_client -connect "${RECOVERY_MANAGER%:*}:${port}" </dev/null | get_swarm_id) \
-    || true
-  [[ -n "${own_id}" && -n "${remote_id}" && "${own_id}" != "${remote_id}" ]]
-} 2>/dev/null
-
-get_swarm_id() { openssl x509 -noout -subject -nameopt multiline | sed -n 's/^ *organizationName *= *//p'; }
-
-# Sets SWARM_TOKEN from --swarm-token-file, or asks for it. A dry run does not read a pipe or a terminal.
-# If the input is Docker's whole join command, this also sets SWARM_MANAGER to the address in that command, because the
-# Swarm may use another network or port than the script assumes.
-require_swarm_token() {
-  local role="$1"
-  local file="${OPTIONS['--swarm-token-file']:-}" how="on ${RECOVERY_HOST}, run: docker swarm join-token ${role}"
-  SWARM_TOKEN=''
-  if is_dry_run && [[ "${file:--}" == '-' || -p "${file}" ]]; then
-    info "You will need the Swarm's join token. To get it, ${how}"
-    return
-  elif [[ "${file}" == '-' ]] || [[ -z "${file}" && -t 0 ]]; then
-    SWARM_TOKEN=$(ask_for_secret "Paste the line with the Swarm's join token (${how})" SWMTKN-)
-  elif [[ -r "${file}" ]]; then
-    SWARM_TOKEN=$(<"${file}")
-  fi
-  if [[ ! "${SWARM_TOKEN}" =~ (SWMTKN-[A-Za-z0-9-]+)(\ +([^[:space:]]+:[0-9]+))? ]]; then
-    die 64 "the Swarm's join token is required${file:+, and ${file} does not contain one}" \
-      "${how}; then add --swarm-token-file FILE here, or - to paste it"
-  fi
-  SWARM_TOKEN="${BASH_REMATCH[1]}"
-  SWARM_MANAGER="${BASH_REMATCH[3]}"
-}
-
-announce_swarm_membership() {
-  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
-    announce_consequence "${HOST}" "leaves its Swarm for that of ${RECOVERY_HOST}, which stops its containers"
-    add_irreversible 'leaving that Swarm'
-  elif [[ "${SWARM_MEMBERSHIP}" == 'none' ]]; then
-    announce_consequence "${HOST}" "joins the Swarm of ${RECOVERY_HOST}"
-  fi
-}
-
-announce_node_replacement() {
-  local host="$1"
-  announce_consequence "${host}" 'takes the place of its former node in the Swarm'
-  add_irreversible "removing the former node of ${host} from the Swarm"
-}
-
-# Joins through Docker's socket, because the CLI takes the token only as an argument, which any user can read.
-join_swarm() {
-  local error
-  DOCKER_INFO=$(<"${SCRATCH}/docker-info")
-  load_swarm_settings
-  if [[ -z "${SWARM_MANAGER}" ]]; then
-    SWARM_MANAGER="${RECOVERY_MANAGER%:*}:$(get_swarm_setting '.managerPort // 2377')"
-  fi
-  build_join_request >"${SCRATCH}/swarm-join"
-  tag_own_image # leaving a Swarm removes the container that names the image
-  # Rarely: this machine is in another Swarm, or has moved
-  if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
-    resign_as_manager
-    leave_swarm
-  fi
-  # Change: POST http://docker/swarm/join (on Docker's socket)
-  run http_request "${DEADLINE_SWARM}" -S --unix-socket "${DOCKER_SOCKET}" -H 'Content-Type: application/json' \
-    --data-binary "@${SCRATCH}/swarm-join" http://docker/swarm/join
-  error=$(<"${SCRATCH}/output")
-  if [[ -z "${error}" ]]; then return; fi
-  # Docker reports a timeout after 20 s, but keeps trying, so the join may still succeed. If the manager has refused the
-  # join, the state is "none" and the wait ends at once.
-  poll_until "${DEADLINE_SWARM}" 'Docker to join the Swarm' 'member .*|none|error' probe_swarm_membership || true
-  if [[ "${LAST_STATE}" != member* ]]; then
-    die_timed_out "could not join the Swarm at ${SWARM_MANAGER}: ${error}" \
-      "give the whole line with the token and the manager's address, and check ports ${SWARM_MANAGER##*:} and 7946; or run docker swarm join yourself. Then run this script again. If the join has timed out, the manager may be busy: wait a minute, and if it happens again, restart Docker here"
-  fi
-}
-
-# Prints the body of the join request. Unless a listen port is recorded, this machine uses the manager's port.
-build_join_request() {
-  local address='' listen_address port data_path_address
-  # Without an address, Docker advertises the one from which it reaches the manager.
-  if [[ "${SWARM_MANAGER%:*}" == "${RECOVERY_MANAGER%:*}" ]]; then address=$(get_advertise_address); fi
-  port=$(get_swarm_setting ".listenPort // ${SWARM_MANAGER##*:}")
-  listen_address=$(get_kept_address listenAddress)
-  listen_address=$(join_host_port "${listen_address:-0.0.0.0}" "${port}")
-  data_path_address=$(get_kept_address dataPathAddress)
-  jq -R --arg listen "${listen_address}" --arg own "${address}" --arg data "${data_path_address}" \
-    --arg remote "${SWARM_MANAGER}" '{ListenAddr: $listen, AdvertiseAddr: $own, DataPathAddr: $data,
-      RemoteAddrs: [$remote], JoinToken: .}' <<<"${SWARM_TOKEN}"
-}
-
-# Demotes this machine before it leaves the Swarm because of a new address. It may have become a manager of the recovery
-# host's Swarm again, and a manager that leaves without being demoted still counts towards the quorum.
-resign_as_manager() {
-  local node state
-  is_relocating || return 0
-  load_docker_info
-  node=$(get_docker_info .Swarm.NodeID)
-  state=$(probe_manager_role)
-  if [[ "${state}" == 'manager' ]]; then state=$(probe_recovery_node) || return 0; fi # it has no leader
-  if [[ "${state}" != 'ready' ]]; then return 0; fi
-  # Change: docker node demote <this node>
-  run docker_retry node demote "${node}"
-  wait_for "${DEADLINE_SWARM}" 'this machine to stop being a manager' \
-    "run on ${RECOVERY_HOST}: docker node demote ${node}" other probe_manager_role
-}
-
-probe_manager_role() {
-  docker_once info --format '{{json .}}' | jq -ner 'if input.Swarm.ControlAvailable then "manager" else "other" end'
-} 2>/dev/null
-
-# Succeeds if this machine's Swarm node ID differs from the one that the cluster has recorded, or will after the join.
-is_new_node() {
-  local recorded
-  recorded=$(get_recorded_node "${HOST}") || abort
-  [[ "${SWARM_MEMBERSHIP}" != 'member' || "${SWARM_NODE:-${recorded}}" != "${recorded}" ]]
-}
-
-wait_to_become_manager() {
-  wait_for "${DEADLINE_SWARM}" "this machine to become a manager next to ${RECOVERY_HOST}" \
-    "restart Docker here, and check that ${RECOVERY_HOST} can reach its port 2377" ready probe_recovery_node
-}
-
-pin_service_here() {
-  local node
-  wait_to_become_manager
-  load_docker_info
-  node=$(get_docker_info .Swarm.NodeID)
-  pin_service "${SERVICE}" "${node}"
-}
-
-# Prints the state of the recovery host's Swarm node. Having a leader is not enough: the old managers may have elected
-# their own, and their Swarm shows the recovery host as down.
-probe_recovery_node() {
-  local node
-  node=$(get_recorded_node "${RECOVERY_HOST}") || return
-  probe_node "${node}"
-}
-
-# == revival.sh
-
-# Prints the IP address for Docker to advertise, because Docker accepts no host name. Debian resolves a machine's own
-# name to loopback, so the fallback is the source address of this machine's route to a server.
-get_advertise_address() {
-  local address ip_addresses ip_address
-  for address in "${ADDRESS}" "${SERVER_ADDRESSES[@]}"; do
-    ip_addresses=$(get_ip_addresses "${address}")
-    for ip_address in ${ip_addresses}; do
-      if [[ "${ip_address}" == 127.* && "${ip_address}" != "${ADDRESS}" ]]; then continue; fi
-      if [[ "${address}" == "${ADDRESS}" ]]; then
-        echo "${ip_address}"
-      else
-        get_source_address "${ip_address}"
-      fi
-      return
-    done
-  done
-  die 78 "${ADDRESS} resolves to no routable address" 'correct /etc/hosts, then run this script again'
-}
-
-# Prints the address from which this machine reaches another.
-get_source_address() {
-  local ip_address="$1"
-  ip -o route get "${ip_address}" | sed -n 's/.* src \([^ ]*\).*/\1/p'
-}
-
-# == settings.sh
-# A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
-
-# Prints the settings that Docker knows now, as JSON.
-get_swarm_settings() {
-  local docker_root state=''
-  docker_root=$(get_docker_info .DockerRootDir) || return
-  if [[ -r "${docker_root}/swarm/docker-state.json" ]]; then
-    state=$(jq -Rsc 'fromjson? | objects' "${docker_root}/swarm/docker-state.json") || return
-  fi
-  jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
-}
-
-# Sets SWARM_SETTINGS by merging four sources, of which a later one overrides an earlier one: this host's newest
-# archive, the backup that is being restored, the Swarm that this recovery has left, and Docker.
-load_swarm_settings() {
-  SWARM_SETTINGS=$(
-    {
-      get_archived_swarm_settings
-      get_recorded .swarm
-      if [[ -e "${RUN_DIR:-${SCRATCH}}/swarm-settings" ]]; then cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings"; fi
-      get_swarm_settings
-    } | jq -sc add
-  )
-}
-
-get_archived_swarm_settings() {
-  local archive
-  is_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
-  archive=$(list_archives | sed -n 1p)
-  if [[ -z "${archive}" ]]; then return 0; fi
-  timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' || true
-} 2>/dev/null
-
-get_swarm_setting() {
-  local filter="$1"
-  jq -r "${filter} // empty" <<<"${SWARM_SETTINGS}"
-}
-
-# Prints the named address from the settings, but only if this machine still has that address. The settings may come
-# from a lost machine or a former network.
-get_kept_address() {
-  local name="$1"
-  local address
-  address=$(get_swarm_setting ".${name}")
-  if is_ip_address "${address}" && [[ ! "${address}" =~ ^(0\.0\.0\.0|::)$ ]] && is_own_address "${address}"; then
-    echo "${address}"
-  fi
-}
-
-join_host_port() {
-  local address="$1" port="$2"
-  if [[ "${address}" == *:* ]]; then echo "[${address}]:${port}"; else echo "${address}:${port}"; fi
-}
-
-# == swarm-settings.jq
-
-# Reads "docker info" and then this node's docker-state.json, and prints what they say about how the Swarm was set up.
-# Only a manager with a leader reports the cluster's settings, and only the node that created it keeps some on disk.
-jq_swarm_settings() {
-  jq '
-    def endpoint: strings | capture("^\\[?(?<address>.*?)\\]?:(?<port>[0-9]+)$") | .port |= tonumber;
-
-    input.Swarm as $swarm | (first(inputs) // {}) as $node | $swarm.Cluster as $cluster
-    | ([$swarm.RemoteManagers[]?] | sort_by(.NodeID != $swarm.NodeID)[0].Addr | endpoint // {}) as $manager
-    | ($node.ListenAddr | endpoint // {}) as $listen
-    | {
-      managerPort: $manager.port,
-      listenAddress: $listen.address,
-      listenPort: $listen.port,
-      advertiseAddress: $swarm.NodeAddr,
-      dataPathAddress: $node.DataPathAddr,
-      dataPathPort: ($cluster.DataPathPort // $node.DataPathPort),
-      addressPools: ($cluster.DefaultAddrPool // $node.DefaultAddressPool),
-      subnetSize: ($cluster.SubnetSize // $node.SubnetSize),
-      taskHistoryLimit: $cluster.Spec.Orchestration.TaskHistoryRetentionLimit,
-      heartbeat: $cluster.Spec.Dispatcher.HeartbeatPeriod,
-      certificateExpiry: $cluster.Spec.CAConfig.NodeCertExpiry,
-      snapshotInterval: $cluster.Spec.Raft.SnapshotInterval,
-      maxSnapshots: $cluster.Spec.Raft.KeepOldSnapshots,
-      notKept: (($cluster.Spec | values | [(select(.EncryptionConfig.AutoLockManagers) | "autolock"),
-        (.CAConfig.ExternalCAs[0] | values | "external CA"), (.TaskDefaults.LogDriver | values | "default log driver")]) // null)
-    }
-    | del(.dataPathPort, .subnetSize | select(. == 0)) | del(.[] | select(. == null or . == ""))' "$@"
-}
-
-# ==== 10. Databases ===================================================================================================
-# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
-# may be out of date, so evidence about the data itself comes from Postgres.
-#
-# State in $RUN_DIR: from-backup
-# State in plan-recovery/, on disk or in etcd: incident, repairs, repointing
-
-# == api.sh
-# Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
-
-# Prints the databases as a JSON array, or fails. Control Plane 0.6 responds with {} if there are none.
-get_databases() { api_query /v1/databases -c 'objects | select(has("databases") or . == {}) | .databases // []'; }
-
-list_databases() { get_databases | jq -r '.[].id'; }
-
-# Prints the resources that the Control Plane created for a database, as {TYPE: {ID: ATTRIBUTES}}.
-# They include private keys.
-get_database_resources() {
-  local database="$1"
-  get_stored_value "/resource_state/${database}" \
-    | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
-}
-
-# Prints the database's instances that belong on this host but have no data directory here.
-list_lost_instances() {
-  local database="$1"
-  local instance directory
-  get_database_resources "${database}" \
-    | jq -r --arg host "${HOST}" '.["filesystem.dir"] as $directories | .["database.instance"] // {} | keys[]
-      | . as $id | $directories["\($id)-data"] | select(.host_id == $host) | "\($id) \(.full_path)"' \
-    | while read -r instance directory; do
-      if [[ ! -d "${directory}" ]]; then echo "${instance}"; fi
-    done
-}
-
-# Prints a database's tasks as a JSON array, oldest first, or fails.
-get_database_tasks() {
-  local database="$1"
-  api_query "/v1/databases/${database}/tasks" -c '.tasks // [] | sort_by(.task_id)'
-}
-
-# Prints the instances that an operator stopped through the API.
-list_stopped_instances() {
-  local database="$1"
-  get_database_tasks "${database}" | jq_list_stopped_instances -nr
-}
-
-die_unreadable() {
-  local database="$1"
-  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
-}
-
-# == drift.sh
-# A backup of the Control Plane does not reflect databases that were created or deleted after it was taken. Once such a
-# backup has been restored, these functions find and report those databases. They delete nothing.
-
-# Prints the databases that are deployed but unknown to the Control Plane.
-list_unknown_databases() {
-  local known deployed
-  known=$(list_databases) || return
-  deployed=$(list_deployed_databases) || return
-  jq -Rsr --rawfile known /dev/fd/4 '. / "\n" - $known / "\n" - [""] | unique[]' 4<<<"${known}" <<<"${deployed}"
-}
-
-# Prints the database of each instance on this host. A Patroni scope (cluster name) has the form DATABASE:NODE.
-list_patroni_databases() { list_local_instances | sed 's/:.*//'; }
-
-# Prints SCOPE NAME for each instance that has a patroni.yaml on this host.
-list_local_instances() {
-  local file
-  list_patroni_configs | while IFS= read -r file; do
-    if [[ -f "${file}" ]]; then
-      awk '/^(scope|name): / { gsub(/"/, ""); value[$1] = $2 } END { print value["scope:"], value["name:"] }' "${file}" || return
-    fi
-  done
-}
-
-# Records and prints a warning for each instance on this host that was added to its node after the backup. The restored
-# etcd has no login for such an instance, so the node picks a primary without considering it, even though it may have
-# the newest commits.
-note_unknown_instances() {
-  local instances unknown scope instance note
-  instances=$(read_records | jq -c .instances)
-  unknown=$(list_local_instances | jq -Rr --slurpfile known /dev/fd/4 '
-    (. / " ") as [$scope, $id] | select(IN($scope; $known[0][].scope) and (IN($id; $known[0][].id) | not))' \
-    4<<<"${instances}")
-  if [[ -z "${unknown}" ]]; then return 0; fi
-  while read -r scope instance; do
-    note="${instance} on ${HOST} is not in the backup, and may have been the primary of ${scope}: keep a copy of its \
-data before you add it again, which rewinds it"
-    # Change: etcdctl put plan-recovery/repairs/<instance> ...
-    run etcdctl_timed put "plan-recovery/repairs/${scope%:*}/${instance}" "${note}" </dev/null
-    warn "${note}"
-  done <<<"${unknown}"
-}
-
-describe_created_database() {
-  local database="$1"
-  local stop_advice
-  stop_advice=$(describe_stopping_instances "${database}")
-  echo "created after the backup, so Patroni cannot log in to etcd. To adopt its data, ${stop_advice}, then POST \
-its original id and spec to ${RECOVERY_API}/v1/databases"
-}
-
-# Warns about differences between the restored backup and the databases that are really deployed. A difference is not an
-# error, because the recovery must continue either way. Verification compares them again when all hosts are back.
-report_database_drift() {
-  local unknown known database lost advice
-  set_marker from-backup
-  note_unknown_instances
-  if ! unknown=$(list_unknown_databases) || ! known=$(list_databases); then
-    warn 'could not compare the deployed databases with the backup. Verification will try again'
-    return 0
-  fi
-  for database in ${unknown}; do
-    advice=$(describe_created_database "${database}")
-    warn "database ${database} was ${advice}"
-  done
-  for database in ${known}; do
-    if ! lost=$(list_lost_instances "${database}"); then
-      warn "could not check that database ${database} has its data on ${HOST}. Verification will try again"
-    elif [[ -n "${lost}" ]]; then
-      warn "database ${database} has no data on ${HOST}: it was deleted after the backup, or this disk is new. \
-Verification will show the remedy"
-    fi
-  done
-  if [[ -n "${known}" ]]; then
-    warn 'database specs are as old as the backup. Submit later changes again, or the next update will revert them'
-  fi
-}
-
-# == records.sh
-# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
-
-# Prints the output of an etcdctl query, or exits.
-read_etcd() { retry_once etcdctl_timed "$@" || die_etcd_unreadable; }
-
-die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
-
-# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
-# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
-# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
-# login, so it is looked up only if the first read fails.
-# shellcheck disable=SC2120  # most callers need no further prefix
-read_records() {
-  local records root
-  if ! records=$(read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null); then
-    root=$(retry_once get_key_root) || die_etcd_unreadable
-    records=$(read_records_below "${root}" "$@") || die_etcd_unreadable
-  fi
-  printf '%s\n' "${records}"
-}
-
-read_records_below() {
-  local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
-  local requests response values value
-  printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
-    plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
-  response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
-  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
-  for value in ${values//\"/}; do
-    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
-  done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
-}
-
-# == relocation.sh
-# Updates a host's certificates and configuration when that host, or the recovery host, has moved to a new address.
-
-# Requires that a host that has moved does not have the address of another. Another host may have moved to this address,
-# or have been added at it.
-require_free_address() {
-  local owner
-  if ! has_moved "${HOST}"; then return 0; fi
-  owner=$(jq -r --arg host "${HOST}" --arg address "${ADDRESS}" \
-    'first(.[] | select(.id != $host and IN(.peer_addresses[]?; $address)).id)' <<<"${HOST_ENTRIES}")
-  if [[ -n "${owner}" && "${FORMER_ADDRESS_OF["${owner}"]:-}" != "${FORMER_ADDRESS_OF["${HOST}"]}" ]]; then
-    die 78 "${ADDRESS} is the address of ${owner}" "give ${HOST} an address of its own"
-  fi
-}
-
-# Succeeds if the instances on this host need new addresses. If the recovery host has moved, Patroni cannot reach etcd.
-# If this host has moved, Patroni advertises an address at which its instance cannot be reached.
-must_repoint_instances() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
-
-# Writes the new addresses into each patroni.yaml on this host. The Control Plane would correct those files only in a
-# database update, but an update needs a primary, and there is no primary until Patroni can reach etcd. Running
-# instances are restarted, because Patroni reads the etcd endpoints only at startup.
-repoint_instances() {
-  local files file
-  files=$(list_patroni_configs)
-  while IFS= read -r file; do
-    if [[ -f "${file}" ]]; then repoint_instance "${file%/configs/*}" </dev/null; fi
-  done <<<"${files}"
-}
-
-repoint_instance() {
-  local directory="$1"
-  local file="${directory}/configs/patroni.yaml" marker="plan-recovery/repointing.${directory##*/}" corrected
-  corrected=$(replace_former_addresses . <"${file}")
-  if [[ "${corrected}" != "$(<"${file}")" ]]; then
-    run touch -- "${marker}"
-    corrected=$(admit_moved_hosts <<<"${corrected}")
-    # Change: write <instance directory>/configs/patroni.yaml... (with the new addresses; the original is kept)
-    rewrite_file "${file}" <<<"${corrected}"
-  fi
-  if [[ ! -e "${marker}" ]]; then return 0; fi
-  renew_instance_certificate "${directory}"
-  restart_running_instance "${directory##*/}"
-  run rm -- "${marker}"
-}
-
-# == swarm/database-instances.sh
-# Finds and queries the Postgres instances of a Swarm cluster.
-
-# Prints the services of all databases as a JSON array, or nothing if there are none.
-get_database_services() {
-  local service_ids
-  local -a services
-  service_ids=$(docker_retry service ls --quiet --filter label=pgedge.database.id) || return
-  if [[ -z "${service_ids}" ]]; then return 0; fi
-  mapfile -t services <<<"${service_ids}"
-  docker_retry service inspect "${services[@]}" | jq -c 'map(select(.Spec.Labels["pgedge.host.id"]))'
-}
-
-list_patroni_configs() { printf '%s\n' instances/*/configs/patroni.yaml; }
-
-# Prints the databases that have a service in the Swarm or an instance on this host's disk.
-list_deployed_databases() {
-  list_patroni_databases || return
-  get_database_services | jq -r '.[].Spec.Labels["pgedge.database.id"]'
-}
-
-describe_stopping_instances() {
-  local database="$1"
-  echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
-}
-
-# == swarm/database-services.sh
-# Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs,
-# but cannot deploy them again by itself: every update needs a running primary.
-
-# Creates what is missing for the hosts that are in this Swarm. One database that cannot be restored must not
-# hold up the others or the recovery, so it only causes a warning here, and fails verification later.
-restore_database_services() {
-  local databases database node_ids nodes
-  databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
-  if [[ -z "${databases}" ]]; then return 0; fi
-  node_ids=$(docker_retry node ls --quiet)
-  # A host that has not returned yet still reports its node id in the old Swarm.
-  # shellcheck disable=SC2016  # jq variables
-  nodes=$(api_query /v1/hosts -c --arg ids "${node_ids}" '
-    .hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
-    ') || die 75 "could not read the hosts from the API at ${RECOVERY_API}" 'run this script again in a minute'
-  for database in ${databases}; do
-    restore_database "${database}" "${nodes}"
-  done
-  repin_database_services "${nodes}"
-}
-
-# Updates the placement constraints of the databases' services. A host that has left the Swarm and joined it again has a
-# new Swarm node id, but its services are still pinned to the old id and cannot start.
-repin_database_services() {
-  local nodes="$1"
-  local changes service old_constraint new_constraint
-  changes=$(get_database_services | jq -r --argjson nodes "${nodes}" '
-    .[].Spec | "node.id==\($nodes[.Labels["pgedge.host.id"]] // empty)" as $new
-    | "\(.Name) \(.TaskTemplate.Placement.Constraints[] | select(startswith("node.id==") and . != $new)) \($new)"')
-  if [[ -z "${changes}" ]]; then return 0; fi
-  while read -r service old_constraint new_constraint; do
-    # Change: docker service update --no-resolve-image --constraint-rm <old node> --constraint-add <node> <database service>
-    run docker_retry service update --detach --no-resolve-image \
-      --constraint-rm "${old_constraint}" --constraint-add "${new_constraint}" "${service}" </dev/null
-  done <<<"${changes}"
-}
-
-restore_database() {
-  local database="$1" nodes="$2"
-  local resources stopped networks services requests kind name body
-  resources=$(get_database_resources "${database}") || die_unreadable "${database}"
-  if [[ "${resources}" == '{}' ]]; then return 0; fi
-  stopped=$(list_stopped_instances "${database}")
-  networks=$(docker_retry network ls --format '{{.Name}}')
-  services=$(get_service_names)
-  requests=$(jq_build_swarm_requests -r --argjson nodes "${nodes}" --arg stopped "${stopped}" \
-    --rawfile networks /dev/fd/4 --rawfile services /dev/fd/5 4<<<"${networks}" 5<<<"${services}" <<<"${resources}")
-  if [[ -z "${requests}" ]]; then return 0; fi
-  while read -r kind name body; do
-    create_swarm_object "${kind}" "${name}" <<<"${body}"
-  done <<<"${requests}"
-}
-
-# Posts the spec on standard input to the Docker Engine API, because the CLI does not accept a spec.
-create_swarm_object() {
-  local kind="$1" name="$2"
-  local socket="${DOCKER_HOST:-unix:///var/run/docker.sock}" response_file="${SCRATCH}/docker-response" status
-  debug "run: POST /${kind}s/create for ${name}"
-  # Change: POST http://localhost/{networks,services}/create (on Docker's socket, for each one that a database lacks)
-  status=$(http_request "${DEADLINE_SWARM}" --unix-socket "${socket#unix://}" -o "${response_file}" \
-    -w '%{http_code}' -H 'Content-Type: application/json' --data-binary @- "http://localhost/${kind}s/create") \
-    || die 75 "Docker did not respond to the request to create ${kind} ${name}" 'run this script again'
-  case "${status}" in
-    201) info "Recreated ${kind} ${name}" ;;
-    409) ;; # Another returning host has just created it.
-    *) warn "could not recreate ${kind} ${name}, verification will try again: $(<"${response_file}")" ;;
-  esac
-}
-
-# == decode-records.jq
-
-# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
-# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
-# Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before. A quarantine record therefore applies only if
-# its creation time matches the instance's.
-jq_decode_records() {
-  jq '
-    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
-    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
-    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
-      select(below("\($root)/hosts/") != {})
-    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
-      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
-      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
-        scope: "\(.database_id):\(.node_name)", created_at}]}
-      + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]
-        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
-    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
-      | select($record.created_at == .created_at) | . + $record]' "$@"
-}
-
-# == list-stopped-instances.jq
-
-# Reads a database's tasks, oldest first, and prints the instances that an operator has stopped and not started again.
-# The API also reports a crashed instance as stopped, so only the task history tells the two apart. An update or an
-# upgrade starts every instance.
-jq_list_stopped_instances() {
-  jq '
-    reduce (input[] | select(.status == "completed")) as $task ([];
-      if $task.type == "stop_instance" then . + [$task.instance_id]
-      elif $task.type == "start_instance" then . - [$task.instance_id]
-      elif $task.type | IN("create", "update", "upgrade") then []
-      else . end)
-    | unique[]' "$@"
-}
-
-# == swarm/build-swarm-requests.jq
-
-# Reads a database's resources, and prints a Docker API request, as KIND NAME BODY, for each network and service that is
-# missing from $networks and $services (one name per line). A network keeps its old subnet, because pg_hba.conf depends
-# on the subnet. A service is pinned to its host's new Swarm node id from $nodes, and refers to networks by name instead
-# of by their old ids. The service of an instance listed in $stopped is created with 0 replicas.
-jq_build_swarm_requests() {
-  jq '
-    def listed($lines): IN($lines / "\n" | .[]);
-
-    [.["swarm.network"][]? | select(.network_id != "")] as $stored
-    | ($stored | map({key: .network_id, value: .name}) | from_entries) as $network_names
-    | ($stored[] | select(.name | listed($networks) | not)
-        | {Name: .name, Driver: .driver, Scope: .scope, CheckDuplicate: true,
-          IPAM: {Config: [{Subnet: .subnet, Gateway: .gateway}]}}
-        | "network \(.Name) \(tojson)"),
-      (.["swarm.postgres_service_spec", "swarm.service_instance_spec"][]?.spec
-        | select(.Name and (.Name | listed($services) | not))
-        | ($nodes[.Labels["pgedge.host.id"]] // empty) as $node
-        | .TaskTemplate.Placement.Constraints |= map(sub("^node.id==.*"; "node.id==\($node)"))
-        | .TaskTemplate.Networks[].Target |= ($network_names[.] // .)
-        | .Mode = {Replicated: {Replicas: (if .Labels["pgedge.instance.id"] | listed($stopped) then 0 else 1 end)}}
-        | "service \(.Name) \(tojson)")' "$@"
-}
-
-# ==== 12. Promotion ===================================================================================================
-# A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
-# held: none of its instances is promoted until queries on Postgres itself have shown which one has the most commits.
-#
-# Sets: EXIT_HOOKS
-# State in plan-recovery/, on disk or in etcd: holds, promotions, stopped
-
-# == consequences.sh
-# Describes what the promote script may do. These lines appear in the confirmation prompt of that script, and of every
-# script that starts it.
-
-announce_held_nodes() {
-  local holds="$1"
-  local scope
-  for scope in ${holds}; do
-    announce_consequence "${scope}" 'has no primary. Its most advanced instance is promoted, unless it has to wait for one'
-  done
-  if [[ -n "${holds}" ]]; then add_irreversible 'promoting a replica'; fi
-}
-
-announce_unfinished_promotions() {
-  local keys key scope
-  keys=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
-  for key in ${keys}; do
-    scope="${key##*/}"
-    announce_consequence "${scope}" 'resumes replication with any other node that is back'
-  done
-  if [[ -n "${keys}" ]]; then add_irreversible 'moving the subscriptions to where they resume'; fi
-}
-
-announce_promotion_work() {
-  local records="$1"
-  local holds rejoining
-  holds=$(list_active_holds "${records}")
-  announce_held_nodes "${holds}"
-  announce_unfinished_promotions
-  rejoining=$(jq -r --arg host "${HOST}" '.quarantine[] | select(.host == $host) | .scope
-    | "\(.) gets its replica on \($host) back. If that has commits of its own, its data is set aside"' <<<"${records}")
-  announce_consequences "${rejoining}"
-}
-
-# == promote-script.sh
-# Only the promote script promotes replicas. Other scripts start it through these functions, if it may have work to do.
-
-# Starts the promote script if a hold, a quarantine or an unfinished promotion is on record. This host's files are
-# checked before etcd, because that is faster, and a held node accepts no writes in the meantime.
-start_promotions() {
-  local records
-  if has_any_file plan-recovery/{holds,stopped}/*; then records='local'; else records=$(list_promotion_keys); fi
-  if [[ -n "${records}" ]]; then run_promote_script --apply; fi
-}
-
-list_promotion_keys() {
-  read_etcd get --prefix --keys-only plan-recovery/ | sed -nE '/^plan-recovery\/(holds|quarantine|promotions)\//p'
-}
-
-# Runs the promote script with the given arguments and this script's common options, and exits if it fails.
-run_promote_script() {
-  local arguments=("$@")
-  local script="${SELF%/*}/${PROMOTE_SCRIPT}" status=0
-  local given
-  local -a options=()
-  if [[ ! -f "${script}" ]]; then die 69 "${script} is missing" 'copy the reviewed bundle again'; fi
-  given=$(list_given_options --address --moved --incident --verbose --wait-factor --also)
-  if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
-  EXIT_HOOKS+=(stop_child_scripts)
-  run_child_script promote "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # the child has printed its error: see `die`
-}
-
-# == promotion-hold.sh
-# Blocks promotions that would be based on stale etcd data.
-#
-# Problem: the restored etcd may predate a failover. Patroni would then promote the old primary and rewind the newer
-# one, which discards commits.
-# Rule: a node with replicas is "held" unless its restored leader key is known to be right. A hold sets Patroni's leader
-# key to a member that does not exist.
-# Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
-# promoted or rewound. The key has no lease, so a hold outlasts reboots.
-
-# Prints each node, as DATABASE:NODE, that is recorded as held either in etcd or in this host's files.
-list_recorded_holds() {
-  local records="$1"
-  { list_local_holds && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u
-}
-
-# Prints the held nodes that still have no primary. Normally only etcd is consulted, because the recovery host's files
-# can still list a hold that another host has ended. If a rollback has stopped instances, the files count too, because
-# the nodes of those instances are about to be held again.
-list_active_holds() {
-  local records="$1"
-  if has_any_file plan-recovery/stopped/*; then
-    list_recorded_holds "${records}"
-  else
-    jq -r '.holds | keys[]' <<<"${records}"
-  fi
-}
-
-list_local_holds() {
-  local file
-  for file in plan-recovery/holds/*:*; do
-    if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
-  done
-}
-
-# ==== 13. Hosts =======================================================================================================
-# Lets a new or emptied machine join the cluster as a host, after any data of its dropped instances has been moved
-# aside. This also works in a cluster that has kept its quorum.
-#
-# Sets: CLEARING_WORK
-# State in plan-recovery/, on disk or in etcd: cleared
-
-# == cleared-hosts.sh
-# Keeps a new instance from starting on the data of a dropped one.
-#
-# Problem: the Control Plane reuses any data that it finds in an instance's directory, and the recovery host cannot see
-# whether another host still has such data.
-# Rule: a host whose instances were dropped gets no new ones until it is "cleared": it has moved their data aside, and
-# that is recorded in etcd under plan-recovery/cleared/. Each removal deletes that record.
-# Reason: a node that started on old data would lack every change made since it was dropped.
-
-record_cleared_host() {
-  local host="$1"
-  # Change: etcdctl put plan-recovery/cleared/${host}
-  run etcdctl_timed put "plan-recovery/cleared/${host}" <<<yes
-}
-
-# Prints what this host still has to clear, or nothing. On other hosts, that is each database that is waiting for the
-# host to be recorded as cleared. On the recovery host, it is only the directories of dropped instances: that host needs
-# no record, because the re-add script runs there and inspects the disk itself.
-list_clearing_work() {
-  local records="$1"
-  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
-    list_dropped_directories "${records}"
-  else
-    jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}"
-  fi
-}
-
-# Prints the directories of this host's instances that have been dropped. Each is checked against the current spec,
-# because a removal is recorded before its request is sent, and so may never have happened.
-list_dropped_directories() {
-  local records="$1"
-  local databases database directories spec
-  databases=$(jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}") || return
-  for database in ${databases}; do
-    directories=$(list_instance_directories)
-    spec=$(get_stored_value "/database_specs/${database}") || die_unreadable "${database}"
-    jq_list_dropped_directories -r --arg host "${HOST}" --arg id "${database}" --arg directories "${directories}" \
-      <<<"${spec:-null}" || return
-  done
-}
-
-announce_dropped_instances() {
-  local records="$1"
-  local work directories
-  work=$(list_clearing_work "${records}")
-  if [[ -z "${work}" ]]; then return 0; fi
-  directories=$(list_dropped_directories "${records}")
-  announce_old_instances "${directories}"
-  announce_consequence "${HOST}" 'is recorded as ready for new copies of its dropped instances, which is a later step'
-}
-
-clear_dropped_instances() {
-  local records directories RECOVERY_ID RUN_DIR
-  RECOVERY_ID=$(read_etcd get --print-value-only plan-recovery)
-  RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
-  records=$(read_records)
-  directories=$(list_dropped_directories "${records}")
-  exit_at_mount_point 1 "${directories}"
-  if [[ -n "${directories}" ]]; then run mkdir -p -- "${RUN_DIR}"; fi
-  set_instances_aside "${directories}"
-  record_cleared_host "${HOST}"
-}
-
-# Sets CLEARING_WORK, which is empty unless this host still has to set dropped instances aside, or to record that it
-# has.
-assess_dropped_instances() {
-  local records
-  records=$(read_records)
-  CLEARING_WORK=$(list_clearing_work "${records}")
-}
-
-# == credentials.sh
-# The Control Plane does not fsync the credentials that it writes when a host joins or is reattached. Linux may keep
-# them in the page cache for 30 s, by which time the host is already a voting member of etcd. A power failure would then
-# leave a member that cannot start, and in a cluster of two members that loses quorum.
-
-# Sets the synchronous-write attribute on the credentials, so that they reach the disk as soon as the Control Plane
-# writes them, even if no script is running on this host then. New files in certificates/ inherit the attribute.
-# generated.config.json must exist to get the attribute, so an empty placeholder is created. The Control Plane treats
-# the placeholder like a missing file, and overwrites it in place, which keeps the attribute.
-make_credentials_synchronous() {
-  local owner="${OWNER/#reference/--reference=.}"
-  if [[ ! -e certificates ]]; then
-    run mkdir -- certificates
-    # Change: chown ... certificates (an empty directory, for the Control Plane to fill)
-    run chown "${owner}" -- certificates
-  fi
-  if [[ ! -e generated.config.json ]]; then
-    # Change: write ./generated.config.json (a placeholder, for the Control Plane to fill)
-    run write_file ./generated.config.json <<<'{}'
-    # Change: chown ... generated.config.json
-    run chown "${owner}" -- generated.config.json
-  fi
-  # Change: chattr -R +S certificates generated.config.json (so that a power cut cannot leave them empty)
-  if ! type -P 'chattr' >/dev/null || ! run chattr -R +S certificates generated.config.json; then
-    advise_flushing_credentials
-  fi
-}
-
-# Tells the operator of a client host to run sync after the join. A server needs no such advice, because its own script
-# flushes its credentials. A client host is joined by a script on the recovery host, which cannot do that.
-advise_flushing_credentials() {
-  if is_one_of "${HOST}" "${SERVERS[@]}"; then return 0; fi
-  warn "chattr +S does not work in ${DATA_DIR}. As soon as ${HOST} has joined, run sync here, or a power cut may empty its credentials"
-}
-
-# Flushes the credentials to disk, because not every file system supports the synchronous-write attribute.
-flush_credentials() { run sync -- generated.config.json certificates/* certificates .; }
-
-# == join.sh
-
-# Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
-has_joined() {
-  local host="$1" api_url="$2"
-  local api_state
-  [[ $'\n'"${HOST_STATES}" == *$'\n'"${host} healthy "* ]] || return
-  api_state=$(probe_api "${api_url}") || abort
-  [[ "${api_state}" == 'serving' ]]
-}
-
-verify_rejoined_server() {
-  local count
-  flush_credentials
-  wait_for "${DEADLINE_JOIN}" "${HOST} to become a voting member" \
-    "check the log of ${SERVICE}, and that every server can reach ${PEER_URL}" voter probe_membership "${HOST}"
-  wait_for_healthy_hosts "${HOST}"
-  count=$(get_voters | wc -l)
-  report_fault_tolerance "${count}"
-}
-
-report_split_brain() {
-  local host="$1"
-  warn "split brain: ${host} is serving the old cluster. Finish bash recover.sh there, or power it off now"
-  info "Data loss: whatever the old cluster accepted on ${host}. It remains in the etcd/ that is set aside there"
-}
-
-# == old-instances.sh
-# Moves aside the data of instances that were dropped when their host was removed. If a node is added again and its old
-# directory is still there, the Control Plane starts the node on that stale data instead of copying it from another
-# node.
-
-exit_at_mount_point() {
-  local status="$1" directories="$2"
-  local directory
-  while IFS= read -r directory; do
-    if [[ -n "${directory}" ]] && is_mount_point "${directory}"; then
-      die "${status}" "${directory} holds a dropped database instance, and is a mount point" \
-        'unmount it and remove the empty directory, then run this script again'
-    fi
-  done <<<"${directories}"
-}
-
-announce_old_instances() {
-  local directories="$1"
-  local directory
-  while IFS= read -r directory && [[ -n "${directory}" ]]; do
-    announce_consequence "${directory##*/}" 'has been dropped. Its data here is set aside, not deleted'
-  done <<<"${directories}"
-}
-
-# Stops the instances in these directories, and moves each directory into a subdirectory of its parent. Databases often
-# have a file system of their own, so moving them anywhere else could mean copying all their data.
-set_instances_aside() {
-  local listing="$1"
-  local directory target
-  local -a directories=()
-  if [[ -n "${listing}" ]]; then mapfile -t directories <<<"${listing}"; fi
-  for directory in "${directories[@]}"; do
-    target="${directory%/*}/.before-${RECOVERY_ID}"
-    stop_old_instance "${directory##*/}"
-    if [[ -e "${directory}" ]]; then
-      run mkdir -p -- "${target}"
-      # Change: mv <an old instance's directory> <next to it>/.before-${RECOVERY_ID}/...
-      run mv -T --backup=numbered -- "${directory}" "${target}/${directory##*/}"
-      info "Moved ${directory} to ${target}"
-    fi
-    forget_old_instance "${directory##*/}"
-  done
-}
-
-# == returning-instances.sh
-
-announce_returning_instances() {
-  local records consequences
-  records=$(read_records)
-  consequences=$(jq -r --arg host "${HOST}" \
-    '.instances[] | select(.host == $host).scope | "\(.) keeps its instance on \($host)"' <<<"${records}")
-  announce_consequences "${consequences}"
-  announce_repointing
-  announce_dropped_instances "${records}"
-  announce_promotion_work "${records}"
-}
-
-announce_repointing() {
-  if must_repoint_instances; then announce_consequence "${HOST}" 'restarts its database instances with the new addresses'; fi
-}
-
-# == swarm/old-instances.sh
-
-list_instance_directories() {
-  local directory
-  for directory in "${DATA_DIR_OF["${HOST}"]}"/instances/*; do
-    if [[ -d "${directory}" ]]; then echo "${directory}"; fi
-  done
-}
-
-# Waits for the container of a dropped instance to stop. The removal has deleted the instance's service, so a container
-# that keeps running belongs to a service that the cluster does not know about, and is left to the operator.
-stop_old_instance() {
-  local instance="$1"
-  if ! poll_until "${DEADLINE_STOP}" "instance ${instance} to stop" stopped probe_instance_container "${instance}"; then
-    die_timed_out "instance ${instance} is ${LAST_STATE} here, although it has been dropped" \
-      "save its data if you need it. On a manager: docker service ls -qf label=pgedge.instance.id=${instance} | xargs -r docker service rm; then run this script again"
-  fi
-}
-
-probe_instance_container() {
-  local instance="$1"
-  local containers
-  containers=$(docker_once ps --quiet --filter "label=pgedge.instance.id=${instance}") || return
-  if [[ -n "${containers}" ]]; then echo running; else echo stopped; fi
-}
-
-# Nothing to do on Swarm: once its service is deleted, nothing on the host would start an instance again.
-forget_old_instance() { :; }
-
-# == list-dropped-directories.jq
-
-# Reads the stored spec of database $id. Prints those of $directories that belong to this database, and to a node that
-# the spec no longer places on $host. Each directory is named after its instance, as DATABASE-NODE-HASH.
-jq_list_dropped_directories() {
-  jq '
-    [.nodes[]? | select(IN(.host_ids[]; $host)).name] as $kept
-    | $directories / "\n" | .[]
-    | select(capture("/(?<database>[^/]+)-(?<node>n[0-9]+)-[^-/]+$")
-      | .database == $id and (IN(.node; $kept[]) | not))' "$@"
-}
-
-# == list-waiting-databases.jq
-
-# Reads the result of read_records, and prints the databases from which an instance on $host has been dropped. Prints
-# nothing if $host has already recorded that it has moved the data of those instances aside.
-jq_list_waiting_databases() {
-  jq '
-    select(.cleared[$host] == null and .removed != {})
-    | (.removed | map_values(.hosts[$host])) + (.restore | map_values(.request.spec))
-    | to_entries[] | select(.value | IN(.nodes[]?.host_ids[]; $host) and (.is_rebuilt | not)).key' "$@"
 }
 
 # ---- runtime: the same in every script

@@ -68,6 +68,19 @@
 # --gone and --release are former names of --replace and --cancel-task.
 #
 # Exit status: 0 nothing is left to do here, 3 changes are pending, 64 usage error, otherwise that of the failed script.
+#
+# Contents. Search for a heading to go there.
+#   ---- main         the loop that observes, decides and acts. Start here
+#   ---- decide       the table that chooses the next step
+#   ---- run          how a script is started
+#   ---- confirm      what is shown and asked before a change. A short review can stop after this
+#   ---- observe      how this host and the cluster are read
+#   ---- decisions    what the operator has decided about lost hosts
+#   ---- ask          the questions on a terminal
+#   ---- report       the summary, and where to continue
+#   ---- status       the output of --status
+#   #### Checks       what the usual path reads and requires. A review of that path can stop after these
+#   #### Helpers      messages, options, waits and files, which all scripts share
 
 # Restart in a clean environment, so that the caller's proxies, variables, functions and tracing have no effect.
 # A copy with Windows line endings, or one piped into bash, exits here.
@@ -161,6 +174,7 @@ readonly -A OPTION_SYNTAX=(
   ['--source-node']='NODE'
   ['--compare']='DB,DB'
   ['--promote']='NAME,NAME'
+  ['----']='status'
 )
 readonly JOIN_OPTIONS=''
 readonly -a SCRIPTS=( # SCRIPT ROLE HOST SUBJECT WHEN FLAG...
@@ -177,6 +191,8 @@ readonly -a SCRIPTS=( # SCRIPT ROLE HOST SUBJECT WHEN FLAG...
   'if-needed/re-add-host-1-on-host-1.sh re-add host-1 host-1 if-needed --accept-divergence --rebuild --restore-database --delete-database --all --writes-paused --skip-verification --approve --source-of-truth --no-repair --compare-for --ask --skip-rows --database --source-node --cancel-task --connect-as --parallel --no-verification'
   '07-verify-on-host-1.sh verify host-1 host-1 always --approve --source-of-truth --no-repair --compare-for --ask --skip-rows --compare --skip-verification'
 )
+
+# ---- main: the loop that observes, decides and acts.
 
 # Observes the cluster, then repeatedly decides on the next step and carries it out. The cluster is observed again after
 # every change. The loop ends when a step calls `finish`, which exits.
@@ -226,7 +242,7 @@ require_valid_host_options() {
   fi
   for host in ${named//,/ }; do
     if [[ "${host}" == "${HOST}" ]] || ! is_one_of "${host}" "${HOSTS[@]}"; then
-      die 64 "${host} is not one of the other hosts" "the hosts are: ${HOSTS[*]}"
+      die 64 "${host} is not one of the other hosts" "the hosts are: ${HOSTS[*]}. This one is ${HOST}"
     elif is_listed "${host}" "${OPTIONS[--reattach]:-}" && ! can_reattach "${host}"; then
       die 64 "${host} cannot be reattached: it is destroyed, a client host, or has no script for that" "use --replace ${host}"
     elif is_listed "${host}" "${OPTIONS[--return]:-}" && is_listed "${host}" "${OPTIONS[--also]:-},${DESTROYED_HOSTS}"; then
@@ -271,388 +287,6 @@ keep_piped_identity() {
   if [[ -z "${identity}" || -f "${identity}" || -n "${IDENTITY}" ]]; then return; fi
   IDENTITY=$(read_identity "${identity}")
   OPTIONS[--identity]='/dev/fd/9'
-}
-
-# ---- ask: these functions get from the operator what cannot be observed.
-
-# Succeeds if the operator is to be asked what has happened to the lost hosts. The questions are skipped if nobody is at
-# the terminal, if an option already names other hosts, or if the run only reports the status.
-will_ask_about_hosts() {
-  local given
-  given=$(list_given_options --fenced --replace --retire --return --reattach --join --status) || abort
-  is_attended && [[ -z "${given}" ]]
-}
-
-# Asks the operator about the lost hosts, and sets the options that correspond to the answers. Further questions may
-# follow after the dry run of phase 1.
-interview() {
-  local host lost reattachable=''
-  PLAN_GUIDED='interview'
-  if ! will_ask_about_hosts; then return; fi
-  if is_cluster_up; then
-    lost=$(list_lost_hosts | omit_stopped_hosts)
-    ABSENT_VOTERS=$(list_absent_voters "${lost}")
-    if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return; fi
-    if [[ -n "${ABSENT_VOTERS}" ]]; then info "Quorum is intact without ${ABSENT_VOTERS}, and the API is up."; fi
-    for host in ${lost}; do
-      if can_reattach "${host}" && is_listed "${host}" "${JOINED_HOSTS}"; then reattachable+=" ${host}"; fi
-    done
-    ask_about_hosts "${lost}" "${reattachable}" "${ABSENT_VOTERS}"
-  elif [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
-    lost=$(list_silent_hosts | omit_stopped_hosts)
-    ask_about_hosts "${lost}" ''
-  fi
-  for host in "${!FATE_OF[@]}"; do # a host that answers again is no longer lost, even before it rejoins
-    if [[ "${HOST}" == "${RECOVERY_HOST}" ]] && ! is_listed "${host}" "${lost}"; then unset 'FATE_OF[${host}]'; fi
-  done
-  if [[ -n "${lost:-}" ]]; then observe_cluster; fi # the answers may have taken minutes
-}
-
-# Filters the host names on stdin. Omits the hosts that are up, and do not answer only because this recovery has stopped
-# their Control Plane.
-omit_stopped_hosts() {
-  local host service=''
-  RUN_DIR=$(locate_run select_current_run)
-  while read -r host; do
-    if is_in_state begun restored started; then service=$(probe_remote_service "${host}" </dev/null); fi
-    if [[ "${service}" != 'stopped' ]]; then echo "${host}"; fi
-  done
-}
-
-# Prints the cluster's other hosts that are down. The API takes 30 s to mark a host as unreachable, so a server also
-# counts as down if its ports do not answer.
-list_lost_hosts() {
-  local host silent
-  silent=$(list_silent_hosts)
-  for host in "${HOSTS[@]}"; do
-    if [[ "${host}" == "${HOST}" ]] || ! is_registered "${host}"; then continue; fi
-    if is_listed "${host}" "${DOWN_HOSTS}" || { is_server "${host}" && is_listed "${host}" "${silent}"; }; then
-      echo "${host}"
-    fi
-  done
-}
-
-# Succeeds if the script that ran last has reported, through request_option, that it needs this flag.
-has_request() {
-  local flag="$1"
-  local requested
-  requested=$(read_summary Request | cut -d ' ' -f 1) || abort
-  is_listed "${flag}" "${requested}"
-}
-
-# Asks for the path of the backup, or for its private key, if phase 1 has stopped because it needs one of them.
-ask_for_backup() {
-  local suggestion path
-  if has_request --from; then
-    suggestion=$(read_summary Request | sed -n 's/^--from //p')
-    path=$(ask_for_file 'The backup to restore' "${suggestion}" "${CALLER_DIR}")
-    record_answer --from "${path}"
-  elif has_request --identity; then
-    path=$(ask_for_file 'The path of its age private key, or Enter to be asked for the key itself' - "${CALLER_DIR}")
-    record_answer --identity "${path}"
-    keep_piped_identity
-  fi
-}
-
-# Asks what phase 1 cannot find out about the servers that do not answer: whether they are fenced, and whether they may
-# have kept running behind a network partition.
-ask_about_silence() {
-  local servers confirmed
-  servers=$(read_summary Request | sed -n 's/^--fenced //p')
-  if [[ -n "${servers}" ]]; then
-    confirm_fencing "${servers}" 'run bash recover.sh again'
-    record_answer --fenced "${servers// /,}"
-  fi
-  confirmed=$(read_summary Request | sed -n 's/^--hold-promotions //p')
-  if has_request --hold-promotions; then ask_about_partition "${confirmed}"; fi
-}
-
-# ---- decisions: these functions keep FATE_OF, the map of the hosts that the operator has given up.
-
-# Loads the saved decisions to replace or retire hosts. Discards the decisions about hosts that have since come back or
-# been removed.
-recall_decisions() {
-  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then RUN_DIR=$(locate_run select_current_run); fi
-  load_decisions "${INCIDENT}"
-  end_outdated_decisions
-}
-
-end_outdated_decisions() {
-  local host
-  for host in "${!FATE_OF[@]}"; do
-    if ! is_away "${host}"; then unset 'FATE_OF[${host}]'; fi
-  done
-}
-
-# Prints the saved decisions that still apply, ignoring any that this run has changed but not saved.
-get_saved_decisions() (
-  load_decisions "${INCIDENT}"
-  end_outdated_decisions || return
-  format_decisions
-)
-
-# Prints the decisions that still apply, including this run's unsaved changes.
-get_current_decisions() (
-  end_outdated_decisions || return
-  format_decisions
-)
-
-# Updates the decisions from the options, including those that were set by the operator's answers. An option changes
-# only the decisions about the hosts that it names.
-edit_decisions() {
-  local host
-  for host in "${HOSTS[@]}"; do
-    if is_listed "${host}" "${OPTIONS[--replace]:-}"; then FATE_OF["${host}"]='replace'; fi
-    if is_listed "${host}" "${OPTIONS[--return]:-},${OPTIONS[--reattach]:-}"; then unset 'FATE_OF[${host}]'; fi
-  done
-  add_decisions_from_options
-}
-
-# Prints the hosts for which the operator has made one of these decisions (replace or retire), separated by commas.
-list_hosts_with_fate() {
-  local host
-  for host in "${!FATE_OF[@]}"; do
-    if is_one_of "${FATE_OF["${host}"]}" "$@"; then echo "${host}"; fi
-  done | sort | paste -sd ,
-}
-
-# Prints the options that confirm the removal of every host that the operator has given up and that is still registered.
-get_removal_options() (
-  local host fate hosts
-  for host in "${!FATE_OF[@]}"; do
-    if ! is_destroyed "${host}" || is_removed "${host}"; then unset 'FATE_OF[${host}]'; fi
-  done
-  for fate in retire replace; do
-    hosts=$(list_hosts_with_fate "${fate}")
-    if [[ -n "${hosts}" ]]; then printf ' --%s %s' "${fate}" "${hosts}"; fi
-  done
-)
-
-# Asks the operator to confirm a changed decision about a lost host, and saves it. This is skipped before phases 1 to 4
-# and before a removal: their own prompts name the hosts that are given up, and run_script then saves the decisions.
-confirm_changed_decisions() {
-  local role saved host
-  read -r _ role _ <<<"${ROW}"
-  if is_restore_phase "${role}" || [[ "${ACTION} ${role}" == 'run remove' ]] || ! has_unsaved_decisions; then return; fi
-  saved=$(get_saved_decisions)
-  mark_summary
-  for host in "${HOSTS[@]}"; do
-    if ! is_away "${host}"; then
-      continue
-    elif [[ -n "${FATE_OF["${host}"]:-}" ]]; then
-      add_to_summary "Consequence: ${host} is no longer waited for. Removing it is a later decision"
-    elif is_listed "${host}" "${saved//=/ }"; then
-      add_to_summary "Consequence: ${host} is expected to return after all"
-    fi
-  done
-  if ! is_confirmed decision; then confirm_script 'The decision' decision; fi
-  save_changed_decisions
-}
-
-# Succeeds if a recovery is in progress, and this run has changed a decision about a lost host. Only the recovery host
-# saves decisions.
-has_unsaved_decisions() {
-  local saved current
-  if [[ "${HOST}" != "${RECOVERY_HOST}" ]] || is_status_only; then return 1; fi
-  [[ "${INCIDENT}" == open* ]] || is_restoring || return
-  saved=$(get_saved_decisions) || abort
-  current=$(get_current_decisions) || abort
-  [[ "${saved}" != "${current}" ]]
-}
-
-save_changed_decisions() {
-  if ! has_unsaved_decisions; then return 0; fi
-  (
-    LOG_FILE="${DATA_DIR_OF["${HOST}"]}/plan-recovery/log"
-    end_outdated_decisions
-    save_decisions
-  )
-  if [[ "${INCIDENT}" == open* ]]; then INCIDENT="open $(get_current_decisions)"; fi
-}
-
-# Logs and runs a command that changes something, as the other scripts do.
-run() {
-  debug "run: $*"
-  "$@" >/dev/null || die_timed_out 'could not save the decision' 'run recover.sh again'
-}
-
-# ---- observe: these functions read this host and the cluster, and change nothing.
-
-# Sets FINISHED_PHASES to the roles of the scripts that need no dry run, because the cluster that they restored is up.
-# Sets --quorum-intact if a host is being replaced in a cluster that needs no phases 1 to 4.
-# Sets NEEDS_REVIVAL if the Swarm has lost its leader since phase 4.
-observe_this_host() {
-  FINISHED_PHASES='' NEEDS_REVIVAL='no'
-  if [[ "${HOST}" != "${RECOVERY_HOST}" || ! -d "${DATA_DIR_OF["${HOST}"]}" ]]; then return; fi
-  RUN_DIR=$(locate_run select_latest_run)
-  if may_have_kept_quorum && is_cluster_up; then
-    OPTIONS['--quorum-intact']='yes'
-    return
-  fi
-  RUN_DIR=$(locate_run select_current_run)
-  if is_in_state started finished && is_cluster_up; then
-    FINISHED_PHASES='prepare restore rewrite'
-    if needs_revival; then NEEDS_REVIVAL='yes'; fi
-    if [[ "${NEEDS_REVIVAL}" == 'no' ]] && has_finished_start; then FINISHED_PHASES+=' start'; fi
-    if has_any_file "${RUN_DIR}"/*-start-clients-on-*.done; then FINISHED_PHASES+=' clients'; fi
-  fi
-}
-
-# Prints the absolute path of the recovery directory that the given select_* function chooses.
-locate_run() (
-  local select="$1"
-  if [[ ! -d "${DATA_DIR_OF["${HOST}"]}" ]]; then echo /nonexistent && return; fi
-  cd -- "${DATA_DIR_OF["${HOST}"]}" || return
-  "${select}"
-  echo "${PWD}/${RUN_DIR}"
-)
-
-may_have_kept_quorum() {
-  if [[ -n "${OPTIONS[--fenced]:-}${OPTIONS[--from]:-}" ]]; then return 1; fi
-  if is_in_state quorum-intact; then return 0; fi
-  [[ -n "${OPTIONS[--replace]:-}${OPTIONS[--retire]:-}${OPTIONS[--reattach]:-}" ]] && { is_in_state none || is_abandoned; }
-}
-
-# Loads this host's etcd credentials, if it has any. This is repeated after a script has run, because the script may
-# have created or removed them.
-log_in() {
-  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
-  load_credentials "${DATA_DIR_OF["${HOST}"]}" || true
-}
-
-# Sets all that `decide` knows about the cluster:
-#   REGISTERED_HOSTS   the hosts that have an entry; empty if the cluster does not answer
-#   DOWN_HOSTS         the registered hosts whose state in the API is unreachable or unknown
-#   JOINED_HOSTS       the servers that are voting members
-#   ABSENT_VOTERS      the voting members that are down and only need to be started; set only for a person to read
-#   CLEARED_CLIENTS    the removed client hosts whose new machines are waiting to be joined
-#   WAITING_CLIENTS    the client hosts with a quarantined instance
-#   RETIRED_HOSTS      the hosts that no machine will replace
-#   UNRESTORED         the databases that are waiting for a restore; `?` if that could not be read
-#   HAS_CREDENTIALS    yes or no: whether this machine has intact credentials
-#   CREDENTIAL_DAMAGE  what is wrong with its credentials, if it has damaged ones
-#   LACKS_INSTANCES    yes, maybe or no: whether the re-add script has work
-#   HELD_SCOPES        the database nodes whose promotion is blocked by a hold
-#   IS_API_DOWN        yes if the API is known to be down, as opposed to a request that merely failed
-#   IS_ANNOUNCED       yes or no: whether etcd has a record of a recovery by this plan
-#   INCIDENT           that recovery's record: see get_incident
-#   RECORDS            see read_records; empty on a host that cannot log in
-#   IS_RECORD_UNREAD   yes if this host has credentials, but etcd did not answer or rejected them
-observe_cluster() {
-  local summary recovery_id incident
-  REGISTERED_HOSTS='' DOWN_HOSTS='' JOINED_HOSTS='' RETIRED_HOSTS='' WAITING_CLIENTS='' HELD_SCOPES='' RECORDS=''
-  IS_RECORD_UNREAD='no'
-  HAS_CREDENTIALS='no' LACKS_INSTANCES='no' UNRESTORED='?' IS_API_DOWN='yes' IS_ANNOUNCED='no' INCIDENT='' CLEARED_CLIENTS=''
-  CREDENTIAL_DAMAGE=$(describe_damaged_credentials "${DATA_DIR_OF["${HOST}"]}")
-  if has_generated_config "${DATA_DIR_OF["${HOST}"]}" && [[ -z "${CREDENTIAL_DAMAGE}" ]]; then HAS_CREDENTIALS='yes'; fi
-  if is_api_down; then return 0; fi
-  IS_API_DOWN='no'
-  read_host_entries || { is_peer_failure || abort && return 0; }
-  DOWN_HOSTS=$(awk '$2 == "unreachable" || $2 == "unknown" { print $1 }' <<<"${HOST_STATES}")
-  JOINED_HOSTS=$(list_joined_hosts)
-  CLEARED_CLIENTS=$(list_cleared_clients)
-  if is_status_only && [[ -z "${OPTIONS[--json]:-}" ]]; then ABSENT_VOTERS=$(list_absent_voters "${DOWN_HOSTS}"); fi
-  if [[ -n "${ETCDCTL_USER}" && -z "${CREDENTIAL_DAMAGE}" ]] && is_registered "${HOST}"; then
-    RECORDS=$(read_records 2>/dev/null 3>&2) || { has_status 75 || abort && IS_RECORD_UNREAD='yes'; }
-  fi
-  if [[ -n "${RECORDS}" ]]; then
-    summary=$(jq_summarize_records -r --arg registered "${REGISTERED_HOSTS}" --arg servers "${SERVERS[*]}" <<<"${RECORDS}")
-    IFS=';' read -r WAITING_CLIENTS RETIRED_HOSTS UNRESTORED HELD_SCOPES LACKS_INSTANCES recovery_id incident <<<"${summary}"
-    if is_own_recovery "${recovery_id}"; then IS_ANNOUNCED='yes' INCIDENT="${incident}"; fi
-  fi
-  if [[ "${LACKS_INSTANCES}" == 'no' ]] && may_have_unrecorded_work; then LACKS_INSTANCES='maybe'; fi
-}
-
-# Succeeds if the recovery host's API is down. Without quorum, a request to the API hangs instead of failing. So this
-# asks etcd whether it has a leader, which it answers at once: every delay keeps the databases read-only for longer.
-is_api_down() {
-  local state
-  if ! is_listening "${RECOVERY_API}" 1.3; then return 0; fi
-  state=$(probe_leader "${RECOVERY_ETCD}") || abort
-  if [[ "${state}:${HOST}" == "silent:${RECOVERY_HOST}" ]]; then state=$(probe_api "${RECOVERY_API}" 2) || abort; fi
-  is_one_of "${state}" no uninitialized || [[ "${state}:${HOST}" == "silent:${RECOVERY_HOST}" ]]
-}
-
-# Succeeds if this host's Control Plane may still be starting: the cluster does not answer, or this host is a voting
-# member whose own API is not listening yet.
-may_be_starting() {
-  ! is_cluster_up || { is_listed "${HOST}" "${JOINED_HOSTS}" && ! is_listening "${API_URL_OF["${HOST}"]}" 0.3; }
-}
-
-# Detects split brain, and sets OLD_CLUSTER_HOSTS. A server whose etcd has a leader, but is not a member of the restored
-# cluster, must be running the old cluster.
-observe_old_cluster() {
-  local host outsiders=''
-  if [[ "${IS_ANNOUNCED}" == 'no' ]]; then return 0; fi
-  for host in "${SERVERS[@]}"; do
-    if ! is_listed "${host}" "${JOINED_HOSTS}"; then outsiders+=" ${host}"; fi
-  done
-  OLD_CLUSTER_HOSTS=$(ask_each "${outsiders}" name_if_outside_with_leader | paste -sd ' ')
-}
-
-name_if_outside_with_leader() {
-  local host="$1"
-  local has_leader voters
-  if ! is_listening "${CLIENT_URL_OF["${host}"]}" 0.3; then return 0; fi
-  has_leader=$(probe_leader "${CLIENT_URL_OF["${host}"]}") || return
-  if [[ "${has_leader}" != 'yes' ]]; then return 0; fi
-  voters=$(list_voting_members | cut -d ' ' -f 1) || return # it may have joined just now
-  if ! is_listed "${host}" "${voters}"; then echo "${host}"; fi
-}
-
-# Prints the servers that are voting members. If this machine cannot query etcd, for example because it is new, it
-# relies on what the API reports about each server.
-list_joined_hosts() {
-  local host
-  if retry_once get_known_voters "${PEER_URL_OF["${RECOVERY_HOST}"]}" 2>/dev/null; then return; fi
-  for host in "${SERVERS[@]}"; do
-    if has_joined "${host}" "${API_URL_OF["${host}"]}"; then echo "${host}"; fi
-  done
-}
-
-list_cleared_clients() {
-  local host
-  for host in "${HOSTS[@]}"; do
-    if is_server "${host}" || is_registered "${host}"; then continue; fi
-    if has_new_node "${host}"; then echo "${host}" && continue; fi
-    probe_api "${API_URL_OF["${host}"]}" 1 | sed -n "s/^uninitialized\$/${host}/p"
-  done
-}
-
-# Prints the lost hosts that are servers. Prints nothing if any registered server is no longer a voting member, because
-# starting the lost servers is then not enough.
-list_absent_voters() {
-  local lost="$1"
-  local host absent=''
-  for host in "${SERVERS[@]}"; do
-    if ! is_registered "${host}"; then continue; fi
-    if ! is_listed "${host}" "${JOINED_HOSTS}"; then return 0; fi
-    if is_listed "${host}" "${lost}"; then absent+="${absent:+, }${host}"; fi
-  done
-  echo "${absent}"
-}
-
-# Succeeds if the re-add script may have work that the records in etcd do not show: for example, instances that the
-# recovery host itself has lost, or work that an option requests.
-may_have_unrecorded_work() {
-  if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return 1; fi
-  [[ -z "${RECORDS}" || -n "${OPTIONS['--writes-paused']:-}${OPTIONS[--database]:-}${OPTIONS[--rebuild]:-}" ]] \
-    || has_moves || has_any_file "${DATA_DIR_OF["${HOST}"]}/plan-recovery/${CLUSTER}-${HOST}"-*/from-backup
-}
-
-get_promotion_work() (
-  cd -- "${DATA_DIR_OF["${HOST}"]}" || return
-  list_promotion_work "${RECORDS}"
-  list_clearing_work "${RECORDS}"
-)
-
-# Succeeds if the recovery that this host led last is being rolled back, or has been.
-is_rolled_back() {
-  local directory leader state
-  directory=$(get_current_run "${DATA_DIR_OF["${HOST}"]}/plan-recovery") || abort
-  leader=$(get_host_of_recovery "${directory##*/}") || abort
-  state=$(get_recovery_state "${directory}") || abort
-  [[ "${leader}" == "${HOST}" ]] && is_one_of "${state}" rolling-back rolled-back
 }
 
 # ---- decide: these functions read only variables, so the same observations always lead to the same action.
@@ -869,6 +503,7 @@ needs_quorum() {
 is_returning() {
   local host="$1" when="$2"
   if is_destroyed "${host}" || is_removed "${host}" || is_replaced_here "${host}"; then return 1; fi
+  if is_still_joining "${host}"; then return 1; fi
   [[ "${host}" == "${HOST}" || "${when}" == 'always' ]] || is_listed "${host}" "${OPTIONS[--reattach]:-}"
 }
 
@@ -883,8 +518,10 @@ is_joining() {
   if is_destroyed "${host}"; then return 1; fi
   if [[ "${when}" == 'always' && "${host}" != "${HOST}" ]] && is_retired "${host}"; then return 1; fi
   if [[ "${when}" == 'always' ]] || is_listed "${host}" "${OPTIONS[--join]:-}"; then return 0; fi
-  [[ "${host}" == "${HOST}" ]] && is_removed "${HOST}"
+  is_still_joining "${host}" || { [[ "${host}" == "${HOST}" ]] && is_removed "${HOST}"; }
 }
+
+is_still_joining() { [[ "$1" == "${HOST}" && "${IS_JOIN_UNFINISHED}" == 'yes' ]]; }
 
 is_client_pending() {
   local host="$1" when="$2" role="$3"
@@ -1395,6 +1032,402 @@ list_restore_phases() {
   print_detail "  If a database node is held, if-needed/promote-on-${HOST}.sh then promotes its most advanced instance."
 }
 
+# ---- observe: these functions read this host and the cluster, and change nothing.
+
+# Sets FINISHED_PHASES to the roles of the scripts that need no dry run, because the cluster that they restored is up.
+# Sets IS_JOIN_UNFINISHED if the join script was interrupted here.
+# Sets --quorum-intact if a host is being replaced in a cluster that needs no phases 1 to 4.
+# Sets NEEDS_REVIVAL if the Swarm has lost its leader since phase 4.
+observe_this_host() {
+  FINISHED_PHASES='' NEEDS_REVIVAL='no' IS_JOIN_UNFINISHED='no'
+  if has_unfinished_join; then IS_JOIN_UNFINISHED='yes'; fi
+  if [[ "${HOST}" != "${RECOVERY_HOST}" || ! -d "${DATA_DIR_OF["${HOST}"]}" ]]; then return; fi
+  RUN_DIR=$(locate_run select_latest_run)
+  if may_have_kept_quorum && is_cluster_up; then
+    OPTIONS['--quorum-intact']='yes'
+    return
+  fi
+  RUN_DIR=$(locate_run select_current_run)
+  if is_in_state started finished && is_cluster_up; then
+    FINISHED_PHASES='prepare restore rewrite'
+    if needs_revival; then NEEDS_REVIVAL='yes'; fi
+    if [[ "${NEEDS_REVIVAL}" == 'no' ]] && has_finished_start; then FINISHED_PHASES+=' start'; fi
+    if has_any_file "${RUN_DIR}"/*-start-clients-on-*.done; then FINISHED_PHASES+=' clients'; fi
+  fi
+}
+
+# Succeeds if this machine has joined as a new server, but the join script has not finished its verification. The
+# cluster then shows the same as for a server that has returned with its disk, so only the marker can tell them apart.
+has_unfinished_join() {
+  local RUN_DIR
+  [[ "${HOST}" != "${RECOVERY_HOST}" ]] && is_listed "${HOST}" "${JOINED_HOSTS}" || return
+  RUN_DIR=$(locate_run select_latest_run) || abort
+  has_marker joining && is_in_state cleared && has_joined "${HOST}" "${API_URL_OF["${HOST}"]}"
+}
+
+# Prints the absolute path of the recovery directory that the given select_* function chooses.
+locate_run() (
+  local select="$1"
+  if [[ ! -d "${DATA_DIR_OF["${HOST}"]}" ]]; then echo /nonexistent && return; fi
+  cd -- "${DATA_DIR_OF["${HOST}"]}" || return
+  "${select}"
+  echo "${PWD}/${RUN_DIR}"
+)
+
+may_have_kept_quorum() {
+  if [[ -n "${OPTIONS[--fenced]:-}${OPTIONS[--from]:-}" ]]; then return 1; fi
+  if is_in_state quorum-intact; then return 0; fi
+  [[ -n "${OPTIONS[--replace]:-}${OPTIONS[--retire]:-}${OPTIONS[--reattach]:-}" ]] && { is_in_state none || is_abandoned; }
+}
+
+# Loads this host's etcd credentials, if it has any. This is repeated after a script has run, because the script may
+# have created or removed them.
+log_in() {
+  export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
+  load_credentials "${DATA_DIR_OF["${HOST}"]}" || true
+}
+
+# Sets all that `decide` knows about the cluster:
+#   REGISTERED_HOSTS   the hosts that have an entry; empty if the cluster does not answer
+#   DOWN_HOSTS         the registered hosts whose state in the API is unreachable or unknown
+#   JOINED_HOSTS       the servers that are voting members
+#   ABSENT_VOTERS      the voting members that are down and only need to be started; set only for a person to read
+#   CLEARED_CLIENTS    the removed client hosts whose new machines are waiting to be joined
+#   WAITING_CLIENTS    the client hosts with a quarantined instance
+#   RETIRED_HOSTS      the hosts that no machine will replace
+#   UNRESTORED         the databases that are waiting for a restore; `?` if that could not be read
+#   HAS_CREDENTIALS    yes or no: whether this machine has intact credentials
+#   CREDENTIAL_DAMAGE  what is wrong with its credentials, if it has damaged ones
+#   LACKS_INSTANCES    yes, maybe or no: whether the re-add script has work
+#   HELD_SCOPES        the database nodes whose promotion is blocked by a hold
+#   IS_API_DOWN        yes if the API is known to be down, as opposed to a request that merely failed
+#   IS_ANNOUNCED       yes or no: whether etcd has a record of a recovery by this plan
+#   INCIDENT           that recovery's record: see get_incident
+#   RECORDS            see read_records; empty on a host that cannot log in
+#   IS_RECORD_UNREAD   yes if this host has credentials, but etcd did not answer or rejected them
+observe_cluster() {
+  local summary recovery_id incident
+  REGISTERED_HOSTS='' DOWN_HOSTS='' JOINED_HOSTS='' RETIRED_HOSTS='' WAITING_CLIENTS='' HELD_SCOPES='' RECORDS=''
+  IS_RECORD_UNREAD='no'
+  HAS_CREDENTIALS='no' LACKS_INSTANCES='no' UNRESTORED='?' IS_API_DOWN='yes' IS_ANNOUNCED='no' INCIDENT='' CLEARED_CLIENTS=''
+  CREDENTIAL_DAMAGE=$(describe_damaged_credentials "${DATA_DIR_OF["${HOST}"]}")
+  if has_generated_config "${DATA_DIR_OF["${HOST}"]}" && [[ -z "${CREDENTIAL_DAMAGE}" ]]; then HAS_CREDENTIALS='yes'; fi
+  if is_api_down; then return 0; fi
+  IS_API_DOWN='no'
+  read_host_entries || { is_peer_failure || abort && return 0; }
+  DOWN_HOSTS=$(awk '$2 == "unreachable" || $2 == "unknown" { print $1 }' <<<"${HOST_STATES}")
+  JOINED_HOSTS=$(list_joined_hosts)
+  CLEARED_CLIENTS=$(list_cleared_clients)
+  if is_status_only && [[ -z "${OPTIONS[--json]:-}" ]]; then ABSENT_VOTERS=$(list_absent_voters "${DOWN_HOSTS}"); fi
+  if [[ -n "${ETCDCTL_USER}" && -z "${CREDENTIAL_DAMAGE}" ]] && is_registered "${HOST}"; then
+    RECORDS=$(read_records 2>/dev/null 3>&2) || { has_status 75 || abort && IS_RECORD_UNREAD='yes'; }
+  fi
+  if [[ -n "${RECORDS}" ]]; then
+    summary=$(jq_summarize_records -r --arg registered "${REGISTERED_HOSTS}" --arg servers "${SERVERS[*]}" <<<"${RECORDS}")
+    IFS=';' read -r WAITING_CLIENTS RETIRED_HOSTS UNRESTORED HELD_SCOPES LACKS_INSTANCES recovery_id incident <<<"${summary}"
+    if is_own_recovery "${recovery_id}"; then IS_ANNOUNCED='yes' INCIDENT="${incident}"; fi
+  fi
+  if [[ "${LACKS_INSTANCES}" == 'no' ]] && may_have_unrecorded_work; then LACKS_INSTANCES='maybe'; fi
+}
+
+# Succeeds if the recovery host's API is down. Without quorum, a request to the API hangs instead of failing. So this
+# asks etcd whether it has a leader, which it answers at once: every delay keeps the databases read-only for longer.
+is_api_down() {
+  local state
+  if ! is_listening "${RECOVERY_API}" 1.3; then return 0; fi
+  state=$(probe_leader "${RECOVERY_ETCD}") || abort
+  if [[ "${state}:${HOST}" == "silent:${RECOVERY_HOST}" ]]; then state=$(probe_api "${RECOVERY_API}" 2) || abort; fi
+  is_one_of "${state}" no uninitialized || [[ "${state}:${HOST}" == "silent:${RECOVERY_HOST}" ]]
+}
+
+# Succeeds if this host's Control Plane may still be starting: the cluster does not answer, or this host is a voting
+# member whose own API is not listening yet.
+may_be_starting() {
+  ! is_cluster_up || { is_listed "${HOST}" "${JOINED_HOSTS}" && ! is_listening "${API_URL_OF["${HOST}"]}" 0.3; }
+}
+
+# Detects split brain, and sets OLD_CLUSTER_HOSTS. A server whose etcd has a leader, but is not a member of the restored
+# cluster, must be running the old cluster.
+observe_old_cluster() {
+  local host outsiders=''
+  if [[ "${IS_ANNOUNCED}" == 'no' ]]; then return 0; fi
+  for host in "${SERVERS[@]}"; do
+    if ! is_listed "${host}" "${JOINED_HOSTS}"; then outsiders+=" ${host}"; fi
+  done
+  OLD_CLUSTER_HOSTS=$(ask_each "${outsiders}" name_if_outside_with_leader | paste -sd ' ')
+}
+
+name_if_outside_with_leader() {
+  local host="$1"
+  local has_leader voters
+  if ! is_listening "${CLIENT_URL_OF["${host}"]}" 0.3; then return 0; fi
+  has_leader=$(probe_leader "${CLIENT_URL_OF["${host}"]}") || return
+  if [[ "${has_leader}" != 'yes' ]]; then return 0; fi
+  voters=$(list_voting_members | cut -d ' ' -f 1) || return # it may have joined just now
+  if ! is_listed "${host}" "${voters}"; then echo "${host}"; fi
+}
+
+# Prints the servers that are voting members. If this machine cannot query etcd, for example because it is new, it
+# relies on what the API reports about each server.
+list_joined_hosts() {
+  local host
+  if retry_once get_known_voters "${PEER_URL_OF["${RECOVERY_HOST}"]}" 2>/dev/null; then return; fi
+  for host in "${SERVERS[@]}"; do
+    if has_joined "${host}" "${API_URL_OF["${host}"]}"; then echo "${host}"; fi
+  done
+}
+
+list_cleared_clients() {
+  local host
+  for host in "${HOSTS[@]}"; do
+    if is_server "${host}" || is_registered "${host}"; then continue; fi
+    if has_new_node "${host}"; then echo "${host}" && continue; fi
+    probe_api "${API_URL_OF["${host}"]}" 1 | sed -n "s/^uninitialized\$/${host}/p"
+  done
+}
+
+# Prints the lost hosts that are servers. Prints nothing if any registered server is no longer a voting member, because
+# starting the lost servers is then not enough.
+list_absent_voters() {
+  local lost="$1"
+  local host absent=''
+  for host in "${SERVERS[@]}"; do
+    if ! is_registered "${host}"; then continue; fi
+    if ! is_listed "${host}" "${JOINED_HOSTS}"; then return 0; fi
+    if is_listed "${host}" "${lost}"; then absent+="${absent:+, }${host}"; fi
+  done
+  echo "${absent}"
+}
+
+# Succeeds if the re-add script may have work that the records in etcd do not show: for example, instances that the
+# recovery host itself has lost, or work that an option requests.
+may_have_unrecorded_work() {
+  if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return 1; fi
+  [[ -z "${RECORDS}" || -n "${OPTIONS['--writes-paused']:-}${OPTIONS[--database]:-}${OPTIONS[--rebuild]:-}" ]] \
+    || has_moves || has_any_file "${DATA_DIR_OF["${HOST}"]}/plan-recovery/${CLUSTER}-${HOST}"-*/from-backup
+}
+
+get_promotion_work() (
+  cd -- "${DATA_DIR_OF["${HOST}"]}" || return
+  list_promotion_work "${RECORDS}"
+  list_clearing_work "${RECORDS}"
+)
+
+# Succeeds if the recovery that this host led last is being rolled back, or has been.
+is_rolled_back() {
+  local directory leader state
+  directory=$(get_current_run "${DATA_DIR_OF["${HOST}"]}/plan-recovery") || abort
+  leader=$(get_host_of_recovery "${directory##*/}") || abort
+  state=$(get_recovery_state "${directory}") || abort
+  [[ "${leader}" == "${HOST}" ]] && is_one_of "${state}" rolling-back rolled-back
+}
+
+# ---- decisions: these functions keep FATE_OF, the map of the hosts that the operator has given up.
+
+# Loads the saved decisions to replace or retire hosts. Discards the decisions about hosts that have since come back or
+# been removed.
+recall_decisions() {
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then RUN_DIR=$(locate_run select_current_run); fi
+  load_decisions "${INCIDENT}"
+  end_outdated_decisions
+}
+
+end_outdated_decisions() {
+  local host
+  for host in "${!FATE_OF[@]}"; do
+    if ! is_away "${host}"; then unset 'FATE_OF[${host}]'; fi
+  done
+}
+
+# Prints the saved decisions that still apply, ignoring any that this run has changed but not saved.
+get_saved_decisions() (
+  load_decisions "${INCIDENT}"
+  end_outdated_decisions || return
+  format_decisions
+)
+
+# Prints the decisions that still apply, including this run's unsaved changes.
+get_current_decisions() (
+  end_outdated_decisions || return
+  format_decisions
+)
+
+# Updates the decisions from the options, including those that were set by the operator's answers. An option changes
+# only the decisions about the hosts that it names.
+edit_decisions() {
+  local host
+  for host in "${HOSTS[@]}"; do
+    if is_listed "${host}" "${OPTIONS[--replace]:-}"; then FATE_OF["${host}"]='replace'; fi
+    if is_listed "${host}" "${OPTIONS[--return]:-},${OPTIONS[--reattach]:-}"; then unset 'FATE_OF[${host}]'; fi
+    if is_listed "${host}" "${OPTIONS[--return]:-}" && is_removed "${host}"; then
+      warn "--return has no effect on ${host}, because it has already been removed. It can only join as a new host"
+    fi
+  done
+  add_decisions_from_options
+}
+
+# Prints the hosts for which the operator has made one of these decisions (replace or retire), separated by commas.
+list_hosts_with_fate() {
+  local host
+  for host in "${!FATE_OF[@]}"; do
+    if is_one_of "${FATE_OF["${host}"]}" "$@"; then echo "${host}"; fi
+  done | sort | paste -sd ,
+}
+
+# Prints the options that confirm the removal of every host that the operator has given up and that is still registered.
+get_removal_options() (
+  local host fate hosts
+  for host in "${!FATE_OF[@]}"; do
+    if ! is_destroyed "${host}" || is_removed "${host}"; then unset 'FATE_OF[${host}]'; fi
+  done
+  for fate in retire replace; do
+    hosts=$(list_hosts_with_fate "${fate}")
+    if [[ -n "${hosts}" ]]; then printf ' --%s %s' "${fate}" "${hosts}"; fi
+  done
+)
+
+# Asks the operator to confirm a changed decision about a lost host, and saves it. This is skipped before phases 1 to 4
+# and before a removal: their own prompts name the hosts that are given up, and run_script then saves the decisions.
+confirm_changed_decisions() {
+  local role saved host
+  read -r _ role _ <<<"${ROW}"
+  if is_restore_phase "${role}" || [[ "${ACTION} ${role}" == 'run remove' ]] || ! has_unsaved_decisions; then return; fi
+  saved=$(get_saved_decisions)
+  mark_summary
+  for host in "${HOSTS[@]}"; do
+    if ! is_away "${host}"; then
+      continue
+    elif [[ -n "${FATE_OF["${host}"]:-}" ]]; then
+      add_to_summary "Consequence: ${host} is no longer waited for. Removing it is a later decision"
+    elif is_listed "${host}" "${saved//=/ }"; then
+      add_to_summary "Consequence: ${host} is expected to return after all"
+    fi
+  done
+  if ! is_confirmed decision; then confirm_script 'The decision' decision; fi
+  save_changed_decisions
+}
+
+# Succeeds if a recovery is in progress, and this run has changed a decision about a lost host. Only the recovery host
+# saves decisions.
+has_unsaved_decisions() {
+  local saved current
+  if [[ "${HOST}" != "${RECOVERY_HOST}" ]] || is_status_only; then return 1; fi
+  [[ "${INCIDENT}" == open* ]] || is_restoring || return
+  saved=$(get_saved_decisions) || abort
+  current=$(get_current_decisions) || abort
+  [[ "${saved}" != "${current}" ]]
+}
+
+save_changed_decisions() {
+  if ! has_unsaved_decisions; then return 0; fi
+  (
+    LOG_FILE="${DATA_DIR_OF["${HOST}"]}/plan-recovery/log"
+    end_outdated_decisions
+    save_decisions
+  )
+  if [[ "${INCIDENT}" == open* ]]; then INCIDENT="open $(get_current_decisions)"; fi
+}
+
+# Logs and runs a command that changes something, as the other scripts do.
+run() {
+  debug "run: $*"
+  "$@" >/dev/null || die_timed_out 'could not save the decision' 'run recover.sh again'
+}
+
+# ---- ask: these functions get from the operator what cannot be observed.
+
+# Succeeds if the operator is to be asked what has happened to the lost hosts. The questions are skipped if nobody is at
+# the terminal, if an option already names other hosts, or if the run only reports the status.
+will_ask_about_hosts() {
+  local given
+  given=$(list_given_options --fenced --replace --retire --return --reattach --join --status) || abort
+  is_attended && [[ -z "${given}" ]]
+}
+
+# Asks the operator about the lost hosts, and sets the options that correspond to the answers. Further questions may
+# follow after the dry run of phase 1.
+interview() {
+  local host lost reattachable=''
+  PLAN_GUIDED='interview'
+  if ! will_ask_about_hosts; then return; fi
+  if is_cluster_up; then
+    lost=$(list_lost_hosts | omit_stopped_hosts)
+    ABSENT_VOTERS=$(list_absent_voters "${lost}")
+    if [[ "${HOST}" != "${RECOVERY_HOST}" ]]; then return; fi
+    if [[ -n "${ABSENT_VOTERS}" ]]; then info "Quorum is intact without ${ABSENT_VOTERS}, and the API is up."; fi
+    for host in ${lost}; do
+      if can_reattach "${host}" && is_listed "${host}" "${JOINED_HOSTS}"; then reattachable+=" ${host}"; fi
+    done
+    ask_about_hosts "${lost}" "${reattachable}" "${ABSENT_VOTERS}"
+  elif [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
+    lost=$(list_silent_hosts | omit_stopped_hosts)
+    ask_about_hosts "${lost}" ''
+  fi
+  for host in "${!FATE_OF[@]}"; do # a host that answers again is no longer lost, even before it rejoins
+    if [[ "${HOST}" == "${RECOVERY_HOST}" ]] && ! is_listed "${host}" "${lost}"; then unset 'FATE_OF[${host}]'; fi
+  done
+  if [[ -n "${lost:-}" ]]; then observe_cluster; fi # the answers may have taken minutes
+}
+
+# Filters the host names on stdin. Omits the hosts that are up, and do not answer only because this recovery has stopped
+# their Control Plane.
+omit_stopped_hosts() {
+  local host service=''
+  RUN_DIR=$(locate_run select_current_run)
+  while read -r host; do
+    if is_in_state begun restored started; then service=$(probe_remote_service "${host}" </dev/null); fi
+    if [[ "${service}" != 'stopped' ]]; then echo "${host}"; fi
+  done
+}
+
+# Prints the cluster's other hosts that are down. The API takes 30 s to mark a host as unreachable, so a server also
+# counts as down if its ports do not answer.
+list_lost_hosts() {
+  local host silent
+  silent=$(list_silent_hosts)
+  for host in "${HOSTS[@]}"; do
+    if [[ "${host}" == "${HOST}" ]] || ! is_registered "${host}"; then continue; fi
+    if is_listed "${host}" "${DOWN_HOSTS}" || { is_server "${host}" && is_listed "${host}" "${silent}"; }; then
+      echo "${host}"
+    fi
+  done
+}
+
+# Succeeds if the script that ran last has reported, through request_option, that it needs this flag.
+has_request() {
+  local flag="$1"
+  local requested
+  requested=$(read_summary Request | cut -d ' ' -f 1) || abort
+  is_listed "${flag}" "${requested}"
+}
+
+# Asks for the path of the backup, or for its private key, if phase 1 has stopped because it needs one of them.
+ask_for_backup() {
+  local suggestion path
+  if has_request --from; then
+    suggestion=$(read_summary Request | sed -n 's/^--from //p')
+    path=$(ask_for_file 'The backup to restore' "${suggestion}" "${CALLER_DIR}")
+    record_answer --from "${path}"
+  elif has_request --identity; then
+    path=$(ask_for_file 'The path of its age private key, or Enter to be asked for the key itself' - "${CALLER_DIR}")
+    record_answer --identity "${path}"
+    keep_piped_identity
+  fi
+}
+
+# Asks what phase 1 cannot find out about the servers that do not answer: whether they are fenced, and whether they may
+# have kept running behind a network partition.
+ask_about_silence() {
+  local servers confirmed
+  servers=$(read_summary Request | sed -n 's/^--fenced //p')
+  if [[ -n "${servers}" ]]; then
+    confirm_fencing "${servers}" 'run bash recover.sh again'
+    record_answer --fenced "${servers// /,}"
+  fi
+  confirmed=$(read_summary Request | sed -n 's/^--hold-promotions //p')
+  if has_request --hold-promotions; then ask_about_partition "${confirmed}"; fi
+}
+
 # ---- report: these functions say what has been done, and where to continue.
 
 # Ends the run, and tells the operator on which host to continue and with which command. At a terminal, the command
@@ -1773,6 +1806,1530 @@ can_skip_dry_run() {
 }
 
 # ---- functions
+
+# #### Checks ##########################################################################################################
+
+# ==== 4. Service ======================================================================================================
+# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
+# own version of these functions, and a script has only one, so later subjects need not tell them apart.
+#
+# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER, HOST, HOST_OF_SCRIPT, INCLUDED_HOSTS, LISTED_FILES
+
+# == bundle.sh
+
+# Reads the command line, enters this script's directory, verifies the files in it, and sets HOST.
+start_in_bundle() {
+  local changed command_line
+  parse_options "$@"
+  printf -v command_line ' %q' "$0" "$@"
+  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash${command_line}"; fi
+  require_no_busybox
+  cd -- "${SELF%/*}/"
+  if [[ -f SHA256SUMS ]] && ! has_listed_checksums . --ignore-missing SHA256SUMS; then
+    changed=$(list_changed_files) || true
+    die 78 "files in this bundle have been changed or are incomplete: ${changed}" 'copy the reviewed bundle again'
+  fi
+  use_bundled_tools
+  require_commands jq curl ip
+  HOST="${OPTIONS[--host]:-}"
+  load_new_addresses "${DATA_DIR_OF[@]}"
+  if [[ -n "${OPTIONS[--address]:-}" ]]; then require_own_address; fi
+  find_host
+  if [[ -f SHA256SUMS ]]; then report_missing_scripts; fi
+}
+
+# Warns about missing scripts of this host, but does not refuse: the scripts that this incident needs may all be here.
+report_missing_scripts() {
+  local missing
+  load_bundle_contents
+  missing=$(list_missing_files | grep -e "-on-${HOST}\.sh\$") || return 0
+  warn "this copy of the bundle lacks ${missing//$'\n'/, }. Copy the reviewed bundle again if you can"
+}
+
+# Prints the files that do not match SHA256SUMS, and fails if there are any.
+list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA256SUMS 2>/dev/null; }
+
+# Sets LISTED_FILES, HOST_OF_SCRIPT and INCLUDED_HOSTS. Each script's host comes from the plan, because a file name is
+# ambiguous if a host ID contains "-on-".
+load_bundle_contents() {
+  local plan scripts host path
+  declare -gA HOST_OF_SCRIPT=() INCLUDED_HOSTS=()
+  mapfile -t LISTED_FILES <SHA256SUMS
+  LISTED_FILES=("${LISTED_FILES[@]#*  }")
+  for plan in plan.json */plan.json; do
+    if [[ ! -f "${plan}" ]]; then continue; fi
+    scripts=$(list_planned_scripts "${plan}")
+    while read -r host path && [[ -n "${path}" ]]; do
+      path="${plan%plan.json}${path}"
+      HOST_OF_SCRIPT["${path}"]="${host}"
+      if [[ -e "${path}" ]]; then INCLUDED_HOSTS["${host}"]=1; fi
+    done <<<"${scripts}"
+  done
+}
+
+# Prints HOST PATH for each script of a plan. A reviewer may not have jq, so awk relies on how the compiler indents the
+# JSON.
+list_planned_scripts() {
+  local plan="$1"
+  awk -F '"' '/^      "path": / { path = $4 } /^      "host": / && path != "" { print $4, path; path = "" }' "${plan}"
+}
+
+# Succeeds if this copy has no script of the given host, but has scripts of another. That is normal for a per-host
+# archive. If only some of a host's scripts are missing, or those of every host, the copy is incomplete.
+is_host_left_out() {
+  local host="$1"
+  ((${#INCLUDED_HOSTS[@]} > 0)) && [[ -z "${INCLUDED_HOSTS["${host}"]:-}" ]]
+}
+
+is_per_host_archive() {
+  local host
+  for host in "${HOST_OF_SCRIPT[@]}"; do
+    if is_host_left_out "${host}"; then return 0; fi
+  done
+  return 1
+}
+
+# Prints the listed files that this copy should have, but does not.
+list_missing_files() {
+  local path
+  local document='^([^/]+)/(REVIEW\.md|RUNBOOK\.html|inventory\.json|review\.sh|before/(watch\.sh|alerts\.yml))$'
+  for path in "${LISTED_FILES[@]}"; do
+    if [[ -z "${path}" ]] || [[ -f "${path}" && ! -L "${path}" ]]; then continue; fi
+    if [[ -e "${path}" || -L "${path}" ]]; then
+      echo "${path}"
+    elif [[ -n "${HOST_OF_SCRIPT["${path}"]:-}" ]]; then
+      is_host_left_out "${HOST_OF_SCRIPT["${path}"]}" || echo "${path}"
+    elif [[ "${path}" =~ ${document} ]]; then
+      is_host_left_out "${BASH_REMATCH[1]}" || echo "${path}"
+    elif [[ "${path##*/}" != 'REVIEW.html' ]] || ! is_per_host_archive; then
+      echo "${path}"
+    fi
+  done
+}
+
+# ==== 2. Addresses ====================================================================================================
+# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
+# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
+#
+# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
+# State in plan-recovery/, on disk or in etcd: addresses
+
+# == new-addresses.sh
+# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
+# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
+#
+# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
+# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
+
+# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
+# options. The arguments are data directories, and the first one that has a file of saved moves is used.
+load_new_addresses() {
+  local directory host former address move
+  local moves="${OPTIONS[--moved]:-}"
+  declare -gA FORMER_ADDRESS_OF=()
+  for directory in "$@"; do
+    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
+    while read -r host former address; do
+      # A bundle that was compiled after the move already has the new address.
+      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
+    done <"${directory}/plan-recovery/addresses"
+    break
+  done
+  # shellcheck disable=SC2034  # only the scripts that record moves read it
+  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
+  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
+  for move in ${moves//,/ }; do
+    require_valid_move "${move%%=*}" "${move#*=}"
+    move_host "${move%%=*}" "${move#*=}"
+  done
+}
+
+require_valid_move() {
+  local host="$1" address="$2"
+  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
+  if [[ -z "${known}" ]]; then
+    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
+  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
+    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
+  elif ! is_ip_address "${known%% *}"; then
+    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
+  elif ! is_same_family "${address}" "${known%% *}"; then
+    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
+  fi
+  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
+  # may move to the same new address.
+  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
+  for other in "${!ADDRESSES_OF[@]}"; do
+    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
+    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
+      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
+    fi
+  done
+}
+
+# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
+# script does not define are skipped.
+move_host() {
+  local host="$1" address="$2"
+  local current="${ADDRESSES_OF["${host}"]%% *}" name
+  local -a names=()
+  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
+    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
+  done
+  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
+  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
+  for name in "${names[@]}"; do
+    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
+  done
+  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
+  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
+  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
+}
+
+# Detects other servers that have moved, from the addresses in the API's list of hosts. If a server is already known to
+# have moved and is not healthy, its entry is ignored, because the entry may still have the former address.
+learn_new_addresses() {
+  local host_states="$1"
+  local host state addresses known
+  while read -r host state _ addresses; do
+    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
+    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
+    known="${ADDRESSES_OF["${host}"]}"
+    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
+  done <<<"${host_states}"
+}
+
+# Succeeds if the reported addresses are IP addresses that all differ from the known ones. A host that uses a host name
+# never counts as moved, because name resolution takes care of its new address.
+are_new_addresses() {
+  local addresses="$1" known="$2"
+  local address
+  for address in ${addresses}; do
+    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
+  done
+  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
+}
+
+has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
+
+has_moved() {
+  local host="$1"
+  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
+}
+
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+list_moves() {
+  local moved_host
+  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
+    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
+  done | sort
+}
+
+# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
+# host with its new one.
+replace_former_addresses() {
+  local line_pattern="$1"
+  local host former boundary program=''
+  for host in "${!FORMER_ADDRESS_OF[@]}"; do
+    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
+    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
+    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
+  done
+  sed -E "${program}"
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == machine.sh
+
+require_own_address() {
+  local address="${OPTIONS[--address]}" translation
+  if [[ -z "${HOST}" ]]; then die 64 '--address needs --host' 'add --host HOST, to say which host this machine is'; fi
+  if ! is_own_address "${address}"; then
+    translation=$(describe_declaring_translation "${address}")
+    die 78 "this machine does not have the address ${address}" "give one of its own (ip -o address). ${translation}"
+  fi
+}
+
+# Sets HOST to the host that this machine is, by machine ID or else by address. --host chooses among several.
+find_host() {
+  local matches translation
+  matches=$(get_hosts_by_machine_id)
+  if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
+  HOST="${OPTIONS[--host]:-${matches}}"
+  if [[ -z "${matches}" ]]; then
+    translation=$(describe_declaring_translation ADDRESS)
+    die 78 'this machine has the address of no host in this bundle' \
+      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS. ${translation}"
+  elif [[ "${HOST}" == *' '* ]]; then
+    die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
+  elif ! is_listed "${HOST}" "${matches}"; then
+    die 78 "this machine is ${matches}, not ${HOST}" "run this on ${HOST}"
+  fi
+}
+
+get_hosts_by_machine_id() {
+  local host actual
+  local -a found=()
+  if [[ ! -r /etc/machine-id ]]; then return 0; fi
+  actual=$(</etc/machine-id)
+  for host in "${HOSTS[@]}"; do
+    if [[ "${MACHINE_ID_OF["${host}"]:-none}" == "${actual}" ]]; then found+=("${host}"); fi
+  done
+  echo "${found[*]}"
+}
+
+# Names are resolved in parallel, because the name server may be down too.
+get_hosts_by_address() {
+  local own
+  # Debian resolves a machine's own name to 127.0.1.1.
+  own=$(
+    list_translated_addresses
+    ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }'
+  )
+  ask_each "${HOSTS[*]}" name_if_at "${own}"
+}
+
+name_if_at() {
+  local addresses="$1" host="$2"
+  local ip_addresses
+  ip_addresses=$(ask_each "${ADDRESSES_OF["${host}"]}" get_ip_addresses) || return
+  if has_match -xF "${addresses}" <<<"${ip_addresses}"; then echo "${host}"; fi
+}
+
+# Succeeds if a host's original machine is known to be up. An answer at its address is not enough, because a replacement
+# may have that address. But a replacement has no etcd or credentials yet, and the orchestrator sees it as another node.
+is_old_machine_up() {
+  local host="$1"
+  local api_url="${API_URL_OF["${host}"]:-}" state
+  is_machine_answering "${api_url}" || return
+  if describe_ready_node "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then return 0; fi
+  is_listening "${api_url}" 1.3 || return
+  state=$(probe_api "${api_url}" 2) || abort
+  [[ "${state}" != 'uninitialized' ]]
+}
+
+# Prints those of the hosts that neither accept a connection nor refuse it.
+list_silent_machines() {
+  local hosts="$1"
+  ask_each "${hosts}" name_if_silent
+}
+
+name_if_silent() {
+  local host="$1"
+  if ! is_machine_answering "${API_URL_OF["${host}"]}"; then echo "${host}"; fi
+}
+
+# ==== 2. Addresses ====================================================================================================
+
+# == translation.sh
+# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
+# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
+# /etc/plan-nat-addresses.
+
+list_translated_addresses() {
+  local address
+  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
+  while read -r address _ || [[ -n "${address}" ]]; do
+    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
+  done </etc/plan-nat-addresses
+}
+
+# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
+is_own_address() {
+  local address="$1"
+  local translated ip_addresses ip_address
+  if has_address "${address}"; then return 0; fi
+  translated=$(list_translated_addresses) || abort
+  if [[ -z "${translated}" ]]; then return 1; fi
+  ip_addresses=$(get_ip_addresses "${address}") || abort
+  for ip_address in ${ip_addresses}; do
+    if is_listed "${ip_address}" "${translated}"; then return 0; fi
+  done
+  return 1
+}
+
+describe_declaring_translation() {
+  local address="$1"
+  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == credentials.sh
+
+# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
+# fsync these files, so a power cut soon after a join can damage them.
+describe_damaged_credentials() {
+  local directory="$1"
+  local file damaged=''
+  if ! has_generated_config "${directory}"; then return 0; fi
+  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
+  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
+    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
+  done
+  if [[ -z "${damaged}" ]]; then return 0; fi
+  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
+}
+
+# Succeeds if a file can be read, but lacks the text with which it should end.
+is_cut_off() {
+  local file="$1" ending="$2"
+  local text
+  [[ -r "${file}" ]] || return
+  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
+  [[ ! "${text}" =~ ${ending} ]]
+}
+
+# The password goes into the environment, because any user can read a command line.
+load_credentials() {
+  local directory="$1"
+  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
+  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
+  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
+  export ETCDCTL_USER=''
+  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
+  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
+    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
+  [[ -n "${ETCDCTL_USER}" ]]
+}
+
+# ==== 3. Cluster ======================================================================================================
+# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
+# Credentials reach a client through its environment or a file, never as an argument.
+#
+# Sets: HOST_ENTRIES, HOST_STATES, REGISTERED_HOSTS
+
+# == members.sh
+
+# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
+# cannot accept a login.
+etcd_http_request() {
+  local seconds="$1"
+  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
+}
+
+# Prints yes, no or silent: whether the member at a client URL has a leader.
+probe_leader() {
+  local client_url="$1"
+  local health
+  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || is_peer_failure || return
+  case "${health}" in
+    *'"health":"true"'*) echo yes ;;
+    *'RAFT NO LEADER'*) echo no ;;
+    *) echo silent ;;
+  esac
+}
+
+# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
+# even without a leader.
+get_known_voters() {
+  local peer_url="$1"
+  etcd_http_request 5 --http1.1 "${peer_url}/members" \
+    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
+        | select(length > 0) | join(",")' 2>/dev/null
+}
+
+# == api.sh
+
+# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
+api_request() {
+  local seconds="$1"
+  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
+}
+
+# Prints the body of a successful GET on the recovery host, or fails.
+api_get() {
+  local path="$1"
+  api_request 15 -f "${RECOVERY_API}${path}"
+}
+
+# Prints the result of a jq program on the response to a GET. If the program fails or prints nothing, logs the reason
+# and returns 22, which is curl's status for an HTTP error.
+api_query() {
+  local path="$1" jq_arguments=("${@:2}")
+  local body result status=0
+  body=$(api_get "${path}") || return
+  result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
+  if ! has_answered '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
+    if ((status > 128)); then return "${status}"; fi
+    printf '%s\n' "${result}" >&2
+    return 1
+  fi
+  if ((status != 0)) || [[ -z "${result}" ]]; then
+    debug "Unexpected response to GET ${path}${result:+: ${result}}"
+    return 22
+  fi
+  printf '%s\n' "${result}"
+}
+
+# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
+# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
+probe_api() {
+  local url="$1" seconds="${2:-5}"
+  local http_status
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
+    || return
+  case "${http_status}" in
+    200) echo serving ;;
+    409) echo uninitialized ;;
+    *) echo silent ;;
+  esac
+}
+
+# Reads the list of hosts from the API, or fails. Sets HOST_ENTRIES to that list as a JSON array, HOST_STATES to lines
+# of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
+read_host_entries() {
+  local answer
+  answer=$(api_query /v1/hosts -rc '.hosts | arrays
+    | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
+  # shellcheck disable=SC2034  # not every script reads the entries
+  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
+  # shellcheck disable=SC2034  # nor the names
+  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
+  learn_new_addresses "${HOST_STATES}"
+}
+
+is_registered() {
+  local host="$1"
+  is_listed "${host}" "${REGISTERED_HOSTS}"
+}
+
+# ==== 13. Hosts =======================================================================================================
+# Lets a new or emptied machine join the cluster as a host, after any data of its dropped instances has been moved
+# aside. This also works in a cluster that has kept its quorum.
+
+# == join.sh
+
+# Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
+has_joined() {
+  local host="$1" api_url="$2"
+  local api_state
+  [[ $'\n'"${HOST_STATES}" == *$'\n'"${host} healthy "* ]] || return
+  api_state=$(probe_api "${api_url}") || abort
+  [[ "${api_state}" == 'serving' ]]
+}
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/placement.sh
+
+# Prints the state of the node that a service runs on, such as ready or down.
+probe_service_node() {
+  local service="$1"
+  local node task
+  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
+    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
+  if [[ -z "${node}" ]]; then # placed by a label
+    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
+    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
+  fi
+  probe_node "${node}"
+} 2>/dev/null
+
+probe_node() {
+  local node="$1"
+  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
+} 2>/dev/null
+
+# Prints `ready as NODE_ID` for a ready node at one of the host's addresses, or else the state of its service's node.
+probe_client_node() {
+  local host="$1"
+  local address ip_addresses node
+  ip_addresses=$(for address in ${ADDRESSES_OF["${host}"]}; do get_ip_addresses "${address}" || return; done) || return
+  node=$(probe_nodes | jq -nr --arg addresses "${ip_addresses}" 'input
+    | map(select(.Status | .State == "ready" and (.Addr | IN($addresses | splits("\n")))))
+    | max_by(.CreatedAt).ID | strings') || return
+  if [[ -n "${node}" ]]; then echo "ready as ${node}"; else probe_service_node "${SERVICE_OF["${host}"]}"; fi
+}
+
+# Succeeds if a new machine has joined the Swarm for a host whose service is still pinned to the old one.
+has_new_node() {
+  local host="$1"
+  local pinned state
+  pinned=$(with_timeout 3 'docker' service inspect "${SERVICE_OF["${host}"]}" 2>/dev/null | jq -r '
+    .[0].Spec.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id') || return 1 # not a manager
+  state=$(probe_client_node "${host}") || return 1 # no node is at its address, and the old one is gone
+  [[ -n "${pinned}" && "${state}" == 'ready as '* && "${state##* }" != "${pinned}" ]]
+}
+
+# Prints evidence that a host's old machine is up, or fails unless the Swarm node of its service is ready.
+describe_ready_node() {
+  local host="$1"
+  local state
+  state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # only a manager with a leader can ask
+  [[ "${state}" == 'ready' ]] && echo 'its old node is ready in the Swarm'
+}
+
+# == swarm/docker.sh
+
+# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
+docker_once() { with_timeout 30 'docker' "$@"; }
+
+get_docker_info() {
+  local filter="$1"
+  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
+}
+
+# Prints a service's replica count. It does not wait for the Swarm to find a leader.
+probe_replicas() {
+  local service="$1"
+  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
+} 2>/dev/null
+
+# Like get_nodes, without waiting for a leader.
+probe_nodes() {
+  local listing
+  local -a ids
+  listing=$(docker_once node ls --quiet) || return
+  mapfile -t ids <<<"${listing}"
+  docker_once node inspect "${ids[@]}"
+} 2>/dev/null
+
+# Prints elected or none. Without a leader, Docker says so or hangs.
+probe_swarm_leader() {
+  local error status=0
+  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
+  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
+  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
+  if ! has_answered "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
+    printf '%s\n' "${error}" >&2
+    return "${status}"
+  fi
+  if ((status == 0)); then echo elected; else echo none; fi
+}
+
+# ==== 20. Interview ===================================================================================================
+# On a terminal, recover.sh asks the operator for the facts that it cannot observe. Each answer sets a command-line
+# option, so the scripts behave exactly as if that option had been typed. Each run asks again.
+#
+# Sets: ANSWERS, OPTIONS
+
+# == questions.sh
+
+# Succeeds if the script can prompt: standard input is a terminal, and neither --yes nor --json is given.
+is_attended() { [[ -t 0 && -z "${OPTIONS[--yes]:-}${OPTIONS[--json]:-}" ]]; }
+
+is_status_only() { [[ -n "${OPTIONS[--status]:-}${OPTIONS[--json]:-}" ]]; }
+
+# Prompts the operator, and prints the answer, or the default if the answer is empty. Exits after an hour without an
+# answer, because the earlier answers may no longer be true by then.
+ask() {
+  local question="$1" default="${2:-}"
+  local typed
+  read -rt 3600 -p "${question}${default:+ [${default}]}: " typed \
+    || die 64 'a question was not answered' 'run recover.sh again, or give the answers as options: see --help'
+  printf '%s\n' "${typed:-${default}}"
+}
+
+# Asks until the answer is one of the choices.
+ask_to_choose() {
+  local question="$1" default="$2" choices=("${@:3}")
+  local typed listed
+  printf -v listed ', %s' "${choices[@]}"
+  while true; do
+    typed=$(ask "${question}" "${default}") || return
+    if is_one_of "${typed}" "${choices[@]}"; then break; fi
+    info "Type one of: ${listed#, }"
+  done
+  printf '%s\n' "${typed}"
+}
+
+# Asks until the answer is an existing file, and prints its absolute path. `-` is accepted too, if it is the default.
+ask_for_file() (
+  local question="$1" default="$2" directory="$3"
+  local path
+  cd -- "${directory}" || return
+  while true; do
+    path=$(ask "${question}" "${default}") || return
+    if [[ "${path}" == *AGE-SECRET-KEY-* ]]; then
+      info 'That is a key, and it is now on your screen. To paste it unseen, press Enter first.'
+      continue
+    fi
+    path="${path/#\~\///root/}"
+    if [[ "${path}" == '-' && "${default}" == '-' ]]; then break; fi
+    if [[ "${path}" != /* ]]; then path="${PWD}/${path}"; fi
+    if is_responding "${path}" && [[ -f "${path}" ]]; then break; fi
+    info 'There is no such file on this machine. Copy it here, or press Ctrl-C to stop.'
+  done
+  printf '%s\n' "${path}"
+)
+
+# Prints the other hosts that accept no connection.
+list_silent_hosts() {
+  local host listening
+  listening=$(get_listening 2 "${API_URL_OF[@]}" "${PEER_URL_OF[@]}")
+  for host in "${HOSTS[@]}"; do
+    if [[ "${host}" == "${HOST}" ]] || is_listed "${API_URL_OF["${host}"]}" "${listening}"; then continue; fi
+    if ! is_listed "${PEER_URL_OF["${host}"]}" "${listening}"; then echo "${host}"; fi
+  done
+}
+
+# Asks whether each unreachable host will return, be replaced or be retired. A host that the inventory already declares
+# destroyed is skipped, unless it is still a voting member of a cluster with quorum: the inventory describes a loss of
+# quorum, so it does not apply to that case.
+ask_about_hosts() {
+  local silent="$1" reattachable="$2" voters="${3:-}"
+  local host fate earlier
+  local -a open=() fates
+  for host in ${silent}; do
+    if is_listed "${host}" "${voters}" || ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
+  done
+  if ((${#open[@]} == 0)); then return 0; fi
+  info "Not answering: ${open[*]}. Say what will happen to each. Nothing changes before you have seen the consequences."
+  info '  return     the machine or its Control Plane is down, but its disk is intact. If unsure, choose this: you can change it later'
+  info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
+  info '  retire     it stays off for good, and no machine replaces it'
+  if [[ -n "${reattachable}" ]]; then info '  reattach   a server whose etcd data alone is damaged'; fi
+  earlier=$(format_decisions)
+  if [[ -n "${earlier}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${earlier// /, }"; fi
+  for host in "${open[@]}"; do
+    fates=(return replace retire)
+    if is_listed "${host}" "${reattachable}"; then fates+=(reattach); fi
+    fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" "${FATE_OF["${host}"]:-return}" "${fates[@]}")
+    if [[ "${fate}" != 'return' || -n "${FATE_OF["${host}"]:-}" ]]; then record_answer "--${fate}" "${host}"; fi
+  done
+}
+
+ask_about_partition() {
+  local confirmed="${1:-}"
+  local typed
+  info "Could the other servers have kept running after ${HOST} lost contact with them?"
+  info '  no         they went down at that moment, as in a power cut, and have been off since. Surviving primaries go on'
+  info '  yes        a replica may have taken over there. Nodes with replicas stay read-only until all instances are compared'
+  info '  not sure   the same as yes. It can prolong the outage, but waits for every instance whose host you have not given up'
+  if [[ -n "${confirmed}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${confirmed}"; fi
+  typed=$(ask_to_choose 'Could they have kept running?' "${confirmed:-not sure}" no yes 'not sure')
+  if [[ "${typed}" != 'no' ]]; then OPTIONS['--hold-promotions']='yes' ANSWERS['--hold-promotions']=''; fi
+}
+
+# ==== 10. Databases ===================================================================================================
+# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
+# may be out of date, so evidence about the data itself comes from Postgres.
+#
+# State in plan-recovery/, on disk or in etcd: incident
+
+# == records.sh
+# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
+
+die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
+
+# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
+# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
+# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
+# login, so it is looked up only if the first read fails.
+# shellcheck disable=SC2120  # most callers need no further prefix
+read_records() {
+  local records root
+  if ! records=$(read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null); then
+    root=$(retry_once get_key_root) || die_etcd_unreadable
+    records=$(read_records_below "${root}" "$@") || die_etcd_unreadable
+  fi
+  printf '%s\n' "${records}"
+}
+
+read_records_below() {
+  local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
+  local requests response values value
+  printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
+    plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
+  response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
+  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
+  for value in ${values//\"/}; do
+    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
+  done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == etcd-client.sh
+
+etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
+
+# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
+# report_failed_read can say which request has failed.
+etcdctl_within() {
+  local seconds="$1"
+  local status=0 limit="$((seconds * ${WAIT_FACTOR:-1}))s"
+  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
+  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
+    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
+  fi
+  return "${status}"
+}
+
+# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
+# by looking for the key of this host's own entry.
+get_key_root() {
+  local suffix="/hosts/${HOST}"
+  local key
+  key=$(etcdctl_timed get --keys-only "${suffix}") || return
+  if [[ -z "${key}" ]]; then
+    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
+  fi
+  printf '%s\n' "${key%"${suffix}"}"
+}
+
+# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
+get_stored_value() {
+  local key="$1"
+  local root
+  root="${KEY_ROOT-$(get_key_root)}" || return
+  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == decode-records.jq
+
+# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
+# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
+# Control Plane's key prefix.
+# An instance that was removed and added again has the same id as before. A quarantine record therefore applies only if
+# its creation time matches the instance's.
+jq_decode_records() {
+  jq '
+    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
+    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
+    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
+      select(below("\($root)/hosts/") != {})
+    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
+      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
+      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
+        scope: "\(.database_id):\(.node_name)", created_at}]}
+      + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]
+        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
+    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
+      | select($record.created_at == .created_at) | . + $record]' "$@"
+}
+
+# ==== 20. Interview ===================================================================================================
+
+# == summarize-records.jq
+
+# Summarizes the recovery's records in etcd for recover.sh. Reads the result of read_records, and prints seven fields,
+# separated by semicolons:
+#   1   the client hosts that have a quarantined instance
+#   2   the retired hosts
+#   3   the databases that are waiting to be restored
+#   4   the held nodes
+#   5   whether earlier removals have left work for the re-add script: yes, maybe or no
+#   6   the ID of the latest recovery
+#   7   the incident record, which says how far that recovery has come
+jq_summarize_records() {
+  jq '
+    def has_registered: any(.[]; IN($registered / "\n" | .[]));
+    def has_work: .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | has_registered)
+      or (.voters and ($servers / " " - .voters | has_registered));
+
+    [([.quarantine[].host] - $servers / " " | unique), (.retired, .restore, .holds | keys),
+      # The spec of a deleted database stays on record in case the operator wants to restore it later, so a deleted
+      # database counts as "maybe".
+      [if any(.removed[]; has_work) or .restore != {} then "yes" elif any(.removed[]; .deleted) then "maybe" else "no" end],
+      [.recovery], [.incident]]
+    | map(join(" ")) | join(";")' "$@"
+}
+
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
+#
+# Sets: FATE_OF, PLAN, RUN_DIR
+# State in $RUN_DIR: fates
+# State in plan-recovery/, on disk or in etcd: incident
+
+# == run-directory.sh
+# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
+
+# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
+# get_recovery_state instead of testing markers.
+has_marker() {
+  local name="$1"
+  [[ -e "${RUN_DIR}/${name}" ]]
+}
+
+# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
+# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
+is_own_recovery() {
+  local recovery_id="$1"
+  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
+}
+
+# If the current recovery on this host was begun by a bundle that differs only in its timeouts, sets PLAN to that
+# bundle's value, so that this bundle continues the same recovery.
+adopt_related_plan() {
+  local directory
+  directory=$(get_current_run plan-recovery)
+  if [[ "${directory}" =~ -[0-9]+$ ]] && is_own_recovery "$(<"${directory}/id")"; then
+    directory="${directory##*/}"
+    PLAN="${directory%-*}"
+  fi
+}
+
+# Sets RUN_DIR to this plan's highest-numbered recovery on this host, or to number 1 if there is none yet.
+select_latest_run() {
+  local directory latest=1
+  adopt_related_plan
+  for directory in "plan-recovery/${PLAN}"-*; do
+    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
+      latest="${BASH_REMATCH[0]}"
+    fi
+  done
+  RUN_DIR="plan-recovery/${PLAN}-${latest}"
+}
+
+# Sets RUN_DIR to the most recently begun recovery on this host. If that belongs to another plan, or there is none, uses
+# this plan's highest-numbered recovery instead.
+select_current_run() {
+  adopt_related_plan
+  RUN_DIR=$(get_current_run plan-recovery)
+  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_run; fi
+}
+
+has_finished_start() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
+
+# Prints the recovery host in a recovery's name or ID, CLUSTER-HOST-DIGEST-N[.SUFFIX].
+get_host_of_recovery() {
+  local without_cluster="${1#"${CLUSTER}-"}"
+  printf '%s\n' "${without_cluster%-*-*}"
+}
+
+# ==== 6. Quorum =======================================================================================================
+# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
+# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
+
+# == starting.sh
+# After a reboot, a server of a restored cluster takes a while to serve again. These functions wait for it, so that a
+# slow start is not mistaken for another loss of quorum.
+
+# If this server has taken part in a recovery, waits while its Control Plane is starting. Succeeds if it then serves.
+wait_for_own_start() {
+  local directory state damage
+  if ! is_one_of "${HOST}" "${SERVERS[@]}" || [[ -n "${OPTIONS[--from]:-}" ]]; then return 1; fi
+  directory=$(get_current_run "${DATA_DIR_OF["${HOST}"]}/plan-recovery") || abort
+  state=$(get_recovery_state "${directory:-/nonexistent}") || abort
+  is_one_of "${state}" started finished cleared rejoined && load_credentials "${DATA_DIR_OF["${HOST}"]}" || return
+  damage=$(describe_damaged_credentials "${DATA_DIR_OF["${HOST}"]}") || abort
+  [[ -z "${damage}" ]] || return
+  if ! poll_until "${DEADLINE_API}" "the Control Plane of ${HOST} to start" 'serving|down' probe_own_start; then
+    require_node_up "${SERVICE_OF["${HOST}"]}"
+    return 1
+  fi
+  [[ "${LAST_STATE}" == 'serving' ]]
+}
+
+# Prints serving, starting, or `down` if waiting would not help: the service is stopped, or too few voting members run.
+probe_own_start() {
+  local has_leader api_state='silent' voters
+  has_leader=$(probe_leader "${CLIENT_URL_OF["${HOST}"]}") || return
+  if [[ "${has_leader}" != 'no' ]]; then api_state=$(probe_api "${API_URL_OF["${HOST}"]}" 2) || return; fi
+  if [[ "${api_state}" == 'serving' ]]; then
+    echo serving
+  elif [[ "${api_state}" == 'uninitialized' ]]; then
+    echo down
+  elif [[ "${has_leader}" == 'yes' ]]; then
+    echo starting
+  elif voters=$(get_known_voters "${PEER_URL_OF["${HOST}"]}"); then
+    probe_election "${voters}"
+  else
+    probe_service_start "${SERVICE_OF["${HOST}"]}"
+  fi
+}
+
+# Prints `starting` if enough of these voting members run to elect a leader, and otherwise `down`.
+probe_election() {
+  local voters="$1"
+  local voter running
+  local -a peer_urls=()
+  for voter in ${voters//,/ }; do peer_urls+=("${PEER_URL_OF["${voter}"]:-}"); done
+  running=$(get_listening 0.3 "${peer_urls[@]}" | wc -l) || return
+  if ((2 * running > ${#peer_urls[@]})); then echo starting; else echo down; fi
+}
+
+# ==== 5. State ========================================================================================================
+
+# == progress.sh
+# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
+# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
+# stage. The file names of earlier releases are recognized too.
+
+# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
+# furthest stage that the recovery has reached:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local directory="$1"
+  if [[ -e "${directory}/quorum-intact" ]]; then
+    echo quorum-intact
+  elif [[ -e "${directory}/superseded" ]]; then
+    echo superseded
+  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${directory}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${directory}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
+# superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
+    echo finished
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+    echo started
+  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
+# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
+has_opened_own_gate() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
+# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
+get_current_run() {
+  local parent="$1"
+  local directory current=''
+  for directory in "${parent}"/*-[0-9]*; do # skips snapshots/, which may be a hung mount
+    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
+    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
+  done
+  printf '%s\n' "${current}"
+}
+
+# Succeeds if the recovery in RUN_DIR is in one of these states.
+is_in_state() {
+  local state
+  state=$(get_recovery_state "${RUN_DIR}") || abort
+  is_one_of "${state}" "$@"
+}
+
+is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; }
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/starting.sh
+
+# Prints `starting` if Swarm is running a service or is about to, and otherwise `down`. A Swarm without a leader starts
+# nothing. But a Docker daemon that has just started may still find its leader, so that also counts as `starting`.
+probe_service_start() {
+  local service="$1"
+  local containers replicas docker_start now state='down'
+  containers=$(docker_once ps --quiet --filter "label=com.docker.swarm.service.name=${service}") || containers=''
+  if [[ -n "${containers}" ]]; then
+    state='starting'
+  elif replicas=$(probe_replicas "${service}"); then
+    if ((replicas > 0)); then state='starting'; fi
+  elif [[ -e /run/docker.pid ]]; then
+    docker_start=$(stat -c %Y /run/docker.pid) && now=$(date +%s) || return
+    if ((now >= docker_start && now - docker_start < 45 * WAIT_FACTOR)); then state='starting'; fi
+  fi
+  echo "${state}"
+}
+
+# Requires that the Swarm does not regard this machine as down, because it starts no service on such a node. After a
+# reboot, a manager's node can stay down although Docker is running and the Swarm has a leader.
+require_node_up() {
+  local service="$1"
+  local state
+  state=$(probe_service_node "${service}") || state='' # without a leader, the Swarm cannot say
+  if [[ "${state}" == 'down' ]]; then
+    die 75 "${service} cannot start, because the Swarm regards its node as down (docker node ls)" \
+      'systemctl restart docker, wait a minute, then run this script again'
+  fi
+}
+
+# ==== 5. State ========================================================================================================
+
+# == decisions.sh
+# Remembers which hosts the operator has declared permanently lost.
+#
+# Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
+# have to say so only once.
+# Rule: the map FATE_OF has `replace` or `retire` for each permanently lost host. Every other host is expected to
+# return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry is deleted
+# when its host is back or has been removed, and all entries expire with the recovery.
+# A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
+# of a removal.
+# The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
+
+# Sets FATE_OF to the recorded decisions about lost hosts. The argument is the incident record from etcd. The caller
+# must stop if it cannot read that record, because an empty argument means that there are no decisions.
+load_decisions() {
+  local record="$1"
+  local entry entries=''
+  declare -gA FATE_OF=()
+  if is_restoring; then
+    if has_marker fates; then entries=$(<"${RUN_DIR}/fates"); fi
+  elif [[ "${record}" == open* ]]; then
+    entries="${record#open}"
+  fi
+  for entry in ${entries}; do FATE_OF["${entry%=*}"]="${entry#*=}"; done
+}
+
+save_decisions() {
+  local entries
+  entries=$(format_decisions)
+  log "Decisions: ${entries:-none}"
+  if is_restoring; then run write_file "${RUN_DIR}/fates" <<<"${entries}"; else publish_decisions; fi
+}
+
+publish_decisions() {
+  local entries
+  entries=$(format_decisions)
+  record_incident "open${entries:+ ${entries}}"
+}
+
+# Prints HOST=FATE for each entry, in the order of the inventory.
+format_decisions() {
+  local host entries=''
+  for host in "${HOSTS[@]}"; do
+    if [[ -n "${FATE_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${FATE_OF["${host}"]}"; fi
+  done
+  echo "${entries}"
+}
+
+# Adds the hosts that --also and --retire name to the decisions. --also says only that a host is lost, not whether it
+# will be replaced, so it does not overwrite an earlier `retire`.
+add_decisions_from_options() {
+  local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
+  for host in ${lost//,/ }; do FATE_OF["${host}"]="${FATE_OF["${host}"]:-replace}"; done
+  for host in ${retired//,/ }; do FATE_OF["${host}"]='retire'; done
+  unset 'FATE_OF[${HOST}]'
+}
+
+# Succeeds on the recovery host, between the first change of the recovery in RUN_DIR and the end of phase 4.
+is_restoring() { [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_in_state begun restored started && ! has_finished_start; }
+
+# ==== 4. Service ======================================================================================================
+
+# == swarm/service.sh
+
+# Prints `stopped` if another host's Swarm node is ready and its service is scaled to 0, and otherwise what was found
+# instead. Prints `silent` if the service cannot be read, as without a leader.
+probe_remote_service() {
+  local host="$1"
+  local replicas node_state
+  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
+    echo silent
+  elif [[ "${replicas}" != 0 ]]; then
+    echo "its replica count is ${replicas}"
+  elif node_state=$(probe_service_node "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
+    echo stopped
+  else
+    echo "its node is ${node_state:-silent}"
+  fi
+}
+
+# ==== 20. Interview ===================================================================================================
+
+# == answers.sh
+# An answer to a prompt sets the equivalent command-line option, for this run only. ANSWERS lists the options that were
+# set in this way.
+
+record_answer() {
+  local flag="$1" value="$2"
+  set_option "${flag}" "${value}"
+  ANSWERS["${flag}"]+="${ANSWERS["${flag}"]:+,}${value}"
+}
+
+# Prints a command that would repeat this run without the prompts: the arguments that the operator typed, followed by an
+# option for each answer.
+show_equivalent_command() {
+  local words=("$@")
+  local flag command
+  for flag in --fenced --hold-promotions --from --identity --replace --retire --return --reattach; do
+    if is_one_of "${flag}" "${!ANSWERS[@]}"; then words+=("${flag}" ${ANSWERS["${flag}"]:+"${ANSWERS["${flag}"]}"}); fi
+  done
+  if ((${#words[@]} == $#)); then return 0; fi
+  command=$(quote_words "${words[@]}")
+  info "Equivalent command: bash recover.sh ${command}"
+}
+
+# Prints the arguments, quoted for the shell where necessary. Unlike printf %q, this does not escape commas, so lists of
+# hosts stay readable.
+quote_words() {
+  local word
+  for word in "$@"; do
+    if [[ "${word}" =~ ^[A-Za-z0-9_./,:=-]+$ ]]; then printf '%s\n' "${word}"; else printf '%s\n' "${word@Q}"; fi
+  done | paste -sd ' '
+}
+
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+
+# == encoding.sh
+# An archive may be encrypted, compressed, or both in either order. The format is detected from the content rather than
+# the file name, because files get renamed in transit.
+
+read_identity() {
+  local identity="$1"
+  if [[ "${identity}" == '-' && -t 0 ]]; then
+    ask_for_secret 'Paste the age private key' AGE-
+  elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
+    cat -- "${identity}"
+  else
+    die 64 "key file ${identity} not found" \
+      'correct the path after --identity. sudo does not pass on <(COMMAND), so pipe the key into --identity - instead'
+  fi
+}
+
+# ==== 8. Swarm ========================================================================================================
+# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
+# etcd's data, but does not undo these changes to the Swarm.
+
+# == revival.sh
+
+# Succeeds if this machine is a Swarm manager, and the reachable managers, including this one, are not a majority.
+has_too_few_managers() {
+  local DOCKER_INFO counts
+  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
+  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}" || return 1
+  counts=$(count_other_managers) || abort
+  ! is_manager_majority "${counts% *}" "${counts#* }"
+}
+
+# Succeeds if too few managers are reachable and the Swarm also has no leader. A revival restarts containers, so the
+# port check alone is not enough: a manager that is just returning has not opened its port yet.
+needs_revival() {
+  local leader
+  has_too_few_managers || return 1
+  leader=$(probe_swarm_leader) || abort
+  [[ "${leader}" != 'elected' ]]
+}
+
+# Prints how many of the other managers are reachable, and how many there are. This tests their ports, because for half
+# a minute after losing quorum, Docker still answers as if it had a leader.
+count_other_managers() {
+  local listing reachable
+  local -a other_managers
+  # shellcheck disable=SC2016  # a jq variable
+  listing=$(get_docker_info '.Swarm | .NodeID as $own
+    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
+  read -ra other_managers <<<"${listing}"
+  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
+  echo "${reachable} ${#other_managers[@]}"
+}
+
+is_manager_majority() {
+  local reachable="$1" others="$2"
+  ((2 * (reachable + 1) > others + 1))
+}
+
+# ==== 3. Cluster ======================================================================================================
+
+# == voters.sh
+
+# Prints NAME CLIENT_URLS for each voting member. The peer port is tried first, because it needs no login. etcdctl is
+# the fallback, because a client host may be unable to reach the peer port.
+list_voting_members() {
+  local voters
+  voters=$(etcd_http_request 5 --http1.1 "${PEER_URL_OF["${RECOVERY_HOST}"]}/members" \
+    | jq -ner '[input[] | select(.name and (.isLearner | not)) | "\(.name) \(.clientURLs | join(","))"][]' 2>/dev/null) \
+    || voters=$(etcdctl_timed member list | awk -F ', ' '$2 == "started" && $NF == "false" { print $3, $5 }') || return
+  echo "${voters}"
+}
+
+# ==== 5. State ========================================================================================================
+
+# == incident.sh
+# The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
+#   open HOST=FATE...                 the hosts have not been verified since the restore or the last removal. FATE is
+#                                     the operator's decision to replace or retire that host: see decisions.sh
+#   checked                           the hosts have passed verification, but the databases have not yet
+#   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
+#                                     listed with `repair:` still needs a decision from the operator
+
+record_incident() {
+  local record="$1"
+  # Change: etcdctl put plan-recovery/incident ...
+  run etcdctl_timed put plan-recovery/incident "${record}"
+}
+
+# Succeeds if no host has been restored, removed or added since the last verification.
+is_verified() {
+  local record="$1"
+  has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
+}
+
+# Prints the databases for which the last verification has asked for a decision, separated by commas.
+get_undecided_databases() {
+  local record="$1"
+  if [[ "${record}" == *' repair:'* ]]; then
+    record="${record#* repair:}"
+    echo "${record// repair:/, }"
+  fi
+}
+
+# ==== 12. Promotion ===================================================================================================
+# A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
+# held: none of its instances is promoted until queries on Postgres itself have shown which one has the most commits.
+#
+# State in plan-recovery/, on disk or in etcd: holds
+
+# == promotion.sh
+# Ends a promotion hold by making the most advanced instance the primary.
+#
+# Problem: the restored etcd cannot tell which instance of a held node has the newest commits.
+# Rule: the instances themselves are queried, and the one that has the latest commits of all the others is promoted. An
+# instance that cannot be compared keeps the node held, unless its host is fenced and a survivor had caught up, or the
+# operator gives up that instance.
+# Reason: Patroni rewinds every other instance to follow the new primary, which discards any commits that only those
+# instances have. So an instance that is left out is quarantined before the promotion.
+
+# Prints the held nodes, the unfinished promotions, and the instances on this host that are waiting to be readmitted.
+list_promotion_work() {
+  local records="$1"
+  { list_local_holds && jq_list_promotion_work -r --arg host "${HOST}" <<<"${records}"; } | sort -u
+}
+
+# == promotion-hold.sh
+# Blocks promotions that would be based on stale etcd data.
+#
+# Problem: the restored etcd may predate a failover. Patroni would then promote the old primary and rewind the newer
+# one, which discards commits.
+# Rule: a node with replicas is "held" unless its restored leader key is known to be right. A hold sets Patroni's leader
+# key to a member that does not exist.
+# Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
+# promoted or rewound. The key has no lease, so a hold outlasts reboots.
+
+list_local_holds() {
+  local file
+  for file in plan-recovery/holds/*:*; do
+    if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
+  done
+}
+
+# == list-promotion-work.jq
+
+# Lists the work that the promote script can do now. Reads the result of read_records, and prints the held nodes, the
+# quarantined instances on $host, and the nodes with an unfinished promotion that can proceed. A promotion can proceed
+# if the new primary has not been prepared for writes yet, or if a peer that still has to be compared with it has a
+# primary or has been removed.
+jq_list_promotion_work() {
+  jq '
+    . as {$instances, patroni: $keys}
+    | def has_primary: $keys["\(.)/leader"] | . and . != "plan-recovery-hold";
+    (.holds | keys[]), (.quarantine[] | select(.host == $host).id),
+    (.promotions | to_entries[] | select(.key | has_primary) | (.key / ":")[0] as $database
+      | select((.value.is_promoted | not)
+        or any(.value.peers | keys[] | "\($database):\(.)"; has_primary or (IN($instances[].scope) | not))).key)' "$@"
+}
+
+# ==== 13. Hosts =======================================================================================================
+
+# == cleared-hosts.sh
+# Keeps a new instance from starting on the data of a dropped one.
+#
+# Problem: the Control Plane reuses any data that it finds in an instance's directory, and the recovery host cannot see
+# whether another host still has such data.
+# Rule: a host whose instances were dropped gets no new ones until it is "cleared": it has moved their data aside, and
+# that is recorded in etcd under plan-recovery/cleared/. Each removal deletes that record.
+# Reason: a node that started on old data would lack every change made since it was dropped.
+
+# Prints what this host still has to clear, or nothing. On other hosts, that is each database that is waiting for the
+# host to be recorded as cleared. On the recovery host, it is only the directories of dropped instances: that host needs
+# no record, because the re-add script runs there and inspects the disk itself.
+list_clearing_work() {
+  local records="$1"
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
+    list_dropped_directories "${records}"
+  else
+    jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}"
+  fi
+}
+
+# Prints the directories of this host's instances that have been dropped. Each is checked against the current spec,
+# because a removal is recorded before its request is sent, and so may never have happened.
+list_dropped_directories() {
+  local records="$1"
+  local databases database directories spec
+  databases=$(jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}") || return
+  for database in ${databases}; do
+    directories=$(list_instance_directories)
+    spec=$(get_stored_value "/database_specs/${database}") || die_unreadable "${database}"
+    jq_list_dropped_directories -r --arg host "${HOST}" --arg id "${database}" --arg directories "${directories}" \
+      <<<"${spec:-null}" || return
+  done
+}
+
+# == list-waiting-databases.jq
+
+# Reads the result of read_records, and prints the databases from which an instance on $host has been dropped. Prints
+# nothing if $host has already recorded that it has moved the data of those instances aside.
+jq_list_waiting_databases() {
+  jq '
+    select(.cleared[$host] == null and .removed != {})
+    | (.removed | map_values(.hosts[$host])) + (.restore | map_values(.request.spec))
+    | to_entries[] | select(.value | IN(.nodes[]?.host_ids[]; $host) and (.is_rebuilt | not)).key' "$@"
+}
+
+# == swarm/old-instances.sh
+
+list_instance_directories() {
+  local directory
+  for directory in "${DATA_DIR_OF["${HOST}"]}"/instances/*; do
+    if [[ -d "${directory}" ]]; then echo "${directory}"; fi
+  done
+}
+
+# ==== 10. Databases ===================================================================================================
+
+# == api.sh
+# Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
+
+die_unreadable() {
+  local database="$1"
+  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
+}
+
+# ==== 13. Hosts =======================================================================================================
+
+# == list-dropped-directories.jq
+
+# Reads the stored spec of database $id. Prints those of $directories that belong to this database, and to a node that
+# the spec no longer places on $host. Each directory is named after its instance, as DATABASE-NODE-HASH.
+jq_list_dropped_directories() {
+  jq '
+    [.nodes[]? | select(IN(.host_ids[]; $host)).name] as $kept
+    | $directories / "\n" | .[]
+    | select(capture("/(?<database>[^/]+)-(?<node>n[0-9]+)-[^-/]+$")
+      | .database == $id and (IN(.node; $kept[]) | not))' "$@"
+}
+
+# ==== 7. Archives =====================================================================================================
+
+# == share.sh
+# Backups may be on a network share, which the same outage may have made unreachable.
+
+# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
+# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
+is_responding() {
+  local path="$1"
+  local status=0 killed=137
+  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
+  ((status != killed))
+} >/dev/null 2>&1
+
+# ==== 6. Quorum =======================================================================================================
+
+# == quorum.sh
+# Verifies that quorum is really lost, before a recovery creates a new cluster.
+#
+# Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
+# not answer may only be behind a network partition.
+# Rule: a recovery proceeds only if no server has a leader, too few voting members can run to elect one, and the
+# operator confirms that every unreachable server is fenced. No running server may have newer data than the data to be
+# restored.
+# Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
+# etcd data.
+
+# Asks the operator to confirm that each of these servers is off by typing its name, and exits on any other answer.
+confirm_fencing() {
+  local servers="$1" retry="$2"
+  local host machine question
+  warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
+  for host in ${servers}; do
+    machine="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
+    question="Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
+    if ! ask_to_confirm "${host}" "${question}"$'\n'; then
+      die 78 "${host} is not confirmed as fenced" "power it off or isolate it, then ${retry}"
+    fi
+  done
+}
+
+# ==== 2. Addresses ====================================================================================================
+
+# == changes.sh
+
+# Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
+# in. If the command of a step is given, prints only the changes of that step.
+show_changes() {
+  local listing_script="$1" listed_step="${2:-}"
+  local listing change
+  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
+  if [[ -z "${listing}" ]]; then return; fi
+  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
+  while IFS= read -r change; do
+    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
+    change=$(fill_in_variables "${change}")
+    print_detail "    ${change}"
+  done <<<"${listing}"
+}
+
+# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
+# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
+# conditions are already met.
+get_listed_changes() {
+  local script="$1" step_command="$2"
+  STEP_COMMAND="${step_command}" awk '
+    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
+    /^$/ { exit }
+    /^#   [a-z_]+:/ {
+      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
+      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
+    }
+    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
+}
+
+# Replaces each $name in a text, and then each ${TABLE[key]}, with the variable's value. A variable that has no value
+# yet is left as it is. The text is never run as shell code.
+fill_in_variables() {
+  local filled="$1"
+  local pattern unread reference
+  # shellcheck disable=SC2016  # regular expressions
+  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
+    unread="${filled}" filled=''
+    while [[ "${unread}" =~ ${pattern} ]]; do
+      reference="${BASH_REMATCH[1]}"
+      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
+      unread="${BASH_REMATCH[2]}"
+    done
+    filled+="${unread}"
+  done
+  printf '%s\n' "${filled}"
+}
+
+# ==== 20. Interview ===================================================================================================
+
+# == format-consequences.jq
+
+# Reads lines of SUBJECT OUTCOME, where a subject is a host, a database or a node, and prints them as a table. If there
+# are more than 14 rows, subjects with the same outcome are merged into one row, unless $all is true.
+jq_format_consequences() {
+  jq '
+    def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
+    def abridge: if length == 1 then first
+      elif length > 3 then "each of \(.[:2] | join(", ")) and \(length - 2) more" else "each of \(join(", "))" end;
+
+    [inputs | capture("^(?<subject>[^ ]+) (?<outcome>.*)")] | in_order_by(.) | map(first) | [in_order_by(.subject)[][]]
+    | if $all or length <= 14 then .
+      else in_order_by(.outcome) | map({subject: (map(.subject) | abridge), outcome: .[0].outcome}) end
+    | (map(.subject | length) | max) as $width
+    | .[] | "  \(.subject)\(" " * ($width + 2 - (.subject | length)))\(.outcome)"' "$@"
+}
+
+# #### Helpers #########################################################################################################
 
 # ==== 1. Base =========================================================================================================
 # Messages, options, waits, tools and files. Nothing here knows about a cluster.
@@ -2166,7 +3723,7 @@ set_option() {
       ;;
     ADDRESS) pattern='^[A-Za-z0-9.:-]+$' ;;
     REPAIR) pattern='^[0-9]{8}-[0-9]{6}$' ;;
-    FACTOR) pattern='^[1-9][0-9]{0,3}$' ;;
+    FACTOR) pattern='^[1-9][0-9]{0,3}$' placeholder='with a whole number from 1 to 9999' ;;
     N) pattern='^[1-9][0-9]*$' ;;
     *) ;;
   esac
@@ -2459,1469 +4016,6 @@ require_no_busybox() {
     die 69 "these programs are BusyBox's, and lack options that this script needs: ${applets[*]}" \
       'install coreutils (GNU or uutils), findutils, grep, gzip, tar and util-linux'
   fi
-}
-
-# ==== 2. Addresses ====================================================================================================
-# A host may come back at a different address from the one in the inventory. The variables that contain addresses are
-# rewritten when a script starts, so all other functions, and the dry run's list of changes, use the current address.
-#
-# Sets: FORMER_ADDRESS_OF, NEXT, RECORDED_MOVES
-# State in plan-recovery/, on disk or in etcd: addresses
-
-# == changes.sh
-
-# Prints the changes that a script will make, as listed in its header comment, with current addresses and values filled
-# in. If the command of a step is given, prints only the changes of that step.
-show_changes() {
-  local listing_script="$1" listed_step="${2:-}"
-  local listing change
-  listing=$(get_listed_changes "${listing_script}" "${listed_step}")
-  if [[ -z "${listing}" ]]; then return; fi
-  if has_moves; then listing=$(replace_former_addresses . <<<"${listing}"); fi
-  while IFS= read -r change; do
-    if [[ "${change}" =~ if\ (--[a-z-]+)\ is\ given && -z "${OPTIONS["${BASH_REMATCH[1]}"]:-}" ]]; then continue; fi
-    change=$(fill_in_variables "${change}")
-    print_detail "    ${change}"
-  done <<<"${listing}"
-}
-
-# Extracts the list of changes from a script's header comment, for one step or for all. The conditions under which a
-# step runs are included only in the list for all steps: a single step is shown when the dry run has reached it, so its
-# conditions are already met.
-get_listed_changes() {
-  local script="$1" step_command="$2"
-  STEP_COMMAND="${step_command}" awk '
-    BEGIN { wanted = ENVIRON["STEP_COMMAND"] }
-    /^$/ { exit }
-    /^#   [a-z_]+:/ {
-      selected = (wanted == "" || index(" " wanted " ", " " substr($2, 1, length($2) - 1) " "))
-      conditions = (wanted == "" ? substr($0, index($0, ":") + 1) : "")
-    }
-    selected && sub(/^#     /, "") && sub(/  @[^ ]*$/, "") && !seen[$0]++ { print $0 conditions }' "${script}"
-}
-
-# Replaces each $name in a text, and then each ${TABLE[key]}, with the variable's value. A variable that has no value
-# yet is left as it is. The text is never run as shell code.
-fill_in_variables() {
-  local filled="$1"
-  local pattern unread reference
-  # shellcheck disable=SC2016  # regular expressions
-  for pattern in '\$([A-Za-z_]+)(.*)' '\$\{([A-Z_]+_OF\[[a-z0-9-]+\])\}(.*)'; do
-    unread="${filled}" filled=''
-    while [[ "${unread}" =~ ${pattern} ]]; do
-      reference="${BASH_REMATCH[1]}"
-      filled+="${unread%"${BASH_REMATCH[0]}"}${!reference:-${BASH_REMATCH[0]%"${BASH_REMATCH[2]}"}}"
-      unread="${BASH_REMATCH[2]}"
-    done
-    filled+="${unread}"
-  done
-  printf '%s\n' "${filled}"
-}
-
-# == new-addresses.sh
-# A host may have "moved", which means that its IP address differs from the one in the inventory. The variables that
-# contain its address are then rewritten when a script starts, so that other functions need not handle moves.
-#
-# A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
-# Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
-
-# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
-# options. The arguments are data directories, and the first one that has a file of saved moves is used.
-load_new_addresses() {
-  local directory host former address move
-  local moves="${OPTIONS[--moved]:-}"
-  declare -gA FORMER_ADDRESS_OF=()
-  for directory in "$@"; do
-    if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
-    while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
-      if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
-    done <"${directory}/plan-recovery/addresses"
-    break
-  done
-  # shellcheck disable=SC2034  # only the scripts that record moves read it
-  RECORDED_MOVES=$(if has_moves; then list_moves; fi)
-  if [[ -n "${OPTIONS[--address]:-}" && -n "${HOST:-}" ]]; then moves+=",${HOST}=${OPTIONS[--address]}"; fi
-  for move in ${moves//,/ }; do
-    require_valid_move "${move%%=*}" "${move#*=}"
-    move_host "${move%%=*}" "${move#*=}"
-  done
-}
-
-require_valid_move() {
-  local host="$1" address="$2"
-  local known="${ADDRESSES_OF["${host}"]:-}" other machine other_machine
-  if [[ -z "${known}" ]]; then
-    die 64 "${host} is not a host of this cluster" "choose from: ${!ADDRESSES_OF[*]}"
-  elif ! is_ip_address "${address}" || [[ "${address}" =~ ^(127\.|::1$) ]]; then
-    die 64 "${address} is not an IP address that other hosts can reach" "on ${host}, ip -o address lists its own"
-  elif ! is_ip_address "${known%% *}"; then
-    die 64 "the inventory knows ${host} by its name, ${known%% *}" "point that name at ${address}, and leave out the option"
-  elif ! is_same_family "${address}" "${known%% *}"; then
-    die 64 "${host} cannot move between IPv4 and IPv6" "give it an address of the same kind as ${known%% *}"
-  fi
-  # The new address must not belong to another machine. Hosts that shared an address are on the same machine, so they
-  # may move to the same new address.
-  machine="${FORMER_ADDRESS_OF["${host}"]:-${known%% *}}"
-  for other in "${!ADDRESSES_OF[@]}"; do
-    other_machine="${FORMER_ADDRESS_OF["${other}"]:-${ADDRESSES_OF["${other}"]%% *}}"
-    if [[ "${other_machine}" != "${machine}" ]] && is_listed "${address}" "${other_machine} ${ADDRESSES_OF["${other}"]}"; then
-      die 78 "${address} is, or was, the address of ${other}" "give ${host} an address of its own"
-    fi
-  done
-}
-
-# Replaces a host's address in every variable that contains it, and remembers the former address. Variables that this
-# script does not define are skipped.
-move_host() {
-  local host="$1" address="$2"
-  local current="${ADDRESSES_OF["${host}"]%% *}" name
-  local -a names=()
-  for name in ADDRESSES_OF API_URL_OF CLIENT_URL_OF PEER_URL_OF; do
-    if declare -p "${name}" &>/dev/null; then names+=("${name}[${host}]"); fi
-  done
-  if [[ "${host}" == "${HOST:-}" ]]; then names+=(ADDRESS API_URL CLIENT_URL PEER_URL); fi
-  if [[ "${host}" == "${RECOVERY_HOST}" ]]; then names+=(RECOVERY_{API,ETCD,MANAGER}); fi
-  for name in "${names[@]}"; do
-    if [[ -n "${!name:-}" ]]; then printf -v "${name}" '%s' "${!name/"${current}"/${address}}"; fi
-  done
-  if [[ -v NEXT ]]; then NEXT="${NEXT/"${host} (${current})"/"${host} (${address})"}"; fi
-  FORMER_ADDRESS_OF["${host}"]="${FORMER_ADDRESS_OF["${host}"]:-${current}}"
-  if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
-}
-
-# Detects other servers that have moved, from the addresses in the API's list of hosts. If a server is already known to
-# have moved and is not healthy, its entry is ignored, because the entry may still have the former address.
-learn_new_addresses() {
-  local host_states="$1"
-  local host state addresses known
-  while read -r host state _ addresses; do
-    if is_one_of "${host}" "${HOST}" "${RECOVERY_HOST}" || ! is_one_of "${host}" "${SERVERS[@]}"; then continue; fi
-    if has_moved "${host}" && [[ "${state}" != 'healthy' ]]; then continue; fi
-    known="${ADDRESSES_OF["${host}"]}"
-    if are_new_addresses "${addresses}" "${known}"; then move_host "${host}" "${addresses%% *}"; fi
-  done <<<"${host_states}"
-}
-
-# Succeeds if the reported addresses are IP addresses that all differ from the known ones. A host that uses a host name
-# never counts as moved, because name resolution takes care of its new address.
-are_new_addresses() {
-  local addresses="$1" known="$2"
-  local address
-  for address in ${addresses}; do
-    if is_listed "${address}" "${known}" || ! is_ip_address "${address}"; then return 1; fi
-  done
-  [[ -n "${addresses}" ]] && is_ip_address "${known%% *}" && is_same_family "${addresses%% *}" "${known%% *}"
-}
-
-has_moves() { ((${#FORMER_ADDRESS_OF[@]} > 0)); }
-
-has_moved() {
-  local host="$1"
-  [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
-}
-
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
-list_moves() {
-  local moved_host
-  for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do
-    echo "${moved_host} ${FORMER_ADDRESS_OF["${moved_host}"]} ${ADDRESSES_OF["${moved_host}"]%% *}"
-  done | sort
-}
-
-# Copies standard input to standard output. On the lines that match a pattern, replaces the former address of each moved
-# host with its new one.
-replace_former_addresses() {
-  local line_pattern="$1"
-  local host former boundary program=''
-  for host in "${!FORMER_ADDRESS_OF[@]}"; do
-    former="${FORMER_ADDRESS_OF["${host}"]}" boundary='[^0-9A-Za-z.-]'
-    if [[ "${former}" == *:* ]]; then boundary='[^0-9A-Za-z.:]'; fi
-    program+="/${line_pattern}/s/(^|${boundary})${former//./\\.}(${boundary}|\$)/\\1${ADDRESSES_OF["${host}"]%% *}\\2/g;"
-  done
-  sed -E "${program}"
-}
-
-# == translation.sh
-# Behind one-to-one NAT, a host's address is not on any of its network interfaces. A script cannot tell that from
-# running on the wrong machine, or on one that has moved. So the operator lists such addresses in
-# /etc/plan-nat-addresses.
-
-list_translated_addresses() {
-  local address
-  if [[ ! -r /etc/plan-nat-addresses ]]; then return 0; fi
-  while read -r address _ || [[ -n "${address}" ]]; do
-    if [[ "${address}" == [[:alnum:]]* ]]; then get_ip_addresses "${address}" || return; fi
-  done </etc/plan-nat-addresses
-}
-
-# Succeeds if a host name or address is on an interface of this machine, or is translated to one.
-is_own_address() {
-  local address="$1"
-  local translated ip_addresses ip_address
-  if has_address "${address}"; then return 0; fi
-  translated=$(list_translated_addresses) || abort
-  if [[ -z "${translated}" ]]; then return 1; fi
-  ip_addresses=$(get_ip_addresses "${address}") || abort
-  for ip_address in ${ip_addresses}; do
-    if is_listed "${ip_address}" "${translated}"; then return 0; fi
-  done
-  return 1
-}
-
-describe_declaring_translation() {
-  local address="$1"
-  echo "If a router translates ${address} to this machine (NAT): echo ${address} | tee -a /etc/plan-nat-addresses"
-}
-
-# ==== 3. Cluster ======================================================================================================
-# Clients for etcd and the Control Plane's API, and a temporary etcd for work on data that no cluster serves.
-# Credentials reach a client through its environment or a file, never as an argument.
-#
-# Sets: HOST_ENTRIES, HOST_STATES, REGISTERED_HOSTS
-
-# == api.sh
-
-# Calls the Control Plane API. Takes a timeout in seconds, followed by curl's arguments.
-api_request() {
-  local seconds="$1"
-  http_request "${seconds}" "${API_TLS[@]}" "${@:2}"
-}
-
-# Prints the body of a successful GET on the recovery host, or fails.
-api_get() {
-  local path="$1"
-  api_request 15 -f "${RECOVERY_API}${path}"
-}
-
-# Prints the result of a jq program on the response to a GET. If the program fails or prints nothing, logs the reason
-# and returns 22, which is curl's status for an HTTP error.
-api_query() {
-  local path="$1" jq_arguments=("${@:2}")
-  local body result status=0
-  body=$(api_get "${path}") || return
-  result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
-  if ! has_answered '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
-    if ((status > 128)); then return "${status}"; fi
-    printf '%s\n' "${result}" >&2
-    return 1
-  fi
-  if ((status != 0)) || [[ -z "${result}" ]]; then
-    debug "Unexpected response to GET ${path}${result:+: ${result}}"
-    return 22
-  fi
-  printf '%s\n' "${result}"
-}
-
-# Prints the state of the API at a URL: serving, uninitialized (it belongs to no cluster yet), or silent (any other
-# answer, or none). /v1/version is not used for this, because it answers even without data or quorum.
-probe_api() {
-  local url="$1" seconds="${2:-5}"
-  local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
-    || return
-  case "${http_status}" in
-    200) echo serving ;;
-    409) echo uninitialized ;;
-    *) echo silent ;;
-  esac
-}
-
-# Reads the list of hosts from the API, or fails. Sets HOST_ENTRIES to that list as a JSON array, HOST_STATES to lines
-# of ID STATE NODE_ID ADDRESS..., and REGISTERED_HOSTS to the IDs.
-read_host_entries() {
-  local answer
-  answer=$(api_query /v1/hosts -rc '.hosts | arrays
-    | ., (.[] | "\(.id) \(.status.state) \(.cohort.member_id) \(.peer_addresses // [] | join(" "))")') || return
-  # shellcheck disable=SC2034  # not every script reads the entries
-  HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
-  # shellcheck disable=SC2034  # nor the names
-  REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
-  learn_new_addresses "${HOST_STATES}"
-}
-
-is_registered() {
-  local host="$1"
-  is_listed "${host}" "${REGISTERED_HOSTS}"
-}
-
-# == etcd-client.sh
-
-etcdctl_timed() { etcdctl_within "${DEADLINE_ETCD}" "$@"; }
-
-# Runs etcdctl with a timeout in seconds. On failure, saves the arguments and the line numbers of the callers, so that
-# report_failed_read can say which request has failed.
-etcdctl_within() {
-  local seconds="$1"
-  local status=0 limit="$((seconds * ${WAIT_FACTOR:-1}))s"
-  with_timeout "$((seconds + 5))" etcdctl --dial-timeout "${limit}" --command-timeout "${limit}" "${@:2}" || status=$?
-  if ((status != 0)) && [[ -n "${SCRATCH:-}" ]]; then
-    printf '%s\n' "${BASH_LINENO[*]}" "${*:2}" >"${SCRATCH}/failed-etcd-request"
-  fi
-  return "${status}"
-}
-
-# Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
-# by looking for the key of this host's own entry.
-get_key_root() {
-  local suffix="/hosts/${HOST}"
-  local key
-  key=$(etcdctl_timed get --keys-only "${suffix}") || return
-  if [[ -z "${key}" ]]; then
-    key=$(etcdctl_timed get --prefix --keys-only / | grep -- "${suffix}\$" | sed -n 1p) || return
-  fi
-  printf '%s\n' "${key%"${suffix}"}"
-}
-
-# Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
-get_stored_value() {
-  local key="$1"
-  local root
-  root="${KEY_ROOT-$(get_key_root)}" || return
-  etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
-}
-
-# == members.sh
-
-# Calls one of etcd's HTTP endpoints. These need only a client certificate, so they work without quorum, when etcd
-# cannot accept a login.
-etcd_http_request() {
-  local seconds="$1"
-  http_request "${seconds}" --cacert "${ETCDCTL_CACERT}" --cert "${ETCDCTL_CERT}" --key "${ETCDCTL_KEY}" "${@:2}"
-}
-
-# Prints yes, no or silent: whether the member at a client URL has a leader.
-probe_leader() {
-  local client_url="$1"
-  local health
-  health=$(etcd_http_request 2 "${client_url}/health?exclude=NOSPACE&exclude=CORRUPT") || is_peer_failure || return
-  case "${health}" in
-    *'"health":"true"'*) echo yes ;;
-    *'RAFT NO LEADER'*) echo no ;;
-    *) echo silent ;;
-  esac
-}
-
-# Prints the voting members that an etcd member knows of, separated by commas. This asks the peer port, which answers
-# even without a leader.
-get_known_voters() {
-  local peer_url="$1"
-  etcd_http_request 5 --http1.1 "${peer_url}/members" \
-    | jq -ner 'input | map(select(.isLearner | not) | .name // "" | sub("^$"; "(unstarted)"))
-        | select(length > 0) | join(",")' 2>/dev/null
-}
-
-# == voters.sh
-
-# Prints NAME CLIENT_URLS for each voting member. The peer port is tried first, because it needs no login. etcdctl is
-# the fallback, because a client host may be unable to reach the peer port.
-list_voting_members() {
-  local voters
-  voters=$(etcd_http_request 5 --http1.1 "${PEER_URL_OF["${RECOVERY_HOST}"]}/members" \
-    | jq -ner '[input[] | select(.name and (.isLearner | not)) | "\(.name) \(.clientURLs | join(","))"][]' 2>/dev/null) \
-    || voters=$(etcdctl_timed member list | awk -F ', ' '$2 == "started" && $NF == "false" { print $3, $5 }') || return
-  echo "${voters}"
-}
-
-# ==== 4. Service ======================================================================================================
-# This machine's identity and credentials, and how its Control Plane is stopped and started. Each orchestrator has its
-# own version of these functions, and a script has only one, so later subjects need not tell them apart.
-#
-# Sets: ETCDCTL_CACERT, ETCDCTL_CERT, ETCDCTL_KEY, ETCDCTL_USER, HOST, HOST_OF_SCRIPT, INCLUDED_HOSTS, LISTED_FILES
-
-# == bundle.sh
-
-# Reads the command line, enters this script's directory, verifies the files in it, and sets HOST.
-start_in_bundle() {
-  local changed command_line
-  parse_options "$@"
-  printf -v command_line ' %q' "$0" "$@"
-  if ((EUID != 0)); then die 77 'this script must run as root' "sudo bash${command_line}"; fi
-  require_no_busybox
-  cd -- "${SELF%/*}/"
-  if [[ -f SHA256SUMS ]] && ! has_listed_checksums . --ignore-missing SHA256SUMS; then
-    changed=$(list_changed_files) || true
-    die 78 "files in this bundle have been changed or are incomplete: ${changed}" 'copy the reviewed bundle again'
-  fi
-  use_bundled_tools
-  require_commands jq curl ip
-  HOST="${OPTIONS[--host]:-}"
-  load_new_addresses "${DATA_DIR_OF[@]}"
-  if [[ -n "${OPTIONS[--address]:-}" ]]; then require_own_address; fi
-  find_host
-  if [[ -f SHA256SUMS ]]; then report_missing_scripts; fi
-}
-
-# Warns about missing scripts of this host, but does not refuse: the scripts that this incident needs may all be here.
-report_missing_scripts() {
-  local missing
-  load_bundle_contents
-  missing=$(list_missing_files | grep -e "-on-${HOST}\.sh\$") || return 0
-  warn "this copy of the bundle lacks ${missing//$'\n'/, }. Copy the reviewed bundle again if you can"
-}
-
-# Prints the files that do not match SHA256SUMS, and fails if there are any.
-list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA256SUMS 2>/dev/null; }
-
-# Sets LISTED_FILES, HOST_OF_SCRIPT and INCLUDED_HOSTS. Each script's host comes from the plan, because a file name is
-# ambiguous if a host ID contains "-on-".
-load_bundle_contents() {
-  local plan scripts host path
-  declare -gA HOST_OF_SCRIPT=() INCLUDED_HOSTS=()
-  mapfile -t LISTED_FILES <SHA256SUMS
-  LISTED_FILES=("${LISTED_FILES[@]#*  }")
-  for plan in plan.json */plan.json; do
-    if [[ ! -f "${plan}" ]]; then continue; fi
-    scripts=$(list_planned_scripts "${plan}")
-    while read -r host path && [[ -n "${path}" ]]; do
-      path="${plan%plan.json}${path}"
-      HOST_OF_SCRIPT["${path}"]="${host}"
-      if [[ -e "${path}" ]]; then INCLUDED_HOSTS["${host}"]=1; fi
-    done <<<"${scripts}"
-  done
-}
-
-# Prints HOST PATH for each script of a plan. A reviewer may not have jq, so awk relies on how the compiler indents the
-# JSON.
-list_planned_scripts() {
-  local plan="$1"
-  awk -F '"' '/^      "path": / { path = $4 } /^      "host": / && path != "" { print $4, path; path = "" }' "${plan}"
-}
-
-# Succeeds if this copy has no script of the given host, but has scripts of another. That is normal for a per-host
-# archive. If only some of a host's scripts are missing, or those of every host, the copy is incomplete.
-is_host_left_out() {
-  local host="$1"
-  ((${#INCLUDED_HOSTS[@]} > 0)) && [[ -z "${INCLUDED_HOSTS["${host}"]:-}" ]]
-}
-
-is_per_host_archive() {
-  local host
-  for host in "${HOST_OF_SCRIPT[@]}"; do
-    if is_host_left_out "${host}"; then return 0; fi
-  done
-  return 1
-}
-
-# Prints the listed files that this copy should have, but does not.
-list_missing_files() {
-  local path
-  local document='^([^/]+)/(REVIEW\.md|RUNBOOK\.html|inventory\.json|review\.sh|before/(watch\.sh|alerts\.yml))$'
-  for path in "${LISTED_FILES[@]}"; do
-    if [[ -z "${path}" ]] || [[ -f "${path}" && ! -L "${path}" ]]; then continue; fi
-    if [[ -e "${path}" || -L "${path}" ]]; then
-      echo "${path}"
-    elif [[ -n "${HOST_OF_SCRIPT["${path}"]:-}" ]]; then
-      is_host_left_out "${HOST_OF_SCRIPT["${path}"]}" || echo "${path}"
-    elif [[ "${path}" =~ ${document} ]]; then
-      is_host_left_out "${BASH_REMATCH[1]}" || echo "${path}"
-    elif [[ "${path##*/}" != 'REVIEW.html' ]] || ! is_per_host_archive; then
-      echo "${path}"
-    fi
-  done
-}
-
-# == credentials.sh
-
-# Says which credential files in a data directory are empty or truncated, or prints nothing. The Control Plane does not
-# fsync these files, so a power cut soon after a join can damage them.
-describe_damaged_credentials() {
-  local directory="$1"
-  local file damaged=''
-  if ! has_generated_config "${directory}"; then return 0; fi
-  if is_cut_off "${directory}/generated.config.json" '\}[[:space:]]*$'; then damaged='generated.config.json'; fi
-  for file in "${directory}"/certificates/{ca.crt,etcd-{user,server}.{crt,key}}; do
-    if is_cut_off "${file}" '-----END [A-Z0-9 ]+-----'; then damaged+="${damaged:+, }${file##*/}"; fi
-  done
-  if [[ -z "${damaged}" ]]; then return 0; fi
-  echo "the credentials in ${directory} are empty or incomplete (${damaged}), as after a power cut soon after a join, so the Control Plane cannot start here"
-}
-
-# Succeeds if a file can be read, but lacks the text with which it should end.
-is_cut_off() {
-  local file="$1" ending="$2"
-  local text
-  [[ -r "${file}" ]] || return
-  IFS= read -rd '' text <"${file}" || true # it reads up to the end, or to the zeros that a power cut can leave
-  [[ ! "${text}" =~ ${ending} ]]
-}
-
-# The password goes into the environment, because any user can read a command line.
-load_credentials() {
-  local directory="$1"
-  export ETCDCTL_CACERT="${directory}/certificates/ca.crt"
-  export ETCDCTL_CERT="${directory}/certificates/etcd-user.crt"
-  export ETCDCTL_KEY="${directory}/certificates/etcd-user.key"
-  export ETCDCTL_USER=''
-  if [[ ! -r "${directory}/generated.config.json" ]]; then return 1; fi
-  ETCDCTL_USER=$(jq -Rsr 'fromjson? | objects | select(.etcd_username and .etcd_password)
-    | "\(.etcd_username):\(.etcd_password)"' "${directory}/generated.config.json") || abort
-  [[ -n "${ETCDCTL_USER}" ]]
-}
-
-# == machine.sh
-
-require_own_address() {
-  local address="${OPTIONS[--address]}" translation
-  if [[ -z "${HOST}" ]]; then die 64 '--address needs --host' 'add --host HOST, to say which host this machine is'; fi
-  if ! is_own_address "${address}"; then
-    translation=$(describe_declaring_translation "${address}")
-    die 78 "this machine does not have the address ${address}" "give one of its own (ip -o address). ${translation}"
-  fi
-}
-
-# Sets HOST to the host that this machine is, by machine ID or else by address. --host chooses among several.
-find_host() {
-  local matches translation
-  matches=$(get_hosts_by_machine_id)
-  if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
-  HOST="${OPTIONS[--host]:-${matches}}"
-  if [[ -z "${matches}" ]]; then
-    translation=$(describe_declaring_translation ADDRESS)
-    die 78 'this machine has the address of no host in this bundle' \
-      "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS. ${translation}"
-  elif [[ "${HOST}" == *' '* ]]; then
-    die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'
-  elif ! is_listed "${HOST}" "${matches}"; then
-    die 78 "this machine is ${matches}, not ${HOST}" "run this on ${HOST}"
-  fi
-}
-
-get_hosts_by_machine_id() {
-  local host actual
-  local -a found=()
-  if [[ ! -r /etc/machine-id ]]; then return 0; fi
-  actual=$(</etc/machine-id)
-  for host in "${HOSTS[@]}"; do
-    if [[ "${MACHINE_ID_OF["${host}"]:-none}" == "${actual}" ]]; then found+=("${host}"); fi
-  done
-  echo "${found[*]}"
-}
-
-# Names are resolved in parallel, because the name server may be down too.
-get_hosts_by_address() {
-  local own
-  # Debian resolves a machine's own name to 127.0.1.1.
-  own=$(
-    list_translated_addresses
-    ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }'
-  )
-  ask_each "${HOSTS[*]}" name_if_at "${own}"
-}
-
-name_if_at() {
-  local addresses="$1" host="$2"
-  local ip_addresses
-  ip_addresses=$(ask_each "${ADDRESSES_OF["${host}"]}" get_ip_addresses) || return
-  if has_match -xF "${addresses}" <<<"${ip_addresses}"; then echo "${host}"; fi
-}
-
-# Succeeds if a host's original machine is known to be up. An answer at its address is not enough, because a replacement
-# may have that address. But a replacement has no etcd or credentials yet, and the orchestrator sees it as another node.
-is_old_machine_up() {
-  local host="$1"
-  local api_url="${API_URL_OF["${host}"]:-}" state
-  is_machine_answering "${api_url}" || return
-  if describe_ready_node "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then return 0; fi
-  is_listening "${api_url}" 1.3 || return
-  state=$(probe_api "${api_url}" 2) || abort
-  [[ "${state}" != 'uninitialized' ]]
-}
-
-# Prints those of the hosts that neither accept a connection nor refuse it.
-list_silent_machines() {
-  local hosts="$1"
-  ask_each "${hosts}" name_if_silent
-}
-
-name_if_silent() {
-  local host="$1"
-  if ! is_machine_answering "${API_URL_OF["${host}"]}"; then echo "${host}"; fi
-}
-
-# == swarm/docker.sh
-
-# Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
-docker_once() { with_timeout 30 'docker' "$@"; }
-
-get_docker_info() {
-  local filter="$1"
-  jq -r "${filter} // empty" <<<"${DOCKER_INFO}"
-}
-
-# Prints a service's replica count. It does not wait for the Swarm to find a leader.
-probe_replicas() {
-  local service="$1"
-  with_timeout 3 'docker' service inspect "${service}" | jq -ne 'input[0].Spec.Mode.Replicated.Replicas | numbers'
-} 2>/dev/null
-
-# Like get_nodes, without waiting for a leader.
-probe_nodes() {
-  local listing
-  local -a ids
-  listing=$(docker_once node ls --quiet) || return
-  mapfile -t ids <<<"${listing}"
-  docker_once node inspect "${ids[@]}"
-} 2>/dev/null
-
-# Prints elected or none. Without a leader, Docker says so or hangs.
-probe_swarm_leader() {
-  local error status=0
-  local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'
-  local no_manager='not a swarm manager|swarm is encrypted|certificates have expired'
-  error=$(docker_once node ls --quiet 2>&1 >/dev/null) || status=$?
-  if ! has_answered "^124 |^1 .*(${leaderless}|${no_manager})" "${status}" "${error}"; then
-    printf '%s\n' "${error}" >&2
-    return "${status}"
-  fi
-  if ((status == 0)); then echo elected; else echo none; fi
-}
-
-# == swarm/placement.sh
-
-# Prints the state of the node that a service runs on, such as ready or down.
-probe_service_node() {
-  local service="$1"
-  local node task
-  node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
-    | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
-  if [[ -z "${node}" ]]; then # placed by a label
-    task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
-    node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
-  fi
-  probe_node "${node}"
-} 2>/dev/null
-
-probe_node() {
-  local node="$1"
-  docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
-} 2>/dev/null
-
-# Prints `ready as NODE_ID` for a ready node at one of the host's addresses, or else the state of its service's node.
-probe_client_node() {
-  local host="$1"
-  local address ip_addresses node
-  ip_addresses=$(for address in ${ADDRESSES_OF["${host}"]}; do get_ip_addresses "${address}" || return; done) || return
-  node=$(probe_nodes | jq -nr --arg addresses "${ip_addresses}" 'input
-    | map(select(.Status | .State == "ready" and (.Addr | IN($addresses | splits("\n")))))
-    | max_by(.CreatedAt).ID | strings') || return
-  if [[ -n "${node}" ]]; then echo "ready as ${node}"; else probe_service_node "${SERVICE_OF["${host}"]}"; fi
-}
-
-# Succeeds if a new machine has joined the Swarm for a host whose service is still pinned to the old one.
-has_new_node() {
-  local host="$1"
-  local pinned state
-  pinned=$(with_timeout 3 'docker' service inspect "${SERVICE_OF["${host}"]}" 2>/dev/null | jq -r '
-    .[0].Spec.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id') || return 1 # not a manager
-  state=$(probe_client_node "${host}") || return 1 # no node is at its address, and the old one is gone
-  [[ -n "${pinned}" && "${state}" == 'ready as '* && "${state##* }" != "${pinned}" ]]
-}
-
-# Prints evidence that a host's old machine is up, or fails unless the Swarm node of its service is ready.
-describe_ready_node() {
-  local host="$1"
-  local state
-  state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # only a manager with a leader can ask
-  [[ "${state}" == 'ready' ]] && echo 'its old node is ready in the Swarm'
-}
-
-# == swarm/service.sh
-
-# Prints `stopped` if another host's Swarm node is ready and its service is scaled to 0, and otherwise what was found
-# instead. Prints `silent` if the service cannot be read, as without a leader.
-probe_remote_service() {
-  local host="$1"
-  local replicas node_state
-  if ! replicas=$(probe_replicas "${SERVICE_OF["${host}"]}"); then
-    echo silent
-  elif [[ "${replicas}" != 0 ]]; then
-    echo "its replica count is ${replicas}"
-  elif node_state=$(probe_service_node "${SERVICE_OF["${host}"]}") && [[ "${node_state}" == 'ready' ]]; then
-    echo stopped
-  else
-    echo "its node is ${node_state:-silent}"
-  fi
-}
-
-# == swarm/starting.sh
-
-# Prints `starting` if Swarm is running a service or is about to, and otherwise `down`. A Swarm without a leader starts
-# nothing. But a Docker daemon that has just started may still find its leader, so that also counts as `starting`.
-probe_service_start() {
-  local service="$1"
-  local containers replicas docker_start now state='down'
-  containers=$(docker_once ps --quiet --filter "label=com.docker.swarm.service.name=${service}") || containers=''
-  if [[ -n "${containers}" ]]; then
-    state='starting'
-  elif replicas=$(probe_replicas "${service}"); then
-    if ((replicas > 0)); then state='starting'; fi
-  elif [[ -e /run/docker.pid ]]; then
-    docker_start=$(stat -c %Y /run/docker.pid) && now=$(date +%s) || return
-    if ((now >= docker_start && now - docker_start < 45 * WAIT_FACTOR)); then state='starting'; fi
-  fi
-  echo "${state}"
-}
-
-# ==== 5. State ========================================================================================================
-# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
-#
-# Sets: FATE_OF, PLAN, RUN_DIR
-# State in $RUN_DIR: fates
-# State in plan-recovery/, on disk or in etcd: incident
-
-# == decisions.sh
-# Remembers which hosts the operator has declared permanently lost.
-#
-# Problem: no script can tell whether a machine that does not answer will come back. Only the operator knows, and should
-# have to say so only once.
-# Rule: the map FATE_OF has `replace` or `retire` for each permanently lost host. Every other host is expected to
-# return. An option, or an answer to a prompt, changes only the entries of the hosts that it names. An entry is deleted
-# when its host is back or has been removed, and all entries expire with the recovery.
-# A recorded decision lets a promotion proceed without that host, even with --yes, but never counts as the confirmation
-# of a removal.
-# The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
-
-# Sets FATE_OF to the recorded decisions about lost hosts. The argument is the incident record from etcd. The caller
-# must stop if it cannot read that record, because an empty argument means that there are no decisions.
-load_decisions() {
-  local record="$1"
-  local entry entries=''
-  declare -gA FATE_OF=()
-  if is_restoring; then
-    if has_marker fates; then entries=$(<"${RUN_DIR}/fates"); fi
-  elif [[ "${record}" == open* ]]; then
-    entries="${record#open}"
-  fi
-  for entry in ${entries}; do FATE_OF["${entry%=*}"]="${entry#*=}"; done
-}
-
-save_decisions() {
-  local entries
-  entries=$(format_decisions)
-  log "Decisions: ${entries:-none}"
-  if is_restoring; then run write_file "${RUN_DIR}/fates" <<<"${entries}"; else publish_decisions; fi
-}
-
-publish_decisions() {
-  local entries
-  entries=$(format_decisions)
-  record_incident "open${entries:+ ${entries}}"
-}
-
-# Prints HOST=FATE for each entry, in the order of the inventory.
-format_decisions() {
-  local host entries=''
-  for host in "${HOSTS[@]}"; do
-    if [[ -n "${FATE_OF["${host}"]:-}" ]]; then entries+="${entries:+ }${host}=${FATE_OF["${host}"]}"; fi
-  done
-  echo "${entries}"
-}
-
-# Adds the hosts that --also and --retire name to the decisions. --also says only that a host is lost, not whether it
-# will be replaced, so it does not overwrite an earlier `retire`.
-add_decisions_from_options() {
-  local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
-  for host in ${lost//,/ }; do FATE_OF["${host}"]="${FATE_OF["${host}"]:-replace}"; done
-  for host in ${retired//,/ }; do FATE_OF["${host}"]='retire'; done
-  unset 'FATE_OF[${HOST}]'
-}
-
-# Succeeds on the recovery host, between the first change of the recovery in RUN_DIR and the end of phase 4.
-is_restoring() { [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_in_state begun restored started && ! has_finished_start; }
-
-# == incident.sh
-# The etcd key plan-recovery/incident tells every host how far the recovery has come. It has one of these values:
-#   open HOST=FATE...                 the hosts have not been verified since the restore or the last removal. FATE is
-#                                     the operator's decision to replace or retire that host: see decisions.sh
-#   checked                           the hosts have passed verification, but the databases have not yet
-#   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
-#                                     listed with `repair:` still needs a decision from the operator
-
-record_incident() {
-  local record="$1"
-  # Change: etcdctl put plan-recovery/incident ...
-  run etcdctl_timed put plan-recovery/incident "${record}"
-}
-
-# Succeeds if no host has been restored, removed or added since the last verification.
-is_verified() {
-  local record="$1"
-  has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
-}
-
-# Prints the databases for which the last verification has asked for a decision, separated by commas.
-get_undecided_databases() {
-  local record="$1"
-  if [[ "${record}" == *' repair:'* ]]; then
-    record="${record#* repair:}"
-    echo "${record// repair:/, }"
-  fi
-}
-
-# == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
-# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
-# stage. The file names of earlier releases are recognized too.
-
-# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
-# furthest stage that the recovery has reached:
-#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
-#   superseded      a later recovery has begun
-#   rolling-back    a rollback has begun
-#   rolled-back     the rollback has finished
-get_recovery_state() {
-  local directory="$1"
-  if [[ -e "${directory}/quorum-intact" ]]; then
-    echo quorum-intact
-  elif [[ -e "${directory}/superseded" ]]; then
-    echo superseded
-  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
-    echo rolled-back
-  elif [[ -e "${directory}/undone" ]]; then
-    echo rolling-back
-  else
-    get_recovery_stage "${directory}"
-  fi
-}
-
-# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
-# superseded.
-#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
-#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
-get_recovery_stage() {
-  local directory="$1"
-  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
-    echo finished
-  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
-    echo started
-  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
-    echo rejoined
-  elif [[ -e "${directory}/cleared" ]]; then
-    echo cleared
-  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
-    echo restored
-  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
-    echo begun
-  else
-    echo none
-  fi
-}
-
-# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
-# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
-has_opened_own_gate() {
-  local directory="$1"
-  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
-}
-
-# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
-# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
-get_current_run() {
-  local parent="$1"
-  local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # skips snapshots/, which may be a hung mount
-    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
-    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
-  done
-  printf '%s\n' "${current}"
-}
-
-# Succeeds if the recovery in RUN_DIR is in one of these states.
-is_in_state() {
-  local state
-  state=$(get_recovery_state "${RUN_DIR}") || abort
-  is_one_of "${state}" "$@"
-}
-
-is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; }
-
-# == run-directory.sh
-# Each recovery has a directory on each host, RUN_DIR. These functions choose it, and record progress in it.
-
-# A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
-# get_recovery_state instead of testing markers.
-has_marker() {
-  local name="$1"
-  [[ -e "${RUN_DIR}/${name}" ]]
-}
-
-# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
-# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
-is_own_recovery() {
-  local recovery_id="$1"
-  [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
-}
-
-# If the current recovery on this host was begun by a bundle that differs only in its timeouts, sets PLAN to that
-# bundle's value, so that this bundle continues the same recovery.
-adopt_related_plan() {
-  local directory
-  directory=$(get_current_run plan-recovery)
-  if [[ "${directory}" =~ -[0-9]+$ ]] && is_own_recovery "$(<"${directory}/id")"; then
-    directory="${directory##*/}"
-    PLAN="${directory%-*}"
-  fi
-}
-
-# Sets RUN_DIR to this plan's highest-numbered recovery on this host, or to number 1 if there is none yet.
-select_latest_run() {
-  local directory latest=1
-  adopt_related_plan
-  for directory in "plan-recovery/${PLAN}"-*; do
-    if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
-      latest="${BASH_REMATCH[0]}"
-    fi
-  done
-  RUN_DIR="plan-recovery/${PLAN}-${latest}"
-}
-
-# Sets RUN_DIR to the most recently begun recovery on this host. If that belongs to another plan, or there is none, uses
-# this plan's highest-numbered recovery instead.
-select_current_run() {
-  adopt_related_plan
-  RUN_DIR=$(get_current_run plan-recovery)
-  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_run; fi
-}
-
-has_finished_start() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
-
-# Prints the recovery host in a recovery's name or ID, CLUSTER-HOST-DIGEST-N[.SUFFIX].
-get_host_of_recovery() {
-  local without_cluster="${1#"${CLUSTER}-"}"
-  printf '%s\n' "${without_cluster%-*-*}"
-}
-
-# ==== 6. Quorum =======================================================================================================
-# Decides whether quorum is lost. A recovery never begins beside a cluster that can elect a leader. A server that does
-# not answer may only be cut off, so it does not count as lost unless the operator confirms that it is fenced.
-
-# == quorum.sh
-# Verifies that quorum is really lost, before a recovery creates a new cluster.
-#
-# Problem: if the old cluster can still elect a leader, restoring a second one causes split brain. A server that does
-# not answer may only be behind a network partition.
-# Rule: a recovery proceeds only if no server has a leader, too few voting members can run to elect one, and the
-# operator confirms that every unreachable server is fenced. No running server may have newer data than the data to be
-# restored.
-# Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
-# etcd data.
-
-# Asks the operator to confirm that each of these servers is off by typing its name, and exits on any other answer.
-confirm_fencing() {
-  local servers="$1" retry="$2"
-  local host machine question
-  warn 'if the unreachable servers are running behind a network partition, a recovery causes split brain'
-  for host in ${servers}; do
-    machine="${host}${FORMER_ADDRESS_OF["${host}"]:+" at its former address, ${FORMER_ADDRESS_OF["${host}"]},"}"
-    question="Is ${machine} powered off or isolated, with nobody else recovering it? To confirm, type ${host}:"
-    if ! ask_to_confirm "${host}" "${question}"$'\n'; then
-      die 78 "${host} is not confirmed as fenced" "power it off or isolate it, then ${retry}"
-    fi
-  done
-}
-
-# == starting.sh
-# After a reboot, a server of a restored cluster takes a while to serve again. These functions wait for it, so that a
-# slow start is not mistaken for another loss of quorum.
-
-# If this server has taken part in a recovery, waits while its Control Plane is starting. Succeeds if it then serves.
-wait_for_own_start() {
-  local directory state damage
-  if ! is_one_of "${HOST}" "${SERVERS[@]}" || [[ -n "${OPTIONS[--from]:-}" ]]; then return 1; fi
-  directory=$(get_current_run "${DATA_DIR_OF["${HOST}"]}/plan-recovery") || abort
-  state=$(get_recovery_state "${directory:-/nonexistent}") || abort
-  is_one_of "${state}" started finished cleared rejoined && load_credentials "${DATA_DIR_OF["${HOST}"]}" || return
-  damage=$(describe_damaged_credentials "${DATA_DIR_OF["${HOST}"]}") || abort
-  [[ -z "${damage}" ]] || return
-  poll_until "${DEADLINE_API}" "the Control Plane of ${HOST} to start" 'serving|down' probe_own_start \
-    && [[ "${LAST_STATE}" == 'serving' ]]
-}
-
-# Prints serving, starting, or `down` if waiting would not help: the service is stopped, or too few voting members run.
-probe_own_start() {
-  local has_leader api_state='silent' voters
-  has_leader=$(probe_leader "${CLIENT_URL_OF["${HOST}"]}") || return
-  if [[ "${has_leader}" != 'no' ]]; then api_state=$(probe_api "${API_URL_OF["${HOST}"]}" 2) || return; fi
-  if [[ "${api_state}" == 'serving' ]]; then
-    echo serving
-  elif [[ "${api_state}" == 'uninitialized' ]]; then
-    echo down
-  elif [[ "${has_leader}" == 'yes' ]]; then
-    echo starting
-  elif voters=$(get_known_voters "${PEER_URL_OF["${HOST}"]}"); then
-    probe_election "${voters}"
-  else
-    probe_service_start "${SERVICE_OF["${HOST}"]}"
-  fi
-}
-
-# Prints `starting` if enough of these voting members run to elect a leader, and otherwise `down`.
-probe_election() {
-  local voters="$1"
-  local voter running
-  local -a peer_urls=()
-  for voter in ${voters//,/ }; do peer_urls+=("${PEER_URL_OF["${voter}"]:-}"); done
-  running=$(get_listening 0.3 "${peer_urls[@]}" | wc -l) || return
-  if ((2 * running > ${#peer_urls[@]})); then echo starting; else echo down; fi
-}
-
-# ==== 7. Archives =====================================================================================================
-# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
-# it is known to be complete and to belong to this cluster.
-
-# == encoding.sh
-# An archive may be encrypted, compressed, or both in either order. The format is detected from the content rather than
-# the file name, because files get renamed in transit.
-
-read_identity() {
-  local identity="$1"
-  if [[ "${identity}" == '-' && -t 0 ]]; then
-    ask_for_secret 'Paste the age private key' AGE-
-  elif [[ "${identity}" == '-' ]] || [[ -r "${identity}" && ! -d "${identity}" ]]; then
-    cat -- "${identity}"
-  else
-    die 64 "key file ${identity} not found" \
-      'correct the path after --identity. sudo does not pass on <(COMMAND), so pipe the key into --identity - instead'
-  fi
-}
-
-# == share.sh
-# Backups may be on a network share, which the same outage may have made unreachable.
-
-# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
-# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
-is_responding() {
-  local path="$1"
-  local status=0 killed=137
-  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
-  ((status != killed))
-} >/dev/null 2>&1
-
-# ==== 8. Swarm ========================================================================================================
-# Gives the Swarm a leader again or creates a new one, and brings the other hosts back into it. A rollback restores
-# etcd's data, but does not undo these changes to the Swarm.
-
-# == revival.sh
-
-# Succeeds if this machine is a Swarm manager, and the reachable managers, including this one, are not a majority.
-has_too_few_managers() {
-  local DOCKER_INFO counts
-  DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return 1 # require_swarm_leader reports that
-  is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}" || return 1
-  counts=$(count_other_managers) || abort
-  ! is_manager_majority "${counts% *}" "${counts#* }"
-}
-
-# Succeeds if too few managers are reachable and the Swarm also has no leader. A revival restarts containers, so the
-# port check alone is not enough: a manager that is just returning has not opened its port yet.
-needs_revival() {
-  local leader
-  has_too_few_managers || return 1
-  leader=$(probe_swarm_leader) || abort
-  [[ "${leader}" != 'elected' ]]
-}
-
-# Prints how many of the other managers are reachable, and how many there are. This tests their ports, because for half
-# a minute after losing quorum, Docker still answers as if it had a leader.
-count_other_managers() {
-  local listing reachable
-  local -a other_managers
-  # shellcheck disable=SC2016  # a jq variable
-  listing=$(get_docker_info '.Swarm | .NodeID as $own
-    | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
-  read -ra other_managers <<<"${listing}"
-  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
-  echo "${reachable} ${#other_managers[@]}"
-}
-
-is_manager_majority() {
-  local reachable="$1" others="$2"
-  ((2 * (reachable + 1) > others + 1))
-}
-
-# ==== 10. Databases ===================================================================================================
-# Reads what the API, etcd and Postgres say about each database, and stops and starts its instances. A restored etcd
-# may be out of date, so evidence about the data itself comes from Postgres.
-#
-# State in plan-recovery/, on disk or in etcd: incident
-
-# == api.sh
-# Reads and updates databases through the Control Plane's API and the records it keeps in etcd.
-
-die_unreadable() {
-  local database="$1"
-  die 75 "could not read what etcd stores about database ${database}" 'run this script again'
-}
-
-# == records.sh
-# Reads what etcd stores about databases. Each node of a database is one Patroni cluster, which Patroni calls a scope.
-
-die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINTS:-${RECOVERY_ETCD}}" 'run this script again in a minute'; }
-
-# Prints the recovery's own keys, Patroni's keys and the Control Plane's instances, all read at the same etcd revision,
-# or exits. jq_decode_records describes the output. Any arguments are further key prefixes to read.
-# The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
-# login, so it is looked up only if the first read fails.
-# shellcheck disable=SC2120  # most callers need no further prefix
-read_records() {
-  local records root
-  if ! records=$(read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null); then
-    root=$(retry_once get_key_root) || die_etcd_unreadable
-    records=$(read_records_below "${root}" "$@") || die_etcd_unreadable
-  fi
-  printf '%s\n' "${records}"
-}
-
-read_records_below() {
-  local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
-  local requests response values value
-  printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
-    plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
-  response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
-  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
-  for value in ${values//\"/}; do
-    echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
-  done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
-}
-
-# == decode-records.jq
-
-# Reads etcd's response to a transaction, followed by the decompressed contents of its gzipped values. Prints one object
-# with Patroni's keys, the instances, and a field for each folder of plan-recovery/. Prints nothing if $root is not the
-# Control Plane's key prefix.
-# An instance that was removed and added again has the same id as before. A quarantine record therefore applies only if
-# its creation time matches the instance's.
-jq_decode_records() {
-  jq '
-    [input.responses[].Response[].kvs[]?] as $entries | ([inputs] | add) as $contents
-    | $entries | map({key: (.key | @base64d), value: (.value // "" | $contents[.] // (@base64d | (fromjson? // .)))})
-    | def below($prefix): map(select(.key | startswith($prefix)) | .key |= ltrimstr($prefix)) | from_entries;
-      select(below("\($root)/hosts/") != {})
-    | {recovery: (from_entries["plan-recovery"] // ""), incident: (from_entries["plan-recovery/incident"] // ""),
-      patroni: below("/patroni/"), resources: below("\($root)/resource_state/"),
-      instances: [below("\($root)/instances/")[] | {id: .instance_id, host: .host_id, database: .database_id,
-        scope: "\(.database_id):\(.node_name)", created_at}]}
-      + ([("baselines cleared holds losses promotions quarantine removed repairs restore retired schemas verdicts" / " ")[]
-        as $folder | {($folder): below("plan-recovery/\($folder)/")}] | add)
-    | .quarantine as $records | .quarantine = [.instances[] | ($records[.id] | values) as $record
-      | select($record.created_at == .created_at) | . + $record]' "$@"
-}
-
-# ==== 12. Promotion ===================================================================================================
-# A restored etcd may name a primary that has since been replaced by a failover. So a node whose primary is in doubt is
-# held: none of its instances is promoted until queries on Postgres itself have shown which one has the most commits.
-#
-# State in plan-recovery/, on disk or in etcd: holds
-
-# == promotion-hold.sh
-# Blocks promotions that would be based on stale etcd data.
-#
-# Problem: the restored etcd may predate a failover. Patroni would then promote the old primary and rewind the newer
-# one, which discards commits.
-# Rule: a node with replicas is "held" unless its restored leader key is known to be right. A hold sets Patroni's leader
-# key to a member that does not exist.
-# Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
-# promoted or rewound. The key has no lease, so a hold outlasts reboots.
-
-list_local_holds() {
-  local file
-  for file in plan-recovery/holds/*:*; do
-    if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
-  done
-}
-
-# == promotion.sh
-# Ends a promotion hold by making the most advanced instance the primary.
-#
-# Problem: the restored etcd cannot tell which instance of a held node has the newest commits.
-# Rule: the instances themselves are queried, and the one that has the latest commits of all the others is promoted. An
-# instance that cannot be compared keeps the node held, unless its host is fenced and a survivor had caught up, or the
-# operator gives up that instance.
-# Reason: Patroni rewinds every other instance to follow the new primary, which discards any commits that only those
-# instances have. So an instance that is left out is quarantined before the promotion.
-
-# Prints the held nodes, the unfinished promotions, and the instances on this host that are waiting to be readmitted.
-list_promotion_work() {
-  local records="$1"
-  { list_local_holds && jq_list_promotion_work -r --arg host "${HOST}" <<<"${records}"; } | sort -u
-}
-
-# == list-promotion-work.jq
-
-# Lists the work that the promote script can do now. Reads the result of read_records, and prints the held nodes, the
-# quarantined instances on $host, and the nodes with an unfinished promotion that can proceed. A promotion can proceed
-# if the new primary has not been prepared for writes yet, or if a peer that still has to be compared with it has a
-# primary or has been removed.
-jq_list_promotion_work() {
-  jq '
-    . as {$instances, patroni: $keys}
-    | def has_primary: $keys["\(.)/leader"] | . and . != "plan-recovery-hold";
-    (.holds | keys[]), (.quarantine[] | select(.host == $host).id),
-    (.promotions | to_entries[] | select(.key | has_primary) | (.key / ":")[0] as $database
-      | select((.value.is_promoted | not)
-        or any(.value.peers | keys[] | "\($database):\(.)"; has_primary or (IN($instances[].scope) | not))).key)' "$@"
-}
-
-# ==== 13. Hosts =======================================================================================================
-# Lets a new or emptied machine join the cluster as a host, after any data of its dropped instances has been moved
-# aside. This also works in a cluster that has kept its quorum.
-
-# == cleared-hosts.sh
-# Keeps a new instance from starting on the data of a dropped one.
-#
-# Problem: the Control Plane reuses any data that it finds in an instance's directory, and the recovery host cannot see
-# whether another host still has such data.
-# Rule: a host whose instances were dropped gets no new ones until it is "cleared": it has moved their data aside, and
-# that is recorded in etcd under plan-recovery/cleared/. Each removal deletes that record.
-# Reason: a node that started on old data would lack every change made since it was dropped.
-
-# Prints what this host still has to clear, or nothing. On other hosts, that is each database that is waiting for the
-# host to be recorded as cleared. On the recovery host, it is only the directories of dropped instances: that host needs
-# no record, because the re-add script runs there and inspects the disk itself.
-list_clearing_work() {
-  local records="$1"
-  if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
-    list_dropped_directories "${records}"
-  else
-    jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}"
-  fi
-}
-
-# Prints the directories of this host's instances that have been dropped. Each is checked against the current spec,
-# because a removal is recorded before its request is sent, and so may never have happened.
-list_dropped_directories() {
-  local records="$1"
-  local databases database directories spec
-  databases=$(jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}") || return
-  for database in ${databases}; do
-    directories=$(list_instance_directories)
-    spec=$(get_stored_value "/database_specs/${database}") || die_unreadable "${database}"
-    jq_list_dropped_directories -r --arg host "${HOST}" --arg id "${database}" --arg directories "${directories}" \
-      <<<"${spec:-null}" || return
-  done
-}
-
-# == join.sh
-
-# Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
-has_joined() {
-  local host="$1" api_url="$2"
-  local api_state
-  [[ $'\n'"${HOST_STATES}" == *$'\n'"${host} healthy "* ]] || return
-  api_state=$(probe_api "${api_url}") || abort
-  [[ "${api_state}" == 'serving' ]]
-}
-
-# == swarm/old-instances.sh
-
-list_instance_directories() {
-  local directory
-  for directory in "${DATA_DIR_OF["${HOST}"]}"/instances/*; do
-    if [[ -d "${directory}" ]]; then echo "${directory}"; fi
-  done
-}
-
-# == list-dropped-directories.jq
-
-# Reads the stored spec of database $id. Prints those of $directories that belong to this database, and to a node that
-# the spec no longer places on $host. Each directory is named after its instance, as DATABASE-NODE-HASH.
-jq_list_dropped_directories() {
-  jq '
-    [.nodes[]? | select(IN(.host_ids[]; $host)).name] as $kept
-    | $directories / "\n" | .[]
-    | select(capture("/(?<database>[^/]+)-(?<node>n[0-9]+)-[^-/]+$")
-      | .database == $id and (IN(.node; $kept[]) | not))' "$@"
-}
-
-# == list-waiting-databases.jq
-
-# Reads the result of read_records, and prints the databases from which an instance on $host has been dropped. Prints
-# nothing if $host has already recorded that it has moved the data of those instances aside.
-jq_list_waiting_databases() {
-  jq '
-    select(.cleared[$host] == null and .removed != {})
-    | (.removed | map_values(.hosts[$host])) + (.restore | map_values(.request.spec))
-    | to_entries[] | select(.value | IN(.nodes[]?.host_ids[]; $host) and (.is_rebuilt | not)).key' "$@"
-}
-
-# ==== 20. Interview ===================================================================================================
-# On a terminal, recover.sh asks the operator for the facts that it cannot observe. Each answer sets a command-line
-# option, so the scripts behave exactly as if that option had been typed. Each run asks again.
-#
-# Sets: ANSWERS, OPTIONS
-
-# == answers.sh
-# An answer to a prompt sets the equivalent command-line option, for this run only. ANSWERS lists the options that were
-# set in this way.
-
-record_answer() {
-  local flag="$1" value="$2"
-  set_option "${flag}" "${value}"
-  ANSWERS["${flag}"]+="${ANSWERS["${flag}"]:+,}${value}"
-}
-
-# Prints a command that would repeat this run without the prompts: the arguments that the operator typed, followed by an
-# option for each answer.
-show_equivalent_command() {
-  local words=("$@")
-  local flag command
-  for flag in --fenced --hold-promotions --from --identity --replace --retire --return --reattach; do
-    if is_one_of "${flag}" "${!ANSWERS[@]}"; then words+=("${flag}" ${ANSWERS["${flag}"]:+"${ANSWERS["${flag}"]}"}); fi
-  done
-  if ((${#words[@]} == $#)); then return 0; fi
-  command=$(quote_words "${words[@]}")
-  info "Equivalent command: bash recover.sh ${command}"
-}
-
-# Prints the arguments, quoted for the shell where necessary. Unlike printf %q, this does not escape commas, so lists of
-# hosts stay readable.
-quote_words() {
-  local word
-  for word in "$@"; do
-    if [[ "${word}" =~ ^[A-Za-z0-9_./,:=-]+$ ]]; then printf '%s\n' "${word}"; else printf '%s\n' "${word@Q}"; fi
-  done | paste -sd ' '
-}
-
-# == questions.sh
-
-# Succeeds if the script can prompt: standard input is a terminal, and neither --yes nor --json is given.
-is_attended() { [[ -t 0 && -z "${OPTIONS[--yes]:-}${OPTIONS[--json]:-}" ]]; }
-
-is_status_only() { [[ -n "${OPTIONS[--status]:-}${OPTIONS[--json]:-}" ]]; }
-
-# Prompts the operator, and prints the answer, or the default if the answer is empty. Exits after an hour without an
-# answer, because the earlier answers may no longer be true by then.
-ask() {
-  local question="$1" default="${2:-}"
-  local typed
-  read -rt 3600 -p "${question}${default:+ [${default}]}: " typed \
-    || die 64 'a question was not answered' 'run recover.sh again, or give the answers as options: see --help'
-  printf '%s\n' "${typed:-${default}}"
-}
-
-# Asks until the answer is one of the choices.
-ask_to_choose() {
-  local question="$1" default="$2" choices=("${@:3}")
-  local typed listed
-  printf -v listed ', %s' "${choices[@]}"
-  while true; do
-    typed=$(ask "${question}" "${default}") || return
-    if is_one_of "${typed}" "${choices[@]}"; then break; fi
-    info "Type one of: ${listed#, }"
-  done
-  printf '%s\n' "${typed}"
-}
-
-# Asks until the answer is an existing file, and prints its absolute path. `-` is accepted too, if it is the default.
-ask_for_file() (
-  local question="$1" default="$2" directory="$3"
-  local path
-  cd -- "${directory}" || return
-  while true; do
-    path=$(ask "${question}" "${default}") || return
-    if [[ "${path}" == *AGE-SECRET-KEY-* ]]; then
-      info 'That is a key, and it is now on your screen. To paste it unseen, press Enter first.'
-      continue
-    fi
-    path="${path/#\~\///root/}"
-    if [[ "${path}" == '-' && "${default}" == '-' ]]; then break; fi
-    if [[ "${path}" != /* ]]; then path="${PWD}/${path}"; fi
-    if is_responding "${path}" && [[ -f "${path}" ]]; then break; fi
-    info 'There is no such file on this machine. Copy it here, or press Ctrl-C to stop.'
-  done
-  printf '%s\n' "${path}"
-)
-
-# Prints the other hosts that accept no connection.
-list_silent_hosts() {
-  local host listening
-  listening=$(get_listening 2 "${API_URL_OF[@]}" "${PEER_URL_OF[@]}")
-  for host in "${HOSTS[@]}"; do
-    if [[ "${host}" == "${HOST}" ]] || is_listed "${API_URL_OF["${host}"]}" "${listening}"; then continue; fi
-    if ! is_listed "${PEER_URL_OF["${host}"]}" "${listening}"; then echo "${host}"; fi
-  done
-}
-
-# Asks whether each unreachable host will return, be replaced or be retired. A host that the inventory already declares
-# destroyed is skipped, unless it is still a voting member of a cluster with quorum: the inventory describes a loss of
-# quorum, so it does not apply to that case.
-ask_about_hosts() {
-  local silent="$1" reattachable="$2" voters="${3:-}"
-  local host fate earlier
-  local -a open=() fates
-  for host in ${silent}; do
-    if is_listed "${host}" "${voters}" || ! is_listed "${host}" "${DESTROYED_HOSTS}"; then open+=("${host}"); fi
-  done
-  if ((${#open[@]} == 0)); then return 0; fi
-  info "Not answering: ${open[*]}. Say what will happen to each. Nothing changes before you have seen the consequences."
-  info '  return     the machine or its Control Plane is down, but its disk is intact. If unsure, choose this: you can change it later'
-  info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
-  info '  retire     it stays off for good, and no machine replaces it'
-  if [[ -n "${reattachable}" ]]; then info '  reattach   a server whose etcd data alone is damaged'; fi
-  earlier=$(format_decisions)
-  if [[ -n "${earlier}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${earlier// /, }"; fi
-  for host in "${open[@]}"; do
-    fates=(return replace retire)
-    if is_listed "${host}" "${reattachable}"; then fates+=(reattach); fi
-    fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" "${FATE_OF["${host}"]:-return}" "${fates[@]}")
-    if [[ "${fate}" != 'return' || -n "${FATE_OF["${host}"]:-}" ]]; then record_answer "--${fate}" "${host}"; fi
-  done
-}
-
-ask_about_partition() {
-  local confirmed="${1:-}"
-  local typed
-  info "Could the other servers have kept running after ${HOST} lost contact with them?"
-  info '  no         they went down at that moment, as in a power cut, and have been off since. Surviving primaries go on'
-  info '  yes        a replica may have taken over there. Nodes with replicas stay read-only until all instances are compared'
-  info '  not sure   the same as yes. It can prolong the outage, but waits for every instance whose host you have not given up'
-  if [[ -n "${confirmed}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${confirmed}"; fi
-  typed=$(ask_to_choose 'Could they have kept running?' "${confirmed:-not sure}" no yes 'not sure')
-  if [[ "${typed}" != 'no' ]]; then OPTIONS['--hold-promotions']='yes' ANSWERS['--hold-promotions']=''; fi
-}
-
-# == format-consequences.jq
-
-# Reads lines of SUBJECT OUTCOME, where a subject is a host, a database or a node, and prints them as a table. If there
-# are more than 14 rows, subjects with the same outcome are merged into one row, unless $all is true.
-jq_format_consequences() {
-  jq '
-    def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
-    def abridge: if length == 1 then first
-      elif length > 3 then "each of \(.[:2] | join(", ")) and \(length - 2) more" else "each of \(join(", "))" end;
-
-    [inputs | capture("^(?<subject>[^ ]+) (?<outcome>.*)")] | in_order_by(.) | map(first) | [in_order_by(.subject)[][]]
-    | if $all or length <= 14 then .
-      else in_order_by(.outcome) | map({subject: (map(.subject) | abridge), outcome: .[0].outcome}) end
-    | (map(.subject | length) | max) as $width
-    | .[] | "  \(.subject)\(" " * ($width + 2 - (.subject | length)))\(.outcome)"' "$@"
-}
-
-# == summarize-records.jq
-
-# Summarizes the recovery's records in etcd for recover.sh. Reads the result of read_records, and prints seven fields,
-# separated by semicolons:
-#   1   the client hosts that have a quarantined instance
-#   2   the retired hosts
-#   3   the databases that are waiting to be restored
-#   4   the held nodes
-#   5   whether earlier removals have left work for the re-add script: yes, maybe or no
-#   6   the ID of the latest recovery
-#   7   the incident record, which says how far that recovery has come
-jq_summarize_records() {
-  jq '
-    def has_registered: any(.[]; IN($registered / "\n" | .[]));
-    def has_work: .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | has_registered)
-      or (.voters and ($servers / " " - .voters | has_registered));
-
-    [([.quarantine[].host] - $servers / " " | unique), (.retired, .restore, .holds | keys),
-      # The spec of a deleted database stays on record in case the operator wants to restore it later, so a deleted
-      # database counts as "maybe".
-      [if any(.removed[]; has_work) or .restore != {} then "yes" elif any(.removed[]; .deleted) then "maybe" else "no" end],
-      [.recovery], [.incident]]
-    | map(join(" ")) | join(";")' "$@"
 }
 
 set -euo pipefail

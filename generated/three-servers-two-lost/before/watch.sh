@@ -73,134 +73,7 @@ main() {
 
 # ---- functions
 
-# ==== 1. Base =========================================================================================================
-# Messages, options, waits, tools and files. Nothing here knows about a cluster.
-# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
-
-# == data-directory.sh
-
-# Succeeds if one of the paths exists. They may come from patterns that have matched nothing.
-has_any_file() {
-  local path
-  for path in "$@"; do
-    if [[ -e "${path}" ]]; then return 0; fi
-  done
-  return 1
-}
-
-# == lists.sh
-
-# Succeeds if the first argument equals one of the others.
-is_one_of() {
-  local wanted="$1"
-  local candidate
-  for candidate in "${@:2}"; do
-    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
-  done
-  return 1
-}
-
-# Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
-# Fails unless it has succeeded for every item.
-ask_each() {
-  local list="$1" ask=("${@:2}")
-  local item others answer status=0
-  read -r item others <<<"${list//$'\n'/ }"
-  if [[ -z "${item}" ]]; then return 0; fi
-  ask_each "${others}" "${ask[@]}" | {
-    answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
-    if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
-    cat && exit "${status}"
-  }
-}
-
-# ==== 5. State ========================================================================================================
-# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
-# own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
-
-# == progress.sh
-# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
-# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
-# stage. The file names of earlier releases are recognized too.
-
-# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
-# furthest stage that the recovery has reached:
-#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
-#   superseded      a later recovery has begun
-#   rolling-back    a rollback has begun
-#   rolled-back     the rollback has finished
-get_recovery_state() {
-  local directory="$1"
-  if [[ -e "${directory}/quorum-intact" ]]; then
-    echo quorum-intact
-  elif [[ -e "${directory}/superseded" ]]; then
-    echo superseded
-  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
-    echo rolled-back
-  elif [[ -e "${directory}/undone" ]]; then
-    echo rolling-back
-  else
-    get_recovery_stage "${directory}"
-  fi
-}
-
-# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
-# superseded.
-#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
-#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
-get_recovery_stage() {
-  local directory="$1"
-  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
-    echo finished
-  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
-    echo started
-  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
-    echo rejoined
-  elif [[ -e "${directory}/cleared" ]]; then
-    echo cleared
-  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
-    echo restored
-  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
-    echo begun
-  else
-    echo none
-  fi
-}
-
-# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
-# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
-has_opened_own_gate() {
-  local directory="$1"
-  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
-}
-
-# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
-# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
-get_current_run() {
-  local parent="$1"
-  local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # skips snapshots/, which may be a hung mount
-    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
-    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
-  done
-  printf '%s\n' "${current}"
-}
-
-# ==== 7. Archives =====================================================================================================
-# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
-# it is known to be complete and to belong to this cluster.
-
-# == share.sh
-# Backups may be on a network share, which the same outage may have made unreachable.
-
-# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
-# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
-is_responding() {
-  local path="$1"
-  local status=0 killed=137
-  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
-  ((status != killed))
-} >/dev/null 2>&1
+# #### Checks ##########################################################################################################
 
 # ==== 21. Monitoring ==================================================================================================
 # Observes the hosts and the cluster, and changes neither. triage.sh reports their state after an incident, and watch.sh
@@ -209,232 +82,71 @@ is_responding() {
 # Sets: HEALTH, HEALTHY_URL, HOST, MESSAGES, METRIC_NAMES, PERFORMANCE_DATA, SAMPLES_OF, UNKNOWN_MEMBERS, VOTERS
 # State in plan-recovery/, on disk or in etcd: closed, exposure, holds, log, obstacles, snapshots
 
-# == watch/etcd.sh
-# The etcd checks of watch.sh.
+# == watch/report.sh
+# Collecting and printing the results of watch.sh.
 
-# Sends an HTTP request to an etcd member. It uses only the client certificate and no login, so it works without quorum.
-fetch_from_member() {
-  curl -q -s --globoff --noproxy '*' --http1.1 --max-time 2 --cacert certificates/ca.crt \
-    --cert certificates/etcd-user.crt --key certificates/etcd-user.key "$@"
+exit_unknown() {
+  local message="$1"
+  echo "UNKNOWN: ${message}"
+  exit "${UNKNOWN}"
 }
 
-# Prints healthy, no-leader, down (no TLS handshake) or unknown.
-probe_health() {
-  local url="$1" response
-  response=$(fetch_from_member -w ' %{time_appconnect}' "${url}/health?exclude=NOSPACE&exclude=CORRUPT")
-  case "${response}" in
-    '{"health":"true"'*) echo healthy ;;
-    *'"reason":"RAFT NO LEADER"'*) echo no-leader ;;
-    ' 0.000000') echo down ;;
-    *) echo unknown ;;
-  esac
+add_result() {
+  local status="$1" message="$2"
+  MESSAGES[status]+="${message}; "
 }
 
-# Prints the host, health, client URL and peer URL of every server address. Each member is probed directly, because
-# its peers count it as active for minutes after a power cut.
-probe_all_members() { ask_each "${!ENDPOINTS[*]}" probe_endpoint; }
-
-probe_endpoint() {
-  local index="$1"
-  local host mode client_url peer_url state
-  read -r host mode _ _ _ client_url peer_url _ <<<"${ENDPOINTS[index]}"
-  if [[ "${mode}" == 'client' ]]; then return 0; fi
-  state=$(probe_health "${client_url}") && echo "${host} ${state} ${client_url} ${peer_url}"
+# Adds a Prometheus sample. Callers omit a value that could not be determined, so that it cannot be mistaken for 0.
+# Samples are grouped by metric, because the text format requires all samples of a metric to be adjacent.
+add_metric() {
+  local name="plan_$1" value="$2" help="$3" labels="${4:-}"
+  if [[ -z "${SAMPLES_OF["${name}"]:-}" ]]; then
+    METRIC_NAMES+=("${name}")
+    SAMPLES_OF["${name}"]="# HELP ${name} ${help}"$'\n'"# TYPE ${name} gauge"
+  fi
+  SAMPLES_OF["${name}"]+=$'\n'"${name}{cluster=\"${CLUSTER}\",host=\"${HOST}\"${labels:+,${labels}}} ${value}"
 }
 
-# Sets HEALTH for each server, HEALTHY_URL (the local member, if it is healthy), VOTERS and UNKNOWN_MEMBERS.
-load_cluster_state() {
-  local results host state client_url peer_url members
-  local -a healthy_peers=() other_peers=()
-  local -A rank=([down]=0 [unknown]=1 ['no-leader']=2 [healthy]=3)
-  results=$(probe_all_members)
-  while read -r host state client_url peer_url; do
-    if ((${rank["${state}"]} >= ${rank["${HEALTH["${host}"]:-down}"]})); then
-      HEALTH["${host}"]="${state}"
-    fi
-    if [[ "${state}" == 'healthy' ]]; then
-      healthy_peers+=("${peer_url}")
-      if [[ -z "${HEALTHY_URL}" || "${host}" == "${HOST}" ]]; then HEALTHY_URL="${client_url}"; fi
-    else
-      other_peers+=("${peer_url}")
-    fi
-  done <<<"${results}"
-  for peer_url in "${healthy_peers[@]}" "${other_peers[@]}"; do
-    if members=$(fetch_from_member "${peer_url}/members") && [[ "${members}" == '[{'*'}]' ]]; then
-      load_member_list "${members}"
-      return
-    fi
-  done
-}
-
-# Reads etcd's member list, a JSON array of flat objects, and probes the members that the inventory lacks.
-load_member_list() {
-  local list="$1" member name
-  local -a members
-  IFS='}' read -ra members <<<"${list%]}"
-  for member in "${members[@]}"; do
-    name='(unstarted)'
-    if [[ "${member}" =~ \"name\":\"([^\"]+)\" ]]; then
-      name="${BASH_REMATCH[1]}"
-    fi
-    if [[ "${member}" != *'"isLearner":true'* ]]; then
-      VOTERS+=("${name}")
-    fi
-    if [[ -z "${HEALTH["${name}"]:-}" ]]; then
-      UNKNOWN_MEMBERS+=("${name}")
-      if [[ "${member}" =~ \"clientURLs\":\[\"(https://[^\"]+)\" ]]; then
-        HEALTH["${name}"]=$(probe_health "${BASH_REMATCH[1]}")
-      fi
-    fi
-  done
-}
-
-# Prints 1 if etcd has a leader, 0 if it has none, or unknown.
-probe_has_leader() {
-  local quorum="$1" state row host mode peer_url
-  local -A states=() running=()
-  for state in "${HEALTH[@]}"; do
-    states["${state}"]='yes'
-  done
-  if [[ -n "${states[healthy]:-}" ]]; then
-    echo 1
-  elif [[ -n "${states['no-leader']:-}" ]]; then
-    echo 0
-  elif [[ -n "${states[unknown]:-}" ]] || ((${#VOTERS[@]} == 0)); then
-    echo unknown
+# Adds a metric that is 1 if a value is the expected one, and otherwise 0 with a warning.
+add_flag() {
+  local metric="$1" value="$2" expected="$3" help="$4" warning="$5"
+  if [[ "${value}" == "${expected}" ]]; then
+    add_metric "${metric}" 1 "${help}"
   else
-    # A member that restarted without a leader responds only on its peer port.
-    for row in "${ENDPOINTS[@]}"; do
-      read -r host mode _ _ _ _ peer_url _ <<<"${row}"
-      if [[ "${mode}" == 'server' ]] && fetch_from_member "${peer_url}/members" >/dev/null; then
-        running["${host}"]='yes'
-      fi
-    done
-    if ((${#running[@]} < quorum)); then echo 0; else echo unknown; fi
+    add_metric "${metric}" 0 "${help}"
+    add_result "${WARNING}" "${warning}"
   fi
 }
 
-check_quorum() {
-  local voters="${#VOTERS[@]}" quorum leader name healthy=0 tolerated
-  quorum=$((voters / 2 + 1))
-  leader=$(probe_has_leader "${quorum}")
-  if [[ "${leader}" != 'unknown' ]]; then
-    add_metric etcd_has_leader "${leader}" 'Whether etcd has a leader.'
-  fi
-  if ((voters > 0)); then
-    add_metric etcd_voters "${voters}" 'Number of voting members.'
-    add_metric etcd_voters_needed "${quorum}" 'Number of voting members required for quorum.'
-    PERFORMANCE_DATA+=" voters=${voters} needed=${quorum}"
-  fi
-  if [[ "${leader}" == 0 ]]; then
-    add_result "${CRITICAL}" 'etcd has no leader: run triage.sh'
-    return
-  elif [[ "${leader}" == 'unknown' ]] || ((voters == 0)); then
-    add_result "${UNKNOWN}" 'could not determine the state of etcd: run triage.sh'
-    return
-  fi
-  for name in "${VOTERS[@]}"; do
-    if [[ "${HEALTH["${name}"]:-}" == 'healthy' ]]; then
-      healthy=$((healthy + 1))
+print_metrics() {
+  local name
+  add_metric watch_timestamp_seconds "${NOW}" 'When watch.sh last ran.'
+  add_metric watch_success "$((${#MESSAGES[UNKNOWN]} == 0))" 'Whether every check was conclusive.'
+  for name in "${METRIC_NAMES[@]}"; do printf '%s\n' "${SAMPLES_OF["${name}"]}"; done
+}
+
+# Prints the results, worst first, and exits with the worst status.
+print_status_line() {
+  local status worst='' summary=''
+  local -a names=(OK WARNING CRITICAL UNKNOWN)
+  for status in "${CRITICAL}" "${UNKNOWN}" "${WARNING}" "${OK}"; do
+    if [[ -n "${MESSAGES[status]}" ]]; then
+      worst="${worst:-${status}}"
+      summary+="${MESSAGES[status]}"
     fi
   done
-  tolerated=$((healthy > quorum ? healthy - quorum : 0))
-  add_metric etcd_losses_tolerated "${tolerated}" 'Number of further member failures that quorum would survive.'
-  PERFORMANCE_DATA+=" tolerated=${tolerated}"
-  if ((tolerated > 0)); then
-    add_result "${OK}" "${healthy} of ${voters} voters healthy"
+  summary="${summary//|/?}" # a pipe would start the performance data
+  echo "${names[worst]}: ${summary%; } |${PERFORMANCE_DATA}"
+  exit "${worst}"
+}
+
+format_count() {
+  local count="$1" noun="$2"
+  if ((count == 1)); then
+    echo "1 ${noun}"
   else
-    add_result "${WARNING}" "${healthy} of ${voters} voters healthy, one more failure would lose quorum"
+    echo "${count} ${noun}s"
   fi
-}
-
-check_membership() {
-  if ((${#VOTERS[@]} == 0)); then return 0; fi # check_quorum has reported it
-  add_metric etcd_unknown_members "${#UNKNOWN_MEMBERS[@]}" 'Number of members that are not servers in this bundle.'
-  if ((${#UNKNOWN_MEMBERS[@]} > 0)); then
-    add_result "${WARNING}" "etcd members unknown to this bundle (${UNKNOWN_MEMBERS[*]}): update the inventory and recompile"
-  fi
-}
-
-# Checks etcd's alarms and quota. The quorum check misses an alarm, because etcd keeps its leader while rejecting
-# writes.
-check_storage() {
-  local response alarm_help='Whether etcd has raised an alarm.' size quota percent
-  if [[ -z "${HEALTHY_URL}" ]]; then return 0; fi # check_quorum has reported it
-  response=$(fetch_from_member "${HEALTHY_URL}/health?serializable=true")
-  if [[ "${response}" =~ \"reason\":\"ALARM\ ([A-Z]+) ]]; then
-    add_result "${CRITICAL}" "etcd has raised the ${BASH_REMATCH[1]} alarm and rejects writes"
-    add_metric etcd_alarm_active 1 "${alarm_help}"
-  elif [[ "${response}" == '{"health":"true"'* ]]; then
-    add_metric etcd_alarm_active 0 "${alarm_help}"
-  else
-    add_result "${UNKNOWN}" 'could not read the etcd alarms'
-  fi
-
-  response=$(fetch_from_member "${HEALTHY_URL}/metrics" | awk '
-    $1 == "etcd_mvcc_db_total_size_in_bytes" { size = $2 }
-    $1 == "etcd_server_quota_backend_bytes" { quota = $2 }
-    END { if (size > 0 && quota > 0) printf "%.0f %.0f", size, quota }')
-  if [[ -z "${response}" ]]; then
-    add_result "${UNKNOWN}" 'could not read the etcd quota'
-    return
-  fi
-  read -r size quota <<<"${response}"
-  percent=$((size * 100 / quota))
-  add_metric etcd_database_bytes "${size}" 'Size of the etcd database.'
-  add_metric etcd_quota_bytes "${quota}" 'Size at which etcd stops accepting writes.'
-  PERFORMANCE_DATA+=" quota_used=${percent}%"
-  if ((percent >= 80)); then
-    add_result "${WARNING}" "etcd uses ${percent}% of its quota: compact and defragment it"
-  fi
-}
-
-# == watch/exposure.sh
-# Reports what the last rehearsal has calculated: how many host failures would cost quorum, stop a database's writes or
-# destroy its last copy.
-
-check_exposure() {
-  local kind name read_only last_copy off_host age
-  if [[ ! -r plan-recovery/exposure ]]; then return 0; fi # check_rehearsal reports it
-  while read -r kind name read_only last_copy off_host age; do
-    if [[ "${kind}" == 'database' ]]; then
-      check_database_exposure "${name}" "${read_only}" "${last_copy}" "${off_host}" "${age}"
-    else
-      add_metric losses_to_lose_quorum "${read_only}" 'Fewest hosts whose loss ends the quorum.' "quorum=\"${name,,}\""
-    fi
-  done <plan-recovery/exposure
-}
-
-check_database_exposure() {
-  local database="$1" read_only="$2" last_copy="$3" off_host="$4" age="$5"
-  local label="database=\"${database}\"" help='Whether a repository is off the hosts of the database.'
-  add_metric database_losses_to_read_only "${read_only}" 'Fewest hosts whose loss stops all writes.' "${label}"
-  add_metric database_losses_to_last_copy "${last_copy}" 'Fewest hosts whose loss takes every instance.' "${label}"
-  if [[ "${off_host}" == 'no' ]]; then
-    add_metric database_off_host_repository 0 "${help}" "${label}"
-    if ((last_copy <= 1)); then add_result "${WARNING}" "database ${database} has one copy and no off-host repository"; fi
-    return
-  elif [[ "${off_host}" == 'yes' ]]; then
-    add_metric database_off_host_repository 1 "${help}" "${label}"
-  fi
-  if [[ "${age}" =~ ^[0-9]+$ ]]; then
-    add_metric database_backup_age_seconds "${age}" 'Age of the newest backup, at the last rehearsal.' "${label}"
-  fi
-  if [[ "${off_host}" == 'yes' ]] && { [[ ! "${age}" =~ ^[0-9]+$ ]] || ((age > 8 * DAY)); }; then
-    add_result "${WARNING}" "the last rehearsal found no backup of database ${database} from the 8 days before it"
-  fi
-}
-
-check_obstacles() {
-  local database blocking all
-  if [[ ! -r plan-recovery/obstacles ]]; then return 0; fi
-  while read -r database blocking all; do
-    add_metric database_rebuild_obstacles "${blocking}" 'What keeps a lost node from being rebuilt.' "database=\"${database}\""
-    add_metric database_rebuild_risks "$((all - blocking))" 'What may make a rebuild fail.' "database=\"${database}\""
-    if ((blocking > 0)); then
-      add_result "${WARNING}" "a lost node of database ${database} could not be rebuilt: the rehearsal says why"
-    fi
-  done <plan-recovery/obstacles
 }
 
 # == watch/host.sh
@@ -659,71 +371,365 @@ check_node_pins() {
   fi
 }
 
-# == watch/report.sh
-# Collecting and printing the results of watch.sh.
+# == watch/etcd.sh
+# The etcd checks of watch.sh.
 
-exit_unknown() {
-  local message="$1"
-  echo "UNKNOWN: ${message}"
-  exit "${UNKNOWN}"
+# Sends an HTTP request to an etcd member. It uses only the client certificate and no login, so it works without quorum.
+fetch_from_member() {
+  curl -q -s --globoff --noproxy '*' --http1.1 --max-time 2 --cacert certificates/ca.crt \
+    --cert certificates/etcd-user.crt --key certificates/etcd-user.key "$@"
 }
 
-add_result() {
-  local status="$1" message="$2"
-  MESSAGES[status]+="${message}; "
+# Prints healthy, no-leader, down (no TLS handshake) or unknown.
+probe_health() {
+  local url="$1" response
+  response=$(fetch_from_member -w ' %{time_appconnect}' "${url}/health?exclude=NOSPACE&exclude=CORRUPT")
+  case "${response}" in
+    '{"health":"true"'*) echo healthy ;;
+    *'"reason":"RAFT NO LEADER"'*) echo no-leader ;;
+    ' 0.000000') echo down ;;
+    *) echo unknown ;;
+  esac
 }
 
-# Adds a Prometheus sample. Callers omit a value that could not be determined, so that it cannot be mistaken for 0.
-# Samples are grouped by metric, because the text format requires all samples of a metric to be adjacent.
-add_metric() {
-  local name="plan_$1" value="$2" help="$3" labels="${4:-}"
-  if [[ -z "${SAMPLES_OF["${name}"]:-}" ]]; then
-    METRIC_NAMES+=("${name}")
-    SAMPLES_OF["${name}"]="# HELP ${name} ${help}"$'\n'"# TYPE ${name} gauge"
-  fi
-  SAMPLES_OF["${name}"]+=$'\n'"${name}{cluster=\"${CLUSTER}\",host=\"${HOST}\"${labels:+,${labels}}} ${value}"
+# Prints the host, health, client URL and peer URL of every server address. Each member is probed directly, because
+# its peers count it as active for minutes after a power cut.
+probe_all_members() { ask_each "${!ENDPOINTS[*]}" probe_endpoint; }
+
+probe_endpoint() {
+  local index="$1"
+  local host mode client_url peer_url state
+  read -r host mode _ _ _ client_url peer_url _ <<<"${ENDPOINTS[index]}"
+  if [[ "${mode}" == 'client' ]]; then return 0; fi
+  state=$(probe_health "${client_url}") && echo "${host} ${state} ${client_url} ${peer_url}"
 }
 
-# Adds a metric that is 1 if a value is the expected one, and otherwise 0 with a warning.
-add_flag() {
-  local metric="$1" value="$2" expected="$3" help="$4" warning="$5"
-  if [[ "${value}" == "${expected}" ]]; then
-    add_metric "${metric}" 1 "${help}"
-  else
-    add_metric "${metric}" 0 "${help}"
-    add_result "${WARNING}" "${warning}"
-  fi
-}
-
-print_metrics() {
-  local name
-  add_metric watch_timestamp_seconds "${NOW}" 'When watch.sh last ran.'
-  add_metric watch_success "$((${#MESSAGES[UNKNOWN]} == 0))" 'Whether every check was conclusive.'
-  for name in "${METRIC_NAMES[@]}"; do printf '%s\n' "${SAMPLES_OF["${name}"]}"; done
-}
-
-# Prints the results, worst first, and exits with the worst status.
-print_status_line() {
-  local status worst='' summary=''
-  local -a names=(OK WARNING CRITICAL UNKNOWN)
-  for status in "${CRITICAL}" "${UNKNOWN}" "${WARNING}" "${OK}"; do
-    if [[ -n "${MESSAGES[status]}" ]]; then
-      worst="${worst:-${status}}"
-      summary+="${MESSAGES[status]}"
+# Sets HEALTH for each server, HEALTHY_URL (the local member, if it is healthy), VOTERS and UNKNOWN_MEMBERS.
+load_cluster_state() {
+  local results host state client_url peer_url members
+  local -a healthy_peers=() other_peers=()
+  local -A rank=([down]=0 [unknown]=1 ['no-leader']=2 [healthy]=3)
+  results=$(probe_all_members)
+  while read -r host state client_url peer_url; do
+    if ((${rank["${state}"]} >= ${rank["${HEALTH["${host}"]:-down}"]})); then
+      HEALTH["${host}"]="${state}"
+    fi
+    if [[ "${state}" == 'healthy' ]]; then
+      healthy_peers+=("${peer_url}")
+      if [[ -z "${HEALTHY_URL}" || "${host}" == "${HOST}" ]]; then HEALTHY_URL="${client_url}"; fi
+    else
+      other_peers+=("${peer_url}")
+    fi
+  done <<<"${results}"
+  for peer_url in "${healthy_peers[@]}" "${other_peers[@]}"; do
+    if members=$(fetch_from_member "${peer_url}/members") && [[ "${members}" == '[{'*'}]' ]]; then
+      load_member_list "${members}"
+      return
     fi
   done
-  summary="${summary//|/?}" # a pipe would start the performance data
-  echo "${names[worst]}: ${summary%; } |${PERFORMANCE_DATA}"
-  exit "${worst}"
 }
 
-format_count() {
-  local count="$1" noun="$2"
-  if ((count == 1)); then
-    echo "1 ${noun}"
+# Reads etcd's member list, a JSON array of flat objects, and probes the members that the inventory lacks.
+load_member_list() {
+  local list="$1" member name
+  local -a members
+  IFS='}' read -ra members <<<"${list%]}"
+  for member in "${members[@]}"; do
+    name='(unstarted)'
+    if [[ "${member}" =~ \"name\":\"([^\"]+)\" ]]; then
+      name="${BASH_REMATCH[1]}"
+    fi
+    if [[ "${member}" != *'"isLearner":true'* ]]; then
+      VOTERS+=("${name}")
+    fi
+    if [[ -z "${HEALTH["${name}"]:-}" ]]; then
+      UNKNOWN_MEMBERS+=("${name}")
+      if [[ "${member}" =~ \"clientURLs\":\[\"(https://[^\"]+)\" ]]; then
+        HEALTH["${name}"]=$(probe_health "${BASH_REMATCH[1]}")
+      fi
+    fi
+  done
+}
+
+# Prints 1 if etcd has a leader, 0 if it has none, or unknown.
+probe_has_leader() {
+  local quorum="$1" state row host mode peer_url
+  local -A states=() running=()
+  for state in "${HEALTH[@]}"; do
+    states["${state}"]='yes'
+  done
+  if [[ -n "${states[healthy]:-}" ]]; then
+    echo 1
+  elif [[ -n "${states['no-leader']:-}" ]]; then
+    echo 0
+  elif [[ -n "${states[unknown]:-}" ]] || ((${#VOTERS[@]} == 0)); then
+    echo unknown
   else
-    echo "${count} ${noun}s"
+    # A member that restarted without a leader responds only on its peer port.
+    for row in "${ENDPOINTS[@]}"; do
+      read -r host mode _ _ _ _ peer_url _ <<<"${row}"
+      if [[ "${mode}" == 'server' ]] && fetch_from_member "${peer_url}/members" >/dev/null; then
+        running["${host}"]='yes'
+      fi
+    done
+    if ((${#running[@]} < quorum)); then echo 0; else echo unknown; fi
   fi
+}
+
+check_quorum() {
+  local voters="${#VOTERS[@]}" quorum leader name healthy=0 tolerated
+  quorum=$((voters / 2 + 1))
+  leader=$(probe_has_leader "${quorum}")
+  if [[ "${leader}" != 'unknown' ]]; then
+    add_metric etcd_has_leader "${leader}" 'Whether etcd has a leader.'
+  fi
+  if ((voters > 0)); then
+    add_metric etcd_voters "${voters}" 'Number of voting members.'
+    add_metric etcd_voters_needed "${quorum}" 'Number of voting members required for quorum.'
+    PERFORMANCE_DATA+=" voters=${voters} needed=${quorum}"
+  fi
+  if [[ "${leader}" == 0 ]]; then
+    add_result "${CRITICAL}" 'etcd has no leader: run triage.sh'
+    return
+  elif [[ "${leader}" == 'unknown' ]] || ((voters == 0)); then
+    add_result "${UNKNOWN}" 'could not determine the state of etcd: run triage.sh'
+    return
+  fi
+  for name in "${VOTERS[@]}"; do
+    if [[ "${HEALTH["${name}"]:-}" == 'healthy' ]]; then
+      healthy=$((healthy + 1))
+    fi
+  done
+  tolerated=$((healthy > quorum ? healthy - quorum : 0))
+  add_metric etcd_losses_tolerated "${tolerated}" 'Number of further member failures that quorum would survive.'
+  PERFORMANCE_DATA+=" tolerated=${tolerated}"
+  if ((tolerated > 0)); then
+    add_result "${OK}" "${healthy} of ${voters} voters healthy"
+  else
+    add_result "${WARNING}" "${healthy} of ${voters} voters healthy, one more failure would lose quorum"
+  fi
+}
+
+check_membership() {
+  if ((${#VOTERS[@]} == 0)); then return 0; fi # check_quorum has reported it
+  add_metric etcd_unknown_members "${#UNKNOWN_MEMBERS[@]}" 'Number of members that are not servers in this bundle.'
+  if ((${#UNKNOWN_MEMBERS[@]} > 0)); then
+    add_result "${WARNING}" "etcd members unknown to this bundle (${UNKNOWN_MEMBERS[*]}): update the inventory and recompile"
+  fi
+}
+
+# Checks etcd's alarms and quota. The quorum check misses an alarm, because etcd keeps its leader while rejecting
+# writes.
+check_storage() {
+  local response alarm_help='Whether etcd has raised an alarm.' size quota percent
+  if [[ -z "${HEALTHY_URL}" ]]; then return 0; fi # check_quorum has reported it
+  response=$(fetch_from_member "${HEALTHY_URL}/health?serializable=true")
+  if [[ "${response}" =~ \"reason\":\"ALARM\ ([A-Z]+) ]]; then
+    add_result "${CRITICAL}" "etcd has raised the ${BASH_REMATCH[1]} alarm and rejects writes"
+    add_metric etcd_alarm_active 1 "${alarm_help}"
+  elif [[ "${response}" == '{"health":"true"'* ]]; then
+    add_metric etcd_alarm_active 0 "${alarm_help}"
+  else
+    add_result "${UNKNOWN}" 'could not read the etcd alarms'
+  fi
+
+  response=$(fetch_from_member "${HEALTHY_URL}/metrics" | awk '
+    $1 == "etcd_mvcc_db_total_size_in_bytes" { size = $2 }
+    $1 == "etcd_server_quota_backend_bytes" { quota = $2 }
+    END { if (size > 0 && quota > 0) printf "%.0f %.0f", size, quota }')
+  if [[ -z "${response}" ]]; then
+    add_result "${UNKNOWN}" 'could not read the etcd quota'
+    return
+  fi
+  read -r size quota <<<"${response}"
+  percent=$((size * 100 / quota))
+  add_metric etcd_database_bytes "${size}" 'Size of the etcd database.'
+  add_metric etcd_quota_bytes "${quota}" 'Size at which etcd stops accepting writes.'
+  PERFORMANCE_DATA+=" quota_used=${percent}%"
+  if ((percent >= 80)); then
+    add_result "${WARNING}" "etcd uses ${percent}% of its quota: compact and defragment it"
+  fi
+}
+
+# ==== 5. State ========================================================================================================
+# What a host records about a recovery, so that every script can be interrupted and run again. Each recovery has its
+# own directory, $RUN_DIR. Phase 1 ends with a preflight record, and phases 2 to 4 refuse to run once it no longer applies.
+
+# == progress.sh
+# Works out how far a recovery has come on this host, from the marker files in its directory. Any one of a stage's files
+# is enough to show that the stage was reached, so deleting a file by accident does not make the scripts repeat that
+# stage. The file names of earlier releases are recognized too.
+
+# Prints the state of the recovery in a directory. That is one of the following if it applies, and otherwise the
+# furthest stage that the recovery has reached:
+#   quorum-intact   the recovery only replaces hosts of a cluster that has kept its quorum, so nothing was restored
+#   superseded      a later recovery has begun
+#   rolling-back    a rollback has begun
+#   rolled-back     the rollback has finished
+get_recovery_state() {
+  local directory="$1"
+  if [[ -e "${directory}/quorum-intact" ]]; then
+    echo quorum-intact
+  elif [[ -e "${directory}/superseded" ]]; then
+    echo superseded
+  elif has_any_file "${directory}"/undo-on-*.done || [[ "${directory##*/}" == *.undone* ]]; then
+    echo rolled-back
+  elif [[ -e "${directory}/undone" ]]; then
+    echo rolling-back
+  else
+    get_recovery_stage "${directory}"
+  fi
+}
+
+# Prints the furthest stage that the recovery in a directory has reached, even if it was later rolled back or
+# superseded.
+#   on the recovery host   none, begun, restored, started (the restored cluster may have accepted writes), finished
+#   on any other host      none, begun, cleared (the host has given up its old etcd membership), rejoined
+get_recovery_stage() {
+  local directory="$1"
+  if has_any_file "${directory}"/{*-verify-on-*.done,closed}; then
+    echo finished
+  elif has_any_file "${directory}"/{started,*-start-on-*.done} || has_opened_own_gate "${directory}"; then
+    echo started
+  elif has_any_file "${directory}"/{*{reattach,join,clear,restart}-on-*.done,returned}; then
+    echo rejoined
+  elif [[ -e "${directory}/cleared" ]]; then
+    echo cleared
+  elif has_any_file "${directory}"/{before/etcd,*-{restore,rewrite}-on-*.done}; then
+    echo restored
+  elif has_any_file "${directory}"/{id,before,*-prepare-on-*.done}; then
+    echo begun
+  else
+    echo none
+  fi
+}
+
+# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
+# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
+has_opened_own_gate() {
+  local directory="$1"
+  [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
+}
+
+# Prints the directory of the most recently begun recovery in a plan-recovery directory, from any bundle, or nothing.
+# Modification times are compared instead of recovery numbers, because numbering restarts on a rebuilt recovery host.
+get_current_run() {
+  local parent="$1"
+  local directory current=''
+  for directory in "${parent}"/*-[0-9]*; do # skips snapshots/, which may be a hung mount
+    if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
+    if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
+  done
+  printf '%s\n' "${current}"
+}
+
+# ==== 7. Archives =====================================================================================================
+# Opens and verifies backups, which may be encrypted, compressed or on a share that hangs. A backup is used only once
+# it is known to be complete and to belong to this cluster.
+
+# == share.sh
+# Backups may be on a network share, which the same outage may have made unreachable.
+
+# Fails if the file system of a path does not answer within 3 s. Any other access to it could then block forever. The
+# path need not exist. This asks for the file system's statistics, which unlike a file's attributes are never cached.
+is_responding() {
+  local path="$1"
+  local status=0 killed=137
+  timeout --signal=KILL 3 stat -f -- "${path}" || status="$?"
+  ((status != killed))
+} >/dev/null 2>&1
+
+# ==== 21. Monitoring ==================================================================================================
+
+# == watch/exposure.sh
+# Reports what the last rehearsal has calculated: how many host failures would cost quorum, stop a database's writes or
+# destroy its last copy.
+
+check_exposure() {
+  local kind name read_only last_copy off_host age
+  if [[ ! -r plan-recovery/exposure ]]; then return 0; fi # check_rehearsal reports it
+  while read -r kind name read_only last_copy off_host age; do
+    if [[ "${kind}" == 'database' ]]; then
+      check_database_exposure "${name}" "${read_only}" "${last_copy}" "${off_host}" "${age}"
+    else
+      add_metric losses_to_lose_quorum "${read_only}" 'Fewest hosts whose loss ends the quorum.' "quorum=\"${name,,}\""
+    fi
+  done <plan-recovery/exposure
+}
+
+check_database_exposure() {
+  local database="$1" read_only="$2" last_copy="$3" off_host="$4" age="$5"
+  local label="database=\"${database}\"" help='Whether a repository is off the hosts of the database.'
+  add_metric database_losses_to_read_only "${read_only}" 'Fewest hosts whose loss stops all writes.' "${label}"
+  add_metric database_losses_to_last_copy "${last_copy}" 'Fewest hosts whose loss takes every instance.' "${label}"
+  if [[ "${off_host}" == 'no' ]]; then
+    add_metric database_off_host_repository 0 "${help}" "${label}"
+    if ((last_copy <= 1)); then add_result "${WARNING}" "database ${database} has one copy and no off-host repository"; fi
+    return
+  elif [[ "${off_host}" == 'yes' ]]; then
+    add_metric database_off_host_repository 1 "${help}" "${label}"
+  fi
+  if [[ "${age}" =~ ^[0-9]+$ ]]; then
+    add_metric database_backup_age_seconds "${age}" 'Age of the newest backup, at the last rehearsal.' "${label}"
+  fi
+  if [[ "${off_host}" == 'yes' ]] && { [[ ! "${age}" =~ ^[0-9]+$ ]] || ((age > 8 * DAY)); }; then
+    add_result "${WARNING}" "the last rehearsal found no backup of database ${database} from the 8 days before it"
+  fi
+}
+
+check_obstacles() {
+  local database blocking all
+  if [[ ! -r plan-recovery/obstacles ]]; then return 0; fi
+  while read -r database blocking all; do
+    add_metric database_rebuild_obstacles "${blocking}" 'What keeps a lost node from being rebuilt.' "database=\"${database}\""
+    add_metric database_rebuild_risks "$((all - blocking))" 'What may make a rebuild fail.' "database=\"${database}\""
+    if ((blocking > 0)); then
+      add_result "${WARNING}" "a lost node of database ${database} could not be rebuilt: the rehearsal says why"
+    fi
+  done <plan-recovery/obstacles
+}
+
+# #### Helpers #########################################################################################################
+
+# ==== 1. Base =========================================================================================================
+# Messages, options, waits, tools and files. Nothing here knows about a cluster.
+# An error says what failed and what to do next. Every wait has a limit. Data is renamed, never deleted.
+
+# == data-directory.sh
+
+# Succeeds if one of the paths exists. They may come from patterns that have matched nothing.
+has_any_file() {
+  local path
+  for path in "$@"; do
+    if [[ -e "${path}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# == lists.sh
+
+# Succeeds if the first argument equals one of the others.
+is_one_of() {
+  local wanted="$1"
+  local candidate
+  for candidate in "${@:2}"; do
+    if [[ "${candidate}" == "${wanted}" ]]; then return 0; fi
+  done
+  return 1
+}
+
+# Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
+# Fails unless it has succeeded for every item.
+ask_each() {
+  local list="$1" ask=("${@:2}")
+  local item others answer status=0
+  read -r item others <<<"${list//$'\n'/ }"
+  if [[ -z "${item}" ]]; then return 0; fi
+  ask_each "${others}" "${ask[@]}" | {
+    answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
+    if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
+    cat && exit "${status}"
+  }
 }
 
 # Without errexit, so that one failed check does not hide the others.
