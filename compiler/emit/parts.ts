@@ -95,6 +95,11 @@ export function removeFunctions(
   return removeHeadings(rest).replace(/\n{2,}/gu, '\n');
 }
 
+/** Blanks a digest of the plan that changes with almost any edit of the inventory, and so tells a reviewer nothing. */
+export function maskPlanFamily(text: string): string {
+  return text.replace(/(?<=^readonly PLAN_FAMILY=')[0-9a-f]{8}(?='$)/mu, '00000000');
+}
+
 /** A multi-line array constant. These list every host, and recur in most scripts of a bundle. */
 export const arrayConstant = /^(?:readonly|declare) -[aA] \w+=\(\n(?: .*\n)*\)$/gmu;
 

@@ -4,6 +4,7 @@ import { removeChangeList } from '../emit/changes/list.ts';
 import {
   extractFunctions,
   getGeneratedSection,
+  maskPlanFamily,
   type ScriptParts,
   splitScript,
   summarizeScript,
@@ -343,7 +344,7 @@ type LinesByPart = Record<Exclude<Part, 'changes' | 'scripts' | 'functions'>, Na
 /** Groups the logical lines of a main section, naming each after its constant or command. */
 function classifyLines(main: string): LinesByPart {
   const lines: LinesByPart = { lines: [], scriptValues: [], guards: [], steps: [], commands: [] };
-  const joined = removeChangeList(main)
+  const joined = removeChangeList(maskPlanFamily(main))
     .replace(/ \\\n\s*(?:# +)?/gu, ' ')
     .replace(/=\(\n[\s\S]*?\n\)/gu, (list) => list.replace(/\s+/gu, ' '));
   const plan3Steps = isPlan3Script(main) ? listPlan3Steps(joined) : [];

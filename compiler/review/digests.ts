@@ -5,7 +5,7 @@ import { createDiagnostic } from '../diagnostics/diagnostic.ts';
 import { fail, type Result } from '../diagnostics/result.ts';
 import { removeChangeLines } from '../emit/changes/list.ts';
 import { memoize } from '../emit/memoize.ts';
-import { isRecoveryScript, removeFunctions, splitScript } from '../emit/parts.ts';
+import { isRecoveryScript, maskPlanFamily, removeFunctions, splitScript } from '../emit/parts.ts';
 import type { SharedCode } from '../emit/review/reading-list.ts';
 import { countLines } from '../emit/review/sections.ts';
 import { inputName, planLimit, readInputText } from '../io/read.ts';
@@ -102,7 +102,7 @@ function getOwnCode(text: string): string {
 }
 
 function digestComparable(code: string, inventory: readonly string[]): string {
-  return sha256(removeChangeLines(maskDigests(code, inventory)));
+  return sha256(removeChangeLines(maskDigests(maskPlanFamily(code), inventory)));
 }
 
 /** The items that are not among the reviewed digests. */

@@ -1241,8 +1241,8 @@ probe_api() {
 jq_assess_survey() {
   jq '
     # The rule that decides whether quorum is lost. Phases 1 to 4 and triage.sh apply it; watch.sh is tested against it.
-    # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a stopped
-    # member with intact data. `voters` is the list of voting members that the server reports, or null.
+    # The input lists every server as {id, state, voters}. `state` is a result of probe_server, or `startable` for a
+    # stopped member with intact data. `voters` is the list of voting members that the server reports, or null.
 
     def quorum_size: length / 2 | floor + 1;
     def ids_in(states): map(select(.state | IN(states)).id);

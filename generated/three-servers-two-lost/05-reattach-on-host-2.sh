@@ -1129,7 +1129,7 @@ require_planned_ports() {
   local subject="$1" environment="$2" config="$3"
   local key variable port
   local -A planned=([http.port]="${API_URL##*:}")
-  local -A purpose=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
+  local -A purpose_of=([http.port]='its API' [etcd_server.client_port]='etcd' [etcd_server.peer_port]='its etcd peers')
   if is_one_of "${HOST}" "${SERVERS[@]}"; then
     planned+=([etcd_server.client_port]="${CLIENT_URL##*:}" [etcd_server.peer_port]="${PEER_URL##*:}")
   fi
@@ -1138,7 +1138,7 @@ require_planned_ports() {
     port=$(sed -n "s/^${variable^^}=//p" <<<"${environment}" | tail -n 1)
     if [[ -z "${port}" && -f "${config}" ]]; then port=$(jq -r ".${key} // empty" "${config}" 2>/dev/null) || port=''; fi
     if [[ -n "${port}" && "${port}" != "${planned["${key}"]}" ]]; then
-      die 78 "${subject} serves ${purpose["${key}"]} on port ${port}, not ${planned["${key}"]}" \
+      die 78 "${subject} serves ${purpose_of["${key}"]} on port ${port}, not ${planned["${key}"]}" \
         'correct the inventory, and compile again'
     fi
   done

@@ -2516,8 +2516,8 @@ jq_build_context() {
 # secrets and no user rows, so they can be logged.
 jq_select_facts() {
   jq '
-    # A node is closed to clients by this pg_hba.conf rule. Spock and Patroni can still connect, because the Control Plane
-    # puts the rules for their users ahead of this one.
+    # A node is closed to clients by this pg_hba.conf rule. Spock and Patroni can still connect, because the Control
+    # Plane puts the rules for their users ahead of this one.
     def closing_rule: "host all all all reject # closed by plan-recovery until this node is verified";
     def has_closing_rule: any(.pg_hba_conf[]?; . == closing_rule);
 
@@ -2602,9 +2602,10 @@ get_connection() {
 #              the nodes have diverged
 jq_list_questions() {
   jq '
-    # Reads the facts about a database, and merges in the query results of each round. Each primary'\''s sync event, latest
-    # commits and WAL segment from the first attempt are saved as `first`, and later attempts keep testing against those. On
-    # a busy database, subscribers, replicas and the archiver would never catch up with targets that move at each attempt.
+    # Reads the facts about a database, and merges in the query results of each round. Each primary'\''s sync event,
+    # latest commits and WAL segment from the first attempt are saved as `first`, and later attempts keep testing
+    # against those. On a busy database, subscribers, replicas and the archiver would never catch up with targets that
+    # move at each attempt.
     def read_answers: reduce (inputs | to_entries[]) as {$key, $value} (input; .instances[$key] += $value)
       | (.instances[] | select(.state.is_primary)) |=
         (.first.sync_event //= .sync_event | .first.commits //= .state.commits | .first.segment //= .segment);
@@ -3219,9 +3220,10 @@ SQL
 # with those results, and the bulky node profiles and schemas, which are the input of compare_nodes.
 jq_merge_answers() {
   jq '
-    # Reads the facts about a database, and merges in the query results of each round. Each primary'\''s sync event, latest
-    # commits and WAL segment from the first attempt are saved as `first`, and later attempts keep testing against those. On
-    # a busy database, subscribers, replicas and the archiver would never catch up with targets that move at each attempt.
+    # Reads the facts about a database, and merges in the query results of each round. Each primary'\''s sync event,
+    # latest commits and WAL segment from the first attempt are saved as `first`, and later attempts keep testing
+    # against those. On a busy database, subscribers, replicas and the archiver would never catch up with targets that
+    # move at each attempt.
     def read_answers: reduce (inputs | to_entries[]) as {$key, $value} (input; .instances[$key] += $value)
       | (.instances[] | select(.state.is_primary)) |=
         (.first.sync_event //= .sync_event | .first.commits //= .state.commits | .first.segment //= .segment);
@@ -3263,7 +3265,8 @@ compare_nodes() {
 jq_find_gaps() {
   jq '
     # Decides which replication metadata each node is expected to have. The input is {profiles, baseline, rebuilt}: the
-    # nodes as they are now, the nodes as they were at the last backup, and a node known to be rebuilt. See add_baseline.
+    # nodes as they are now, the nodes as they were at the last backup, and a node known to be rebuilt. See
+    # add_baseline.
     def nodes: .profiles | keys[];
 
     # If no node has the system identifier that the baseline recorded for it, the baseline is taken to belong to an
@@ -3468,8 +3471,9 @@ jq_list_stopped_instances() {
 # for --apply, and `is_settled`, which is false if waiting and checking again could change the result.
 jq_assess_database() {
   jq '
-    # The rules that decide each database'\''s status in the final table. The arguments of a rule are its name, the status that
-    # it gives, its condition, the cause, and the remedy. Within first(...), only the first rule that applies is reported.
+    # The rules that decide each database'\''s status in the final table. The arguments of a rule are its name, the
+    # status that it gives, its condition, the cause, and the remedy. Within first(...), only the first rule that
+    # applies is reported.
     # A rule can add these fields to its finding:
     #   is_final   waiting cannot fix the fault, and might hide it, so the finding is reported at once
     #   settles    the finding may clear by itself, so the script waits and checks again. The script also does that for
@@ -3528,7 +3532,7 @@ jq_assess_database() {
         "mount its disk, or " + if any($db.instances[]; .state.is_primary)
           then "rebuild it with bash recover.sh --database \($db.id)" else "restore a database backup" end),
       (.id as $id | rule("name-unresolved"; "broken"; IN($id; $db.unresolved[]?);
-        "Swarm runs \($id) on \(.host), but its name does not resolve, so no other node can replicate from it";
+        "\($id) is running on \(.host), but its name does not resolve, so no other node can replicate from it";
         $db.run.restart | sub("INSTANCE"; $id))),
       rule("paused"; "broken"; $db.nodes[.node].is_paused;
         "\(.id) does not answer, and a paused Patroni does not start Postgres"; "run patronictl resume on \(.host)"),

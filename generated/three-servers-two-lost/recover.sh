@@ -1035,12 +1035,11 @@ list_restore_phases() {
 # ---- observe: these functions read this host and the cluster, and change nothing.
 
 # Sets FINISHED_PHASES to the roles of the scripts that need no dry run, because the cluster that they restored is up.
-# Sets IS_JOIN_UNFINISHED if the join script was interrupted here.
 # Sets --quorum-intact if a host is being replaced in a cluster that needs no phases 1 to 4.
 # Sets NEEDS_REVIVAL if the Swarm has lost its leader since phase 4.
 observe_this_host() {
-  FINISHED_PHASES='' NEEDS_REVIVAL='no' IS_JOIN_UNFINISHED='no'
-  if has_unfinished_join; then IS_JOIN_UNFINISHED='yes'; fi
+  FINISHED_PHASES='' NEEDS_REVIVAL='no'
+  observe_unfinished_join
   if [[ "${HOST}" != "${RECOVERY_HOST}" || ! -d "${DATA_DIR_OF["${HOST}"]}" ]]; then return; fi
   RUN_DIR=$(locate_run select_latest_run)
   if may_have_kept_quorum && is_cluster_up; then
@@ -1056,13 +1055,16 @@ observe_this_host() {
   fi
 }
 
-# Succeeds if this machine has joined as a new server, but the join script has not finished its verification. The
-# cluster then shows the same as for a server that has returned with its disk, so only the marker can tell them apart.
-has_unfinished_join() {
+# Sets IS_JOIN_UNFINISHED if this machine has joined as a new server, but the join script has not finished. The cluster
+# then looks the same as after a server has returned with its disk, so only that script's marker can tell them apart.
+observe_unfinished_join() {
   local RUN_DIR
-  [[ "${HOST}" != "${RECOVERY_HOST}" ]] && is_listed "${HOST}" "${JOINED_HOSTS}" || return
-  RUN_DIR=$(locate_run select_latest_run) || abort
-  has_marker joining && is_in_state cleared && has_joined "${HOST}" "${API_URL_OF["${HOST}"]}"
+  IS_JOIN_UNFINISHED='no'
+  if [[ "${HOST}" == "${RECOVERY_HOST}" ]] || ! is_listed "${HOST}" "${JOINED_HOSTS}"; then return; fi
+  RUN_DIR=$(locate_run select_latest_run)
+  if has_marker joining && is_in_state cleared && has_joined "${HOST}" "${API_URL_OF["${HOST}"]}"; then
+    IS_JOIN_UNFINISHED='yes'
+  fi
 }
 
 # Prints the absolute path of the recovery directory that the given select_* function chooses.
@@ -1320,8 +1322,8 @@ has_unsaved_decisions() {
 
 save_changed_decisions() {
   if ! has_unsaved_decisions; then return 0; fi
+  local LOG_FILE="${DATA_DIR_OF["${HOST}"]}/plan-recovery/log"
   (
-    LOG_FILE="${DATA_DIR_OF["${HOST}"]}/plan-recovery/log"
     end_outdated_decisions
     save_decisions
   )
@@ -2712,7 +2714,7 @@ wait_for_own_start() {
   damage=$(describe_damaged_credentials "${DATA_DIR_OF["${HOST}"]}") || abort
   [[ -z "${damage}" ]] || return
   if ! poll_until "${DEADLINE_API}" "the Control Plane of ${HOST} to start" 'serving|down' probe_own_start; then
-    require_node_up "${SERVICE_OF["${HOST}"]}"
+    require_node_up "${SERVICE_OF["${HOST}"]}" || abort
     return 1
   fi
   [[ "${LAST_STATE}" == 'serving' ]]

@@ -147,7 +147,7 @@ assert_repointed() {
   world_with_moved_site
   applied movable/01-prepare-on-host-1.sh "${first_command[@]:2}"
   applied movable/02-restore-on-host-1.sh
-  echo damaged >"$(here certificates/etcd-server.key)"
+  sed -i '/^-----/!s/.*/damaged/' "$(here certificates/etcd-server.key)" # complete, but not a key
   fails 75 'could not make a signing request from certificates/etcd-server.crt' movable/03-rewrite-on-host-1.sh
   assert_output --partial 'private key'
 }

@@ -26,5 +26,5 @@ export function findUsualFunctions(
   // A utility such as recover.sh has no runtime to call its functions.
   const start = functions.get('runtime') ?? sections.main.text;
   const reached = [...followUsualPath(start, functions, expected)];
-  return [start, ...reached.flatMap((name) => functions.get(name) ?? [])];
+  return [...new Set([start, ...reached.flatMap((name) => functions.get(name) ?? [])])];
 }

@@ -11,7 +11,7 @@ wait_for_own_start() {
   damage=$(describe_damaged_credentials "${DATA_DIR_OF["${HOST}"]}") || abort
   [[ -z "${damage}" ]] || return
   if ! poll_until "${DEADLINE_API}" "the Control Plane of ${HOST} to start" 'serving|down' probe_own_start; then
-    require_node_up "${SERVICE_OF["${HOST}"]}"
+    require_node_up "${SERVICE_OF["${HOST}"]}" || abort
     return 1
   fi
   [[ "${LAST_STATE}" == 'serving' ]]

@@ -1,5 +1,6 @@
 # Decides which replication metadata each node is expected to have. The input is {profiles, baseline, rebuilt}: the
-# nodes as they are now, the nodes as they were at the last backup, and a node known to be rebuilt. See add_baseline.
+# nodes as they are now, the nodes as they were at the last backup, and a node known to be rebuilt. See
+# add_baseline.
 def nodes: .profiles | keys[];
 
 # If no node has the system identifier that the baseline recorded for it, the baseline is taken to belong to an

@@ -1,5 +1,5 @@
-# A node is closed to clients by this pg_hba.conf rule. Spock and Patroni can still connect, because the Control Plane
-# puts the rules for their users ahead of this one.
+# A node is closed to clients by this pg_hba.conf rule. Spock and Patroni can still connect, because the Control
+# Plane puts the rules for their users ahead of this one.
 def closing_rule: "host all all all reject # closed by plan-recovery until this node is verified";
 def has_closing_rule: any(.pg_hba_conf[]?; . == closing_rule);
 

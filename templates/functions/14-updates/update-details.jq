@@ -1,5 +1,5 @@
-# Reads the observed state of a database, and returns the lines with which the plan describes an update. $request is the
-# body of the update, and $query is the query string of its URL.
+# Reads the observed state of a database, and returns the lines with which the plan describes an update. $request is
+# the body of the update, and $query is the query string of its URL.
 include "closing-rule";
 include "slot-names";
 

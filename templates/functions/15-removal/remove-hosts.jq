@@ -1,5 +1,6 @@
 # Removes $hosts from an API request, together with the nodes and services that have no other host, and the node
-# $rebuilt. The removed nodes are also taken out of each service's target_nodes, which may name only existing nodes.
+# $rebuilt. The removed nodes are also taken out of each service's target_nodes, which may name only existing
+# nodes.
 def remove_hosts($hosts; $rebuilt):
   (.spec | .nodes, .services | arrays) |= map(.host_ids -= $hosts | select(.host_ids != []))
   | del(.spec.nodes[] | select(.name == $rebuilt)) | [.spec.nodes[].name] as $nodes

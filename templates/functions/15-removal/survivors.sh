@@ -53,19 +53,19 @@ probe_progress() {
 compare_survivors() {
   local database="$1"
   local directory nodes lost_nodes will_repair=true
-  local -a survivors
+  local -a surviving_nodes
   directory=$(get_database_directory "${database}")
   get_database "${database}" >"${directory}/status.json"
   nodes=$(jq -r '.spec.nodes[].name' "${directory}/removal.json")
-  mapfile -t survivors <<<"${nodes}"
+  mapfile -t surviving_nodes <<<"${nodes}"
   lost_nodes=$(read_removal "${database}" '.lost | join(",")')
   if is_divergence_accepted "${database}"; then will_repair=false; fi
 
-  if [[ -z "${lost_nodes}" ]] || ((${#survivors[@]} == 1)); then
-    jq -n --arg node "${survivors[0]}" '{source_node: $node, findings: [], losses: []}'
+  if [[ -z "${lost_nodes}" ]] || ((${#surviving_nodes[@]} == 1)); then
+    jq -n --arg node "${surviving_nodes[0]}" '{source_node: $node, findings: [], losses: []}'
   else
     info "Comparing what the other nodes of database ${database} have received from ${lost_nodes}"
-    get_survivor_progress "${database}" "${directory}/status.json" "${survivors[@]}" \
+    get_survivor_progress "${database}" "${directory}/status.json" "${surviving_nodes[@]}" \
       | jq_compare_progress -sc --arg lost "${lost_nodes}" --argjson will_repair "${will_repair}"
   fi >"${directory}/progress.json"
 }

@@ -1,5 +1,6 @@
-# The rules that decide each database's status in the final table. The arguments of a rule are its name, the status that
-# it gives, its condition, the cause, and the remedy. Within first(...), only the first rule that applies is reported.
+# The rules that decide each database's status in the final table. The arguments of a rule are its name, the
+# status that it gives, its condition, the cause, and the remedy. Within first(...), only the first rule that
+# applies is reported.
 # A rule can add these fields to its finding:
 #   is_final   waiting cannot fix the fault, and might hide it, so the finding is reported at once
 #   settles    the finding may clear by itself, so the script waits and checks again. The script also does that for
@@ -45,7 +46,7 @@ def silent_instance_rules($db): first(
     "mount its disk, or " + if any($db.instances[]; .state.is_primary)
       then "rebuild it with bash recover.sh --database \($db.id)" else "restore a database backup" end),
   (.id as $id | rule("name-unresolved"; "broken"; IN($id; $db.unresolved[]?);
-    "Swarm runs \($id) on \(.host), but its name does not resolve, so no other node can replicate from it";
+    "\($id) is running on \(.host), but its name does not resolve, so no other node can replicate from it";
     $db.run.restart | sub("INSTANCE"; $id))),
   rule("paused"; "broken"; $db.nodes[.node].is_paused;
     "\(.id) does not answer, and a paused Patroni does not start Postgres"; "run patronictl resume on \(.host)"),

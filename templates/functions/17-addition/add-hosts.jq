@@ -1,5 +1,6 @@
-# Adds $hosts back to the nodes and services of a request, wherever the removal $record says that they were. A node that
-# no longer exists is copied from the $chosen node, or else from the survivor that was most complete at the removal.
+# Adds $hosts back to the nodes and services of a request, wherever the removal $record says that they were. A node
+# that no longer exists is copied from the $chosen node, or else from the survivor that was most complete at the
+# removal.
 def add_host($host; $saved; key):
   reduce ($saved[]? | select(IN(.host_ids[]; $host))) as $item (.;
     if any(.[]?; key == ($item | key)) then

@@ -1,5 +1,5 @@
-# Defines the actions that add hosts back to a database. Each function turns the observed state of the database into an
-# object with everything that is needed to show the action in the plan and to apply it:
+# Defines the actions that add hosts back to a database. Each function turns the observed state of the database into
+# an object with everything that is needed to show the action in the plan and to apply it:
 #   action, text, details   its name, and what the plan shows
 #   kind, request           the update that it sends, if any
 #   record_before           the removal record while that update is under way

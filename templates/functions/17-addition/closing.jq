@@ -1,7 +1,7 @@
-# Edits the nodes of an update request to close them to clients, or to open them again. A closed node gets a pg_hba.conf
-# rule that rejects clients, ahead of the user's own rules. It also moves to a random free port (port 0), because libpq
-# tries the next host in its list if a connection is refused, but gives up if pg_hba.conf rejects it. The original port
-# is saved in a comment in pg_hba.conf.
+# Edits the nodes of an update request to close them to clients, or to open them again. A closed node gets a
+# pg_hba.conf rule that rejects clients, ahead of the user's own rules. It also moves to a random free port (port
+# 0), because libpq tries the next host in its list if a connection is refused, but gives up if pg_hba.conf rejects
+# it. The original port is saved in a comment in pg_hba.conf.
 include "closing-rule";
 
 def port_comment: "# port until plan-recovery closed this node: ";

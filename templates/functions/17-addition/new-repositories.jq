@@ -1,6 +1,7 @@
-# pgBackRest keeps a node's backups in BASE_PATH/databases/DATABASE/REPOSITORY_ID/NODE, and refuses to use that path for
-# a different Postgres cluster. A rebuilt node therefore gets a new repository id, and the old backups stay where they
-# are. A path in custom_options overrides the path that contains the id, so the new id is appended to it too.
+# pgBackRest keeps a node's backups in BASE_PATH/databases/DATABASE/REPOSITORY_ID/NODE, and refuses to use that
+# path for a different Postgres cluster. A rebuilt node therefore gets a new repository id, and the old backups stay
+# where they are. A path in custom_options overrides the path that contains the id, so the new id is appended to it
+# too.
 def rename($id):
   .id = $id
   | (.custom_options | objects) |= with_entries(

@@ -35,6 +35,8 @@ const rules: readonly Rule[] = [
     'hosts',
     /Swarm/u,
   ],
+  [/^(chattr|chown) /u, 'hosts', /credentials synchronous/u],
+  [/^psql COPY .*runs sync/u, 'hosts', /(sync|shell commands) through Postgres/u],
   [/^ip rule /u, 'hosts', /gossip/u],
   [/^(docker|systemctl) kill /u, 'hosts', /Kills/u],
   [/^docker service rm /u, 'data', /Deletes a database/u],

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { parseFunctions, selectFunctions } from '../../../compiler/bash/functions.ts';
 import { readChangeList } from '../../../compiler/emit/changes/list.ts';
-import { splitScript } from '../../../compiler/emit/parts.ts';
+import { maskPlanFamily, splitScript } from '../../../compiler/emit/parts.ts';
 import { getOptionSyntax } from '../../../compiler/emit/scripts/header.ts';
 import { describeOwnership } from '../../../compiler/emit/scripts/ownership.ts';
 import { withDigest } from '../../../compiler/plan/digest.ts';
@@ -94,7 +94,7 @@ test('the scripts of two returning hosts have the same functions', () => {
 });
 
 test('a setting that a script does not use changes only its plan name', () => {
-  const withoutPlan = (text: string) => text.replace(/acme-s-1-[0-9a-f]{12}/gu, '');
+  const withoutPlan = (text: string) => maskPlanFamily(text).replace(/acme-s-1-[0-9a-f]{12}/gu, '');
   const path = '05-reattach-on-s-2.sh';
   const before = getScript(planOf(three), path);
   const after = getScript(planOf({ ...three, recovery: { tokenWindow: 30 } }), path);
@@ -130,7 +130,7 @@ test('a script has a heading for each subject and file that it reaches, and for 
   expect(text.match(/^# Messages, /gmu)).toHaveLength(1);
   expect(text).toMatch(/^# ==== 1\. Base =+\n# Messages, .*\n(?:#.*\n)*# Sets: .*LAST_STATE/mu);
   expect(text).toMatch(/^# ==== 12\. Promotion =+\n(?:#.*\n)*# State in plan-recovery.*holds/mu);
-  expect(text).toMatch(/^# == new-addresses\.sh\n# A host may have another IP address/mu);
+  expect(text).toMatch(/^# == new-addresses\.sh\n# A host may have "moved"/mu);
   expect(text).not.toMatch(/^# ==== \d+\. Backup/mu);
 });
 

@@ -6,5 +6,5 @@ probe_service_start() {
   if is_one_of "${state}" active activating; then echo starting; else echo down; fi
 }
 
-# Requires nothing: unlike a Swarm, systemd starts a unit without asking any other machine.
+# Requires nothing, because systemd starts a unit without asking any other machine.
 require_node_up() { return 0; }

@@ -6,8 +6,8 @@
 -- planner uses it to know what to ask.
 -- Writes: temporary functions
 
--- Lists the new copies that are closed to clients right now. It reads each node's authentication rules on every call,
--- because the removal record and the spec only say what state a node should be in.
+-- Lists the new copies that are closed to clients right now. It reads each node's authentication rules on every
+-- call, because the removal record and the spec only say what state a node should be in.
 CREATE FUNCTION pg_temp.list_closed_copies() RETURNS TABLE (node text, source text) LANGUAGE sql AS $$
   SELECT node, copy_of FROM request, nodes, pg_temp.query(node, format(
     $sql$ SELECT %L = ANY (string_to_array(pg_read_file(current_setting('hba_file')), E'\n')) $sql$, closing_rule))

@@ -3,8 +3,8 @@
 -- it was read is left alone, whatever its value.
 -- Writes: INSERT, UPDATE and DELETE in the application's tables, and CREATE SCHEMA plan_recovery for the record of them
 
--- Gives the repair's transaction a replication origin, so that Spock does not replicate it. Its commit time is set back
--- to the given time, so that every later change wins a conflict against the repair.
+-- Gives the repair's transaction a replication origin, so that Spock does not replicate it. Its commit time is set
+-- back to the given time, so that every later change wins a conflict against the repair.
 CREATE FUNCTION pg_temp.begin_repair(at timestamptz) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   PERFORM pg_replication_origin_create('plan_recovery') WHERE pg_replication_origin_oid('plan_recovery') IS NULL;
