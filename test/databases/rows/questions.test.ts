@@ -155,6 +155,6 @@ test('schemas that replicate differently need a decision, and the summary says s
     'replica identity of public.heartbeat',
     'replication set default is for',
     'replication of column order_id',
-    /^Decision: db1$/mu,
+    /^Statuses: .*"db1":"repair"/imu,
   );
 });
