@@ -18,7 +18,8 @@ no password|sed -i 's/"etcd_password":"[^"]*",//' "$(here generated.config.json)
 no database|rm -- "$(here etcd/member/snap/db)"|etcd/member/snap/db
 no log|rm -- "$(here etcd/member/wal)"/*|write-ahead log
 no certificate|rm -- "$(here certificates/etcd-user.crt)"|etcd-user.crt
-an empty key|: >"$(here certificates/etcd-user.key)"|etcd-user.key does not match etcd-user.crt
+an empty key|: >"$(here certificates/etcd-user.key)"|empty or incomplete (etcd-user.key)
+a garbled key|sed -i '/^-----/!s/.*/garbled/' "$(here certificates/etcd-user.key)"|etcd-user.key does not match etcd-user.crt
 half a certificate|head -c 200 "${WORLD_SUITE}/ca/host-1/etcd-user.crt" >"$(here certificates/etcd-user.crt)"|etcd-user.crt
 a stranger's CA|cp -- "${WORLD_SUITE}/ca/stranger.crt" "$(here certificates/ca.crt)"|verification failed
 another certificate's key|cp -- "${WORLD_SUITE}/ca/host-2/etcd-server.key" "$(here certificates/)"|etcd-server.key does not match etcd-server.crt

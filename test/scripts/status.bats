@@ -250,9 +250,9 @@ get_recorded_decisions() { cat -- "${WORLD}/state/keys/$(get_state current)/plan
 }
 
 @test "a client host and a new machine get an answer before the recovery, even if every server has rebooted" {
-  compile_variant with-client before-the-incident '.hosts += [{id: "host-4", addresses: ["192.168.104.4"], mode: "client"}]'
-  WORLD_INTACT=yes build_world with-client/host-1
-  bundle='with-client'
+  compile_variant before-with-client before-the-incident '.hosts += [{id: "host-4", addresses: ["192.168.104.4"], mode: "client"}]'
+  WORLD_INTACT=yes build_world before-with-client/host-1
+  bundle='before-with-client'
   lose_hosts host-2 host-3
   assert_next host-4 'Next: run bash recover.sh on one of: host-1 host-2 host-3'
   replace_machine host-2
