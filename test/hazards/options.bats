@@ -7,7 +7,7 @@ load ../scripts/case
   build_world "${three}"
   refused_with 64 'unknown option --force' "${prepare}" --force
   refused_with 64 '--incident needs a value' "${prepare}" --incident
-  refused_with 64 'unknown option --retire' "${prepare}" --retire host-2
+  refused_with 64 'unknown option --approve' "${prepare}" --approve 1a2b3c4d
   refused_with 64 'invalid value for --incident: none' "${prepare}" --incident none
 }
 
