@@ -93,6 +93,7 @@ setup_file() {
 @test "ddcce66 left an unfinished recovery with another inventory: it is named, and nothing changes" {
   unpack_state interrupted ddcce66
   mv -- "$(run_dir host-1)" "$(here plan-recovery/acme-host-1-0123456789ab-1)"
+  sed -i 's/^[^.]*/acme-host-1-0123456789ab-1/' "$(here plan-recovery/acme-host-1-0123456789ab-1/id)"
   refused 78 'acme-host-1-0123456789ab-1 belongs to an unfinished recovery' "${prepare}"
 }
 
