@@ -4,7 +4,7 @@ import { flatten, type Outline, once, parseOutline } from './syntax.ts';
 
 /** What a piece of bash depends on. */
 export interface References {
-  /** Unquoted command names and arguments: a function is called, or passed on, by its bare name. */
+  /** Unquoted command names and arguments, by which a function is called or passed on, and the `SQL_` variables. */
   readonly words: ReadonlySet<string>;
   /** Upper-case variables. */
   readonly variables: ReadonlySet<string>;
@@ -19,18 +19,25 @@ export interface BashFunction extends References {
   readonly outline: Outline;
 }
 
-/** The top-level functions of a bash file, in order. */
+/** The first line of a variable that library.ts makes of an SQL file. The text ends with the line `SQL`. */
+const sqlDefinition = /^IFS= read -rd '' (SQL_\w+) <<'SQL'/u;
+
+/** The top-level functions of a bash file, in order. An `SQL_` variable is linked like a function, and counts as one. */
 export function parseFunctions(source: string): readonly BashFunction[] {
   const lines = source.split('\n');
   return parseOutline(source).flatMap((outline) => {
-    if (outline.kind !== 'function') return [];
+    if (outline.kind !== 'function' && outline.kind !== 'statement') return [];
+    const isFunction = outline.kind === 'function';
+    const name = isFunction ? outline.name : sqlDefinition.exec(lines[outline.line - 1] ?? '')?.[1];
+    if (name === undefined) return [];
     const line = outline.line - outline.comments.length;
-    const code = source.slice(outline.start, outline.end);
+    const end = isFunction ? outline.end : `${source}\n`.indexOf('\nSQL\n', outline.start) + 1;
+    const code = source.slice(outline.start, end);
     const lastLine = outline.line + code.split('\n').length - 1;
     const text = lines.slice(line - 1, lastLine).join('\n');
     const getReferences = once(() => collectReferences([outline], code));
     return {
-      name: outline.name,
+      name,
       text,
       line,
       outline,
@@ -48,8 +55,15 @@ export function findReferences(source: string): References {
   return collectReferences(parseOutline(source), source);
 }
 
+/** The names of the definitions to which a word may refer: the word itself, and the `SQL_` variables in it. */
+export function listNames(word: string): readonly string[] {
+  return [word, ...(word.match(/(?<=\$\{)SQL_\w+/gu) ?? [])];
+}
+
 function collectReferences(outline: readonly Outline[], code: string): References {
-  const words = flatten(outline).flatMap((node) => (node.kind === 'word' ? node.text : []));
+  const words = flatten(outline).flatMap((node) =>
+    node.kind === 'word' ? listNames(node.text) : [],
+  );
   // Scripts always write ${NAME}, except in arithmetic.
   const expansions = code.replace(/^\s*#.*$/gmu, '').match(/\$\{[#!]?\w+|\(\(.*\)\)/gu) ?? [];
   return {

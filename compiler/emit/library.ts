@@ -80,8 +80,11 @@ const converters: Readonly<Record<string, (path: string) => string>> = {
   },
   '.sql': (path) => {
     const { name, comment, code } = splitProgram(path, '--');
-    const command = /:'\w+'/u.test(code) ? 'fill_sql "$@"' : 'cat';
-    return `${comment}sql_${name}() {\n  ${command} <<'SQL'\n${indent(code)}\nSQL\n}\n`;
+    const text = `${indent(code)}\nSQL`;
+    // SQL without parameters is a variable, because using that starts no process and cannot fail.
+    return /:'\w+'/u.test(code)
+      ? `${comment}sql_${name}() {\n  fill_sql "$@" <<'SQL'\n${text}\n}\n`
+      : `${comment}IFS= read -rd '' SQL_${name.toUpperCase()} <<'SQL' || true\n${text}\n`;
   },
 };
 

@@ -1,5 +1,6 @@
 // Follows the calls in bash, and tells the usual path from those that `# Rarely:` comments mark.
 
+import { listNames } from '../bash/functions.ts';
 import { flatten, type Outline, parseOutline } from '../bash/syntax.ts';
 import { readCondition } from './changes/collect.ts';
 import type { Condition } from './changes/list.ts';
@@ -49,11 +50,13 @@ export function followUsualPath(
   const reached = new Set<string>();
   const visit = (code: string): void => {
     for (const { node, conditions } of listConditionalNodes(code)) {
-      if (node.kind !== 'word' || reached.has(node.text) || conditions.some(isUnusual)) continue;
-      const callee = functions.get(node.text);
-      if (callee === undefined) continue;
-      reached.add(node.text);
-      visit(callee);
+      if (node.kind !== 'word' || conditions.some(isUnusual)) continue;
+      for (const name of listNames(node.text)) {
+        const callee = functions.get(name);
+        if (callee === undefined || reached.has(name)) continue;
+        reached.add(name);
+        visit(callee);
+      }
     }
   };
   visit(start);

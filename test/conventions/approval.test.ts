@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { parseFunctions } from '../../compiler/bash/functions.ts';
 import { everyScript } from '../tools/every-script.ts';
 
-const writers = everyScript.filter(({ text }) => /\bsql_(write_rows|change_nodes)\b/u.test(text));
+const writers = everyScript.filter(({ text }) => /\bsql_(write_rows|change_nodes)\b/iu.test(text));
 
 test('only the repair script can write rows, and only to apply a plan or to undo one', () => {
   expect(writers.length).toBeGreaterThan(0);
@@ -15,9 +15,9 @@ test('only the repair script can write rows, and only to apply a plan or to undo
     const listCallers = (callee: string) =>
       functions.flatMap(({ name, words }) => (name !== callee && words.has(callee) ? name : []));
     expect(path).toMatch(/\/repair-on-/u);
-    expect(listCallers('sql_write_rows')).toEqual(['change_nodes']);
+    expect(listCallers('SQL_WRITE_ROWS')).toEqual(['change_nodes']);
     expect(listCallers('sql_change_nodes')).toEqual(['change_nodes']);
-    expect(listCallers('sql_find_unapproved')).toEqual(['plan_repair', 'change_nodes']);
+    expect(listCallers('SQL_FIND_UNAPPROVED')).toEqual(['plan_repair', 'change_nodes']);
     expect(listCallers('change_nodes')).toEqual(['apply_plan', 'undo_repair']);
     expect(listCallers('apply_plan')).toEqual(['repair_database']);
   }

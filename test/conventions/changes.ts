@@ -30,7 +30,7 @@ const readOnlyUses = [
   /^rpm --query /u,
   /^xargs -\w (sha256sum|printf) /u,
   /^> (\/dev\/null|\d+|-)$/u,
-  /^(>|mkdir( -p)? --|rm -r?f --) \$\{SCRATCH\b\S*$/u, // in memory
+  /^(>|mkdir( -p)? --|rm -r?f --) \$\{(SHARED_)?SCRATCH\b\S*$/u, // in memory
 ];
 
 /** Functions that pass their arguments on to a program. They are judged where they are called. */

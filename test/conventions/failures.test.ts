@@ -9,21 +9,24 @@ import {
   findFailuresAsAnswers,
   findJqConditions,
   findMaskedSubstitutions,
+  findNeedlessGuards,
   findUncheckedCommands,
   type Lapse,
 } from './failures.ts';
 
-/** One script of each kind that a recovery runs. */
-const scripts = [
-  ...new Map(
-    everyScript
-      .filter(({ path }) => !/before\/|triage|review|set-up/u.test(path))
-      .map(({ orchestrator, path, text }) => [
-        orchestrator + path.replace(/h-\d|\d\d-/gu, ''),
-        text,
-      ]),
-  ).values(),
-].map(parseFunctions);
+/** Parses one script of each kind whose path is selected. */
+function parseScripts(isSelected: (path: string) => boolean) {
+  const texts = everyScript
+    .filter(({ path }) => isSelected(path))
+    .map(
+      ({ orchestrator, path, text }) =>
+        [orchestrator + path.replace(/h-\d|\d\d-/gu, ''), text] as const,
+    );
+  return [...new Map(texts).values()].map(parseFunctions);
+}
+
+/** The scripts of a recovery, and those for backups. The others only report, or set up a host. */
+const scripts = parseScripts((path) => !/watch|triage|review|set-up/u.test(path));
 
 const functions = [...new Map(scripts.flat().map((one) => [one.text, one])).values()];
 
@@ -39,6 +42,13 @@ test('whatever a condition calls guards each of its reads', { timeout: 300_000 }
   expect(format(scripts.flatMap(findUncheckedCommands))).toEqual([]);
 });
 
+test('a function that always runs with set -e has no guards', { timeout: 300_000 }, () => {
+  // watch.sh runs without set -e, and triage.sh without the trap that reports a failure.
+  const shared = parseScripts((path) => /watch|triage/u.test(path)).flat();
+  const isShared = ({ caller }: Lapse) => shared.some(({ name }) => name === caller);
+  expect(format(findNeedlessGuards(scripts).filter((guard) => !isShared(guard)))).toEqual([]);
+});
+
 test('no substitution loses its status', () => {
   expect(format(functions.flatMap(findMaskedSubstitutions))).toEqual([]);
 });
@@ -51,6 +61,7 @@ test('a predicate aborts if it cannot tell, unless its caller asks again or then
   expect(listCallers(functions.flatMap(findFailuresAsAnswers))).toEqual([
     'has_foreign_swarm_certificate', // the wait for the Swarm asks again
     'has_new_node', // the operator is sent to that machine, which knows
+    'has_recovered_without', // the start guard lets a host boot while its peers are silent
     'has_too_few_managers', // nothing is revived, and the next script requires a leader
     'has_workflow_ended', // the wait for the task asks again
     'is_decodable', // it judges the status itself
@@ -61,6 +72,7 @@ test('a predicate aborts if it cannot tell, unless its caller asks again or then
 
 test('a read in a condition has a branch for its failure, unless that takes the careful way', () => {
   expect(listCallers(functions.flatMap(findAmbiguousAssignments))).toEqual([
+    'check_start', // the start guard lets a host without etcd data boot
     'follow_task', // it asks again, and a task without progress ends the wait with an error
     'get_latest_container', // it asks again, and then exits
     'inspect_database', // the verdict is that the inspection has failed
@@ -83,12 +95,14 @@ test('a read in a condition has a branch for its failure, unless that takes the 
 
 test('no function prints a word in place of failing', () => {
   const printing = functions.filter(({ text }) => /\becho '?(unknown|null)\b/u.test(text));
-  expect(printing.map(({ name }) => name)).toEqual(['get_age']); // for a message, of a backup without a date
+  expect(printing.map(({ name }) => name)).toEqual(['get_age', 'get_backup_age']); // both only describe a backup's age
 });
 
 const checkEach =
   (find: (one: BashFunction) => readonly Lapse[]) => (all: readonly BashFunction[]) =>
     all.flatMap(find);
+
+const findGuards = (all: readonly BashFunction[]) => findNeedlessGuards([all]);
 
 test.each([
   ['a() { if b; then :; fi; }\nb() { x=$(jq .); echo; }', findUncheckedCommands, 1],
@@ -96,6 +110,9 @@ test.each([
   ['a() { wait_for 1 b; }\nb() { for x in 1; do jq .; done; }', findUncheckedCommands, 1],
   ['a() { if b; then :; fi; }\nb() { x=$(jq .) || return; jq .; }', findUncheckedCommands, 0],
   ['a() { b; }\nb() { x=$(jq .); echo; }', findUncheckedCommands, 0],
+  ['a() { b; }\nb() { x=$(jq .) || return; echo; }', findGuards, 1],
+  ['a() { if b; then :; fi; }\nb() { x=$(jq .) || return; echo; }', findGuards, 0],
+  ['a() { trap b EXIT; }\nb() { x=$(jq .) || return; echo; }', findGuards, 0],
   ['a() { for x in $(b); do :; done; mapfile < <(b); }', checkEach(findMaskedSubstitutions), 2],
   ['a() { x=$(b) y=$(b); z=$(<file); }', checkEach(findMaskedSubstitutions), 1],
   ['a() { if jq -e .x file >/dev/null; then :; fi; }', checkEach(findJqConditions), 1],

@@ -230,3 +230,45 @@ export function findAmbiguousAssignments(one: BashFunction): readonly Lapse[] {
     )
     .map((node) => describe(one, node));
 }
+
+/** Functions that are passed by name, as to a trap or a wrapper, may also run without `set -e`. `step` and `run` keep it. */
+function listPassedNames(node: SyntaxNode): readonly string[] {
+  if (node.type !== 'Command') return [];
+  const name = node.name?.text ?? '';
+  const words = [...node.prefix, ...node.args].map((word) => ('text' in word ? word.text : ''));
+  if (name === 'trap' || words[0]?.startsWith('EXIT_HOOKS')) return words.join().split(/\W+/u);
+  if (comparers.test(name) || name === 'local') return [];
+  return words.slice({ run: 1, step: 2 }[name] ?? 0);
+}
+
+/** A function's `COMMAND || return` and `COMMAND || abort`, outside its conditions. */
+function listGuards(one: BashFunction): readonly Lapse[] {
+  const conditions = getUses(one).filter(({ isInCondition }) => isInCondition);
+  return listNodes(parse(one.text)).flatMap((node) => {
+    if (node.type !== 'AndOr' || node.operators.join() !== '||') return [];
+    const [command, guard] = node.commands;
+    if (command === undefined || guard === undefined) return [];
+    const isGuard = /^(return|abort)$/u.test(describe(one, guard).code);
+    const isRead =
+      /^(Command|Pipeline)$/u.test(command.type) && !/^(!|cd )/u.test(one.text.slice(command.pos));
+    const isInCondition = conditions.some((use) => use.node.pos === guard.pos);
+    return isGuard && isRead && !isInCondition ? describe(one, node) : [];
+  });
+}
+
+/** The guards that protect nothing, because their function runs with `set -e` in each of these scripts. */
+export function findNeedlessGuards(
+  scripts: readonly (readonly BashFunction[])[],
+): readonly Lapse[] {
+  const unguarded = new Set(
+    scripts.flatMap((functions) => {
+      const passed = functions.flatMap(getUses).flatMap(({ node }) => listPassedNames(node));
+      const hooks = selectFunctions(functions, passed).map(({ name }) => name);
+      return [...findUnguarded(functions), ...hooks];
+    }),
+  );
+  const functions = new Map(scripts.flat().map((one) => [one.text, one]));
+  return [...functions.values()]
+    .filter(({ name }) => !unguarded.has(name) && !outputs.test(name))
+    .flatMap(listGuards);
+}

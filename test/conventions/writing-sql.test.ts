@@ -32,7 +32,7 @@ test.each(['swarm', 'systemd'] as const)(
   (orchestrator) => {
     const functions = parseFunctions(library[orchestrator]);
     const writing = functions.filter(
-      ({ name, text }) => name.startsWith('sql_') && /^# Writes: /mu.test(text),
+      ({ name, text }) => /^sql_/iu.test(name) && /^# Writes: /mu.test(text),
     );
     const undeclared = writing.flatMap((sql) => {
       const isDeclaration = (line: string) =>
@@ -49,8 +49,8 @@ test.each(['swarm', 'systemd'] as const)(
 /** These only return or raise the text of a statement. */
 const onlyQuoted: Readonly<Record<string, readonly string[]>> = {
   sql_connect_nodes: ['spock.sub_enable'],
-  sql_describe_instance: ['ALTER', 'ALTER SYSTEM', 'GRANT', 'REVOKE'],
-  sql_find_obstacles: ['ALTER ROLE'],
+  SQL_DESCRIBE_INSTANCE: ['ALTER', 'ALTER SYSTEM', 'GRANT', 'REVOKE'],
+  SQL_FIND_OBSTACLES: ['ALTER ROLE'],
 };
 
 test.each(['swarm', 'systemd'] as const)(
@@ -58,7 +58,7 @@ test.each(['swarm', 'systemd'] as const)(
   (orchestrator) => {
     const functions = parseFunctions(library[orchestrator]);
     const undeclared = functions
-      .filter(({ name }) => name.startsWith('sql_'))
+      .filter(({ name }) => /^sql_/iu.test(name))
       .flatMap((sql) => {
         const writes = listWrites(sql.text.replace(/^#.*/gmu, '')).filter(
           (write) => !onlyQuoted[sql.name]?.includes(write),

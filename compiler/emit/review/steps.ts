@@ -20,7 +20,7 @@ interface Step {
 
 export function listSteps(plan: Plan, script: Script, text: string): readonly Step[] {
   const view = createViewBuilder(plan).viewOf(script);
-  const constants = { ...getScriptConstants(script, view), ...getPlanConstants(plan) };
+  const constants = { ...getScriptConstants(plan, script, view), ...getPlanConstants(plan) };
   const functions = indexFunctions(locateSections(text));
   const scope = { constants, parameters: [], variables: new Map(), isApply: false };
   return listStepsOf('apply', functions, scope, readChangeList(text) ?? []);

@@ -71,8 +71,9 @@ export function getPlanConstants(plan: Plan): Constants {
   };
 }
 
-export function getScriptConstants(script: Script, view: ScriptView): Constants {
+export function getScriptConstants({ cluster }: Plan, script: Script, view: ScriptView): Constants {
   const { host, subject, recovery } = view;
+  const stackPrefix = `${cluster.stack}_`;
   const locate = (path: string) => posix.relative(posix.dirname(`/${script.path}`), `/${path}`);
   return {
     PART: getPartTitle(partOfRole[script.role], view.repairsRows),
@@ -81,6 +82,10 @@ export function getScriptConstants(script: Script, view: ScriptView): Constants 
     MACHINE_ID: host.machineId ?? '',
     DATA_DIR: host.data,
     SERVICE: host.service,
+    STACK_PATH: cluster.stackFile ?? `${host.data}/plan-recovery/stack.yaml`,
+    STACK_SERVICE: host.service.startsWith(stackPrefix)
+      ? host.service.slice(stackPrefix.length)
+      : host.service,
     API_URL: host.api,
     CLIENT_URL: host.client,
     PEER_URL: host.peer,

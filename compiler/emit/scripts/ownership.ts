@@ -29,7 +29,8 @@ function listAssignedGlobals({ outline }: BashFunction): readonly string[] {
   const locals = new Set(commands.filter(isLocal).flatMap(listAssignedNames));
   return commands
     .flatMap(listAssignedNames)
-    .filter((name) => /^[A-Z][A-Z0-9_]*$/u.test(name) && !locals.has(name));
+    .filter((name) => /^[A-Z][A-Z0-9_]*$/u.test(name) && !locals.has(name))
+    .filter((name) => !name.startsWith('SQL_')); // a constant, and not state
 }
 
 /** An assignment in front of a command lasts only for that command. */

@@ -41,7 +41,7 @@ export function createScriptEmitter(
     const rendered = render(template, view);
     const parts = splitTemplate(rendered);
     const constants = {
-      ...getScriptConstants(script, view),
+      ...getScriptConstants(plan, script, view),
       ...planConstants,
       OPTION_SYNTAX: new Map([...commonOptions, ...getOptionSyntax(rendered)]),
     };

@@ -4,7 +4,7 @@
 # bash handles a signal immediately only during `wait`. The name distinguishes the children of parallel jobs.
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
-  local pid_file="${SCRATCH%%/databases/*}/child-script.${name}" status=0
+  local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0
   PLAN_LOCK_FD="${LOCK_FD}" bash "${script}" "${arguments[@]}" </dev/null >&3 &
   echo "$!" >"${pid_file}"
   wait "$!" || status=$?
@@ -25,5 +25,5 @@ stop_child_scripts() {
 # Registers an exit hook from a subshell. A subshell cannot change the script's EXIT_HOOKS, so this creates a file.
 add_exit_hook() {
   local hook="$1"
-  : >"${SCRATCH%%/databases/*}/exit-hook.${hook}"
+  : >"${SHARED_SCRATCH}/exit-hook.${hook}"
 }

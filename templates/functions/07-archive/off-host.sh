@@ -5,9 +5,9 @@
 get_file_server() {
   local path="$1"
   local directory mount type source
-  directory=$(realpath --canonicalize-missing -- "${path}")
-  directory=$(get_existing_parent "${directory}")
-  mount=$(findmnt --noheadings --raw --output FSTYPE,SOURCE --target "${directory}" | tail -n 1) || return
+  directory=$(realpath --canonicalize-missing -- "${path}") || abort
+  directory=$(get_existing_parent "${directory}") || abort
+  mount=$(findmnt --noheadings --raw --output FSTYPE,SOURCE --target "${directory}" | tail -n 1) || abort
   read -r type source <<<"${mount}"
   if [[ ! "${type}" =~ ^(nfs4?|cifs|smb3|ceph|glusterfs|lustre|gpfs|beegfs|afs|9p|virtiofs|fuse|fuse\..+)$ ]]; then
     return 1
@@ -34,7 +34,7 @@ get_target_problem() {
     directory=$(call_rclone 60 "${proxy}" backend features "${target}" 2>/dev/null \
       | jq -r 'select(.Features.IsLocal) | .Root') || directory=''
   elif [[ "${target}" != rsync://* ]]; then # a daemon's port on this host may be a tunnel
-    address=$(get_address_in "${target}")
+    address=$(get_address_in "${target}") || return
   fi
   if [[ -n "${address}" ]] && is_own_address "${address}"; then
     echo "${address} is this host"

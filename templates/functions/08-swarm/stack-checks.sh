@@ -3,18 +3,16 @@
 
 require_deployable_stack() {
   local file="$1"
-  local fix stack service services paths path environment
-  path=$(get_stack_file)
-  fix="save a corrected stack file as ${path}, then run this script again"
-  if is_new_machine_view; then fix="correct ${path}, take a backup, then run this script again"; fi
+  local fix stack services paths path environment
+  fix="save a corrected stack file as ${STACK_PATH}, then run this script again"
+  if is_new_machine_view; then fix="correct ${STACK_PATH}, take a backup, then run this script again"; fi
   if has_stack_variables "${file}"; then
     die 78 'the stack file uses environment variables, which this script does not inherit' "${fix}"
   fi
   stack=$(read_stack_file "${file}")
-  service=$(get_own_stack_path)
   services=$(cut -f 1 <<<"${stack}" | sed -n 's,^\(/services/[^/]*\)/.*,\1,p')
-  if [[ -n "${services}" ]] && ! is_listed "${service}" "${services}"; then
-    die 78 "the stack file has no service ${service##*/}" "${fix}"
+  if [[ -n "${services}" ]] && ! is_listed "/services/${STACK_SERVICE}" "${services}"; then
+    die 78 "the stack file has no service ${STACK_SERVICE}" "${fix}"
   fi
 
   paths=$(list_stack_files "${stack}")
@@ -33,15 +31,14 @@ require_deployable_stack() {
 require_valid_stack_syntax() {
   local file="$1" paths="$2" fix="$3"
   local deployed path text error status=0 unknown_flag=125
-  deployed=$(get_stack_file)
   while IFS= read -r path; do
     if [[ -n "${path}" && ! -e "${path}" ]]; then return; fi
   done <<<"${paths}"
-  deployed=$(get_existing_parent "${deployed%/*}")
+  deployed=$(get_existing_parent "${STACK_PATH%/*}")
   text=$(add_stack_version "${file}")
   error=$(cd -- "${deployed}" && docker_once stack config --compose-file - <<<"${text}" 2>&1 >/dev/null) || status="$?"
   # Docker's messages about an invalid stack file vary, so status 1 with any message counts as a rejection.
-  check_answer "^1 .|^${unknown_flag} " 'docker stack config' "${status}" "${error}" || abort
+  check_answer "^1 .|^${unknown_flag} " 'docker stack config' "${status}" "${error}"
   if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
 }
 
@@ -132,7 +129,7 @@ require_stack_image() {
 # down. So this refuses if the last container had another host name and the stack file also requires that name. Neither
 # is proof alone: the stack file may be outdated, and a container's host name may come from "hostname:".
 require_unchanged_host_name() {
-  local service former current file stack constraints
+  local service former current stack constraints
   if ! is_one_of "${SWARM_ACTION}" keep revive; then return 0; fi # a new Swarm pins the service to this node
   if [[ "${SWARM_ACTION}" == 'keep' ]]; then
     service=$(docker_retry service inspect "${SERVICE}")
@@ -142,13 +139,11 @@ require_unchanged_host_name() {
   former=$(get_latest_container | jq -r '.Config.Hostname // empty')
   current=$(get_docker_info .Name)
   if [[ "${former:-${current}}" == "${current}" ]]; then return 0; fi
-  file=$(get_stack_file)
-  if [[ ! -s "${file}" ]]; then
+  if [[ ! -s "${STACK_PATH}" ]]; then
     warn "the container of ${SERVICE} had the host name ${former}, and this machine has ${current}. That is harmless if the stack file sets hostname:. If it has node.hostname==${former} instead, phase 1 will stop after the revival, until you change that constraint"
     return
   fi
-  stack=$(read_stack_file "${file}")
-  service=$(get_own_stack_path)
-  constraints=$(get_stack_values "${stack}" "${service}/deploy/placement/constraints")
+  stack=$(read_stack_file "${STACK_PATH}")
+  constraints=$(get_stack_values "${stack}" "/services/${STACK_SERVICE}/deploy/placement/constraints")
   if is_listed "node.hostname==${former}" "${constraints// /}"; then require_host_name_in "${constraints}"; fi
 }

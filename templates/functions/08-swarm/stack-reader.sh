@@ -86,8 +86,6 @@ get_stack_values() {
   awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"
 }
 
-get_own_stack_path() { echo "/services/${SERVICE#"${STACK}_"}"; }
-
 # Prints the image of a service, by default this host's.
 get_stack_image() {
   local stack="$1" service="${2:-${SERVICE}}"
@@ -96,10 +94,9 @@ get_stack_image() {
 
 # Reads paths, and prints them as absolute ones. Relative paths start at the directory of the deployed stack file.
 resolve_stack_paths() {
-  local file path
-  file=$(get_stack_file)
+  local path
   while IFS= read -r path; do
-    if [[ "${path}" != /* ]]; then path="${file%/*}/${path}"; fi
+    if [[ "${path}" != /* ]]; then path="${STACK_PATH%/*}/${path}"; fi
     realpath --canonicalize-missing --no-symlinks -- "${path}"
   done
 }
@@ -113,11 +110,9 @@ list_stack_files() {
 # Prints the paths on the host that this host's service mounts. Other sources are named volumes.
 list_stack_mounts() {
   local stack="$1"
-  local service
-  service=$(get_own_stack_path)
   {
-    get_stack_values "${stack}" "${service}/volumes" | sed -n 's/:.*//p'
-    get_stack_values "${stack}" "${service}/volumes/source"
+    get_stack_values "${stack}" "/services/${STACK_SERVICE}/volumes" | sed -n 's/:.*//p'
+    get_stack_values "${stack}" "/services/${STACK_SERVICE}/volumes/source"
   } | sed -n '/^[./]/p' | resolve_stack_paths
 }
 
@@ -141,13 +136,12 @@ list_external_objects() {
 # Prints NAME=VALUE for the variables of this host's service. Of two with the same name, the later one counts.
 list_stack_environment() {
   local stack="$1"
-  local service paths path file
-  service=$(get_own_stack_path)
-  paths=$(get_stack_values "${stack}" "${service}/env_file" | resolve_stack_paths)
+  local paths path file
+  paths=$(get_stack_values "${stack}" "/services/${STACK_SERVICE}/env_file" | resolve_stack_paths)
   while IFS= read -r path; do
     if [[ -n "${path}" ]] && file=$(locate_file "${path}"); then awk '{ sub(/\r$/, "") } /^[^#]+=/' "${file}"; fi
   done <<<"${paths}"
-  awk -F '\t' -v path="${service}/environment" '
+  awk -F '\t' -v path="/services/${STACK_SERVICE}/environment" '
     $1 == path { print $2 }
     index($1, path "/") == 1 { print substr($1, length(path) + 2) "=" $2 }' <<<"${stack}"
 }

@@ -1,10 +1,8 @@
 require_stack_source() {
   local reason="$1"
-  local file
-  file=$(get_stack_file)
-  find_stack_source "${file}"
+  find_stack_source "${STACK_PATH}"
   if [[ ! -s "${STACK_SOURCE}" ]]; then
-    die 78 "${reason}, and there is no stack file to deploy" "copy it to ${file}, then run this script again"
+    die 78 "${reason}, and there is no stack file to deploy" "copy it to ${STACK_PATH}, then run this script again"
   fi
   require_deployable_stack "${STACK_SOURCE}"
 }
@@ -28,19 +26,16 @@ find_stack_source() {
   done <<<"${backups}"
 }
 
-get_stack_file() { printf '%s\n' "${STACK_FILE:-${DATA_DIR}/plan-recovery/stack.yaml}"; }
-
 # Creates a Swarm with every Control Plane scaled to 0. The node stays drained until set_recovery_mark, so that no
 # Control Plane starts before its data is in place.
 create_swarm() {
-  local node_state listing node stack_file
+  local node_state listing node
   local -a options
-  stack_file=$(get_stack_file)
   pull_missing_image
   install_archived_files
   # When: the stack file is missing
   # Change: write ${STACK_FILE} (from the backup)
-  if [[ ! -s "${stack_file}" ]]; then run install -D -m 600 -- "${STACK_SOURCE}" "${stack_file}"; fi
+  if [[ ! -s "${STACK_PATH}" ]]; then run install -D -m 600 -- "${STACK_SOURCE}" "${STACK_PATH}"; fi
   set_marker deploying
   load_docker_info # this machine may have just left a Swarm
   node_state=$(get_docker_info .Swarm.LocalNodeState)
@@ -56,7 +51,7 @@ create_swarm() {
   # Change: docker node update --availability drain <node>
   run docker_retry node update --availability drain "${node}"
   # Change: docker stack deploy --resolve-image never --compose-file - ${STACK}
-  run deploy_stack "${stack_file}"
+  run deploy_stack "${STACK_PATH}"
   scale_down_hosts "${HOSTS[@]}"
   pin_service "${SERVICE}" "${node}"
   run touch -- plan-recovery/new-swarm
@@ -139,34 +134,28 @@ get_corrected_stack() {
 # Sets PINS to each service's current node, and CORRECTED_STACK to a corrected text of the stack file if one is needed.
 # Deploying a file that pins services to replaced nodes would stop those servers, and can lose quorum again.
 assess_stack_file() {
-  local file
-  file=$(get_stack_file)
   PINS=$(get_pins)
   CORRECTED_STACK=''
-  if [[ ! -s "${file}" ]]; then return; fi
-  CORRECTED_STACK=$(get_corrected_stack "${file}" "${PINS}")
-  if [[ "${CORRECTED_STACK}" == "$(<"${file}")" ]]; then CORRECTED_STACK=''; fi
+  if [[ ! -s "${STACK_PATH}" ]]; then return; fi
+  CORRECTED_STACK=$(get_corrected_stack "${STACK_PATH}" "${PINS}")
+  if [[ "${CORRECTED_STACK}" == "$(<"${STACK_PATH}")" ]]; then CORRECTED_STACK=''; fi
 }
 
 is_corrected_stack_pending() {
-  local file
-  file=$(get_stack_file) || abort
-  [[ -n "${CORRECTED_STACK}" ]] && [[ ! -e "${file}.corrected" || "$(<"${file}.corrected")" != "${CORRECTED_STACK}" ]]
+  local file="${STACK_PATH}.corrected"
+  [[ -n "${CORRECTED_STACK}" ]] && [[ ! -e "${file}" || "$(<"${file}")" != "${CORRECTED_STACK}" ]]
 }
 
 write_corrected_stack() {
-  local file
-  file=$(get_stack_file)
   # Change: write ${STACK_FILE}.corrected
-  run write_file "${file}.corrected" <<<"${CORRECTED_STACK}"
+  run write_file "${STACK_PATH}.corrected" <<<"${CORRECTED_STACK}"
 }
 
 report_stack_file() {
-  local file name node host is_outdated='no' removed=''
+  local name node host file="${STACK_PATH}" is_outdated='no' removed=''
   local -a pin_files=("${RUN_DIR}/pins")
-  file=$(get_stack_file)
   if [[ -n "${CORRECTED_STACK}" ]]; then
-    remind "${file} has replaced nodes or former addresses, and deploying it can lose quorum again. Replace every copy of it with ${file}.corrected"
+    remind "${STACK_PATH} has replaced nodes or former addresses, and deploying it can lose quorum again. Replace every copy of it with ${STACK_PATH}.corrected"
     file+='.corrected' is_outdated='yes'
   fi
   if [[ -f "${file}" ]]; then pin_files+=("${file}"); fi

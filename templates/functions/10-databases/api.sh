@@ -112,19 +112,12 @@ get_removal_record() {
 # Edits a database's removal record with a jq program, and saves the result both in etcd and in this script's copy.
 edit_removal_record() {
   local database="$1" jq_arguments=("${@:2}")
-  local directory record
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local record
   record=$(jq -c "${jq_arguments[@]}" "${directory}/record.json")
   # Change: etcdctl put plan-recovery/removed/${database}
   run etcdctl_timed put "plan-recovery/removed/${database}" <<<"${record}"
   echo "${record}" >"${directory}/record.json"
-}
-
-# Prints the in-memory directory in which load_database keeps a database's files. A background job that works on the
-# database uses the same directory as its SCRATCH.
-get_database_directory() {
-  local database="$1"
-  echo "${SCRATCH%%/databases/*}/databases/${database}"
 }
 
 # Sets DATABASES to the ids of all databases, sets HOST_ENTRIES and KEY_ROOT, and loads each database.
@@ -146,15 +139,14 @@ load_listed_databases() {
   for database in "${DATABASES[@]}"; do load_database "${database}" || return; done
 }
 
-# Writes these files to the database's directory:
+# Writes these files to the database's directory in memory. A background job for the database has it as its SCRATCH.
 #   stored.json     the spec in etcd
 #   database.json   the API's response
 #   request.json    an update request that changes nothing
 #   record.json     the removal record
 load_database() {
   local database="$1"
-  local directory
-  directory=$(get_database_directory "${database}") || return
+  local directory="${SHARED_SCRATCH}/databases/${database}"
   mkdir -p -- "${directory}" || return
   get_stored_value "/database_specs/${database}" >"${directory}/stored.json" || die_unreadable "${database}"
   get_database "${database}" >"${directory}/database.json" \
@@ -181,8 +173,8 @@ build_update_request() {
 # reject a service (such as PostgREST) that has no database user to connect as.
 require_valid_update() {
   local database="$1" request_file="$2" removed_hosts="$3" fix="$4"
-  local directory down host silent users
-  directory=$(get_database_directory "${database}") || return
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local down host silent users
   down=$(jq_list_unhealthy_hosts -nr --arg removed "${removed_hosts}" \
     "${request_file}" "${directory}/database.json" - <<<"${HOST_ENTRIES}") || return
   if [[ -n "${down}" ]]; then

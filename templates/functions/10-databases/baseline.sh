@@ -2,15 +2,14 @@
 # per-node metadata is called the node's profile. Every backup of the Control Plane saves the profiles in etcd as the
 # database's baseline, so that a rebuilt node can be compared with the node that it replaces.
 
-# Prints {NODE: PROFILE} for each node whose primary answers, and adds that primary's id as `instance`. sql_node_profile
+# Prints {NODE: PROFILE} for each node whose primary answers, and adds that primary's id as `instance`. SQL_NODE_PROFILE
 # describes the fields.
 get_profiles() {
   local database="$1" database_file="$2"
-  local name instances sql
+  local name instances
   name=$(jq -r .spec.database_name "${database_file}") || return
   instances=$(jq -r '.instances[]?.id' "${database_file}") || return
-  sql=$(sql_node_profile) || return
-  ask_instances 30 "${database}" "${name}" "${instances}" profile "${sql}" \
+  ask_instances 30 "${database}" "${name}" "${instances}" profile "${SQL_NODE_PROFILE}" \
     | jq -c 'INDEX(to_entries[] | (.value.profile | values) + {instance: .key}; .node)'
 }
 

@@ -80,8 +80,8 @@ Verification will show the remedy"
 # deployed, and its instances are stopped although no operator has stopped them.
 is_deleted_since_backup() {
   local database="$1"
-  local directory created restored deployed stopped
-  directory=$(get_database_directory "${database}") || abort
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local created restored deployed stopped
   has_marker from-backup || return 1
   # A database that was created after etcd was restored, for example from pgBackRest, cannot be in the backup.
   created=$(jq -r .created_at "${directory}/database.json") || abort

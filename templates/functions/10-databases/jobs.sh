@@ -5,8 +5,7 @@
 # --parallel.
 start_job() {
   local subject="$2"
-  local job_directory
-  job_directory=$(get_database_directory "${subject}")
+  local job_directory="${SHARED_SCRATCH}/databases/${subject}"
   mkdir -p -- "${job_directory}"
   echo killed >"${job_directory}/status"
   while is_at_job_limit; do wait -n || true; done
@@ -32,7 +31,7 @@ wait_for_jobs() {
   wait
   for database in "${JOBS[@]}"; do
     forget_instance_access "${database}"
-    directory=$(get_database_directory "${database}")
+    directory="${SHARED_SCRATCH}/databases/${database}"
     status=$(<"${directory}/status")
     if [[ "${status}" == 0 ]]; then continue; fi
     if ! is_reported "${status/killed/137}"; then

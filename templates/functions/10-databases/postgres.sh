@@ -52,19 +52,16 @@ die_unanswered() {
 # provider's primary, and `to` is the subscriber's primary.
 catch_up() {
   local database="$1" database_name="$2" provider="$3" from="$4" to="$5"
-  local sql position
-  sql=$(sql_sync_event) || return
+  local position
   # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data)
-  position=$(retry_once ask_instance "${database}" "${from}" "${database_name}" "${sql}") || return
+  position=$(retry_once ask_instance "${database}" "${from}" "${database_name}" "${SQL_SYNC_EVENT}") || return
   poll_until "${DEADLINE_FRESH}" "${to} to catch up with ${provider}" true \
     probe_received "${database}" "${to}" "${database_name}" "${provider}" "${position}"
 }
 
 probe_received() {
   local database="$1" instance="$2" database_name="$3" provider="$4" position="$5"
-  local sql
-  sql=$(sql_progress) || return
-  ask_instances 30 "${database}" "${database_name}" "${instance}" progress "${sql}" \
+  ask_instances 30 "${database}" "${database_name}" "${instance}" progress "${SQL_PROGRESS}" \
     | jq --arg provider "${provider}" --argjson position "${position}" '.[].progress[$provider].lsn >= $position'
 }
 
@@ -72,20 +69,18 @@ probe_received() {
 # commit nothing until autovacuum happens to run, so this function commits a transaction that changes no data.
 commit_empty_transaction() {
   local database="$1" instance="$2" database_name="$3"
-  local sql
-  sql=$(sql_commit_empty_transaction) || return
   # Change: psql SELECT pg_logical_emit_message(...) (an empty transaction, which a copy waits for)
-  ask_instance "${database}" "${instance}" "${database_name}" "${sql}" >/dev/null || true # retried while the task waits
+  ask_instance "${database}" "${instance}" "${database_name}" "${SQL_COMMIT_EMPTY_TRANSACTION}" >/dev/null \
+    || true # retried while the task waits
 }
 
 # Prints a suffix for a message that lists the open transactions, if there are any. They block the creation of the
 # replication slot that is needed to copy a node.
 describe_open_transactions() {
   local database="$1"
-  local instances sql
+  local instances
   instances=$(get_database "${database}" | jq -r '.instances[]?.id') || return 0
-  sql=$(sql_list_open_transactions) || return
-  ask_instances 30 "${database}" postgres "${instances}" open "${sql}" | jq -r '[to_entries[]
+  ask_instances 30 "${database}" postgres "${instances}" open "${SQL_LIST_OPEN_TRANSACTIONS}" | jq -r '[to_entries[]
     | "\(.value.open[]?) on \(.key)"] | select(. != []) | ". A copy cannot begin until you end \(join(", and "))"'
 }
 
@@ -94,11 +89,10 @@ describe_open_transactions() {
 # leaves those files empty. This script has no shell on the other hosts, so it has Postgres run sync there.
 flush_instance_files() {
   local database="$1"
-  local instances sql
+  local instances
   instances=$(get_database "${database}" | jq -r '.instances[]? | select(.state != "stopped").id') || return
-  sql=$(sql_flush_files) || return
   # Change: psql COPY ... TO PROGRAM ... (runs sync on each instance, after the Control Plane has written its files)
-  ask_instances "${DEADLINE_API}" "${database}" postgres "${instances}" flushed "${sql}" \
+  ask_instances "${DEADLINE_API}" "${database}" postgres "${instances}" flushed "${SQL_FLUSH_FILES}" \
     | jq -r '[to_entries[] | select(.value.flushed | not).key] | join(", ")'
 }
 

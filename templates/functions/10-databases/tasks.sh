@@ -97,16 +97,16 @@ get_task_progress() {
 }
 
 # Reads a database's Patroni keys, and prints an array with the copy progress of each node that is being added. A node
-# that does not answer is left out. Each element has `node` and the fields of sql_copy_state.
+# that does not answer is left out. Each element has `node` and the fields of SQL_COPY_STATE.
 get_node_copies() {
   local database="$1"
-  local directory name sql node primary copy
-  directory=$(get_database_directory "${database}") || return
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local name node primary copy
   name=$(jq -r .spec.database_name "${directory}/database.json") || return
-  sql=$(sql_copy_state) || return
   jq -nr '[input | select(.update.kind == "addition").copied[]?] as $nodes
     | input | $nodes[] as $node | "\($node) \(.["\($node)/leader"] | values)"' "${directory}/record.json" - | while read -r node primary; do
-    copy=$(ask_instance "${database}" "${primary}" "${name}" "${sql}") || continue # Postgres may not be running yet
+    # Postgres may not be running on the new node yet.
+    copy=$(ask_instance "${database}" "${primary}" "${name}" "${SQL_COPY_STATE}") || continue
     jq -c --arg node "${node}" 'objects | .node = $node' <<<"${copy}" || exit
   done | jq -sc .
 }
@@ -120,10 +120,9 @@ list_replica_sources() {
 # Reads the Patroni keys of a database, and prints a line for each node whose primary is sending a base backup.
 describe_replica_copies() {
   local database="$1"
-  local sql node primary megabytes
-  sql=$(sql_streamed_megabytes) || return
+  local node primary megabytes
   list_replica_sources | while read -r node primary; do
-    megabytes=$(ask_instance "${database}" "${primary}" postgres "${sql}") || continue
+    megabytes=$(ask_instance "${database}" "${primary}" postgres "${SQL_STREAMED_MEGABYTES}") || continue
     if [[ "${megabytes}" != 'null' ]]; then echo "${node} has sent ${megabytes} MB to new replicas"; fi
   done
 }
@@ -174,10 +173,10 @@ flush_new_nodes() {
 # this function commits an empty transaction on each node, so that an idle database does not stall the task.
 end_wait_for_commit() {
   local database="$1"
-  local answer directory name instances instance
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local answer name instances instance
   answer=$(jq_is_waiting_for_commit -c "${SCRATCH}/task-log.json" 2>/dev/null) || return 0
   if [[ "${answer}" != 'true' ]]; then return 0; fi
-  directory=$(get_database_directory "${database}") || return
   name=$(jq -r .spec.database_name "${directory}/database.json") || return
   instances=$(jq -r '.instances[]?.id' "${directory}/database.json") || return
   for instance in ${instances}; do commit_empty_transaction "${database}" "${instance}" "${name}" || return; done
@@ -187,12 +186,11 @@ end_wait_for_commit() {
 # which the task would look stalled. This function completes that checkpoint at once.
 end_wait_for_checkpoint() {
   local database="$1"
-  local primaries sql
+  local primaries
   if [[ -z "${database}" ]]; then return 0; fi
   primaries=$(get_keys_below "/patroni/${database}:" 3>/dev/null | list_replica_sources | cut -d ' ' -f 2) || return 0
-  sql=$(sql_finish_checkpoint) || return
   # Change: psql CHECKPOINT (on a primary, if the copy of a new replica is waiting for one)
-  ask_instances 30 "${database}" postgres "${primaries}" result "${sql}" >/dev/null
+  ask_instances 30 "${database}" postgres "${primaries}" result "${SQL_FINISH_CHECKPOINT}" >/dev/null
 }
 
 # Exits unless the task that wait_for_task saw finish has succeeded. The API reports most errors only in the task's

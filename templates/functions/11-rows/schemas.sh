@@ -12,10 +12,9 @@ compare_schemas() {
 
 read_schema_differences() {
   local database="$1" database_name="$2" primaries="$3"
-  local sql instances
-  sql=$(sql_describe_schema) || return
+  local instances
   instances=$(jq -r '.[]' <<<"${primaries}") || return
-  ask_instances 30 "${database}" "${database_name}" "${instances}" schema "${sql}" \
+  ask_instances 30 "${database}" "${database_name}" "${instances}" schema "${SQL_DESCRIBE_SCHEMA}" \
     | jq -ce --argjson primaries "${primaries}" 'select(all(.schema)) as $answers
       | {schemas: [$primaries | to_entries[] | {node: .key} + $answers[.value].schema]}' | jq_compare_schemas -r
 }

@@ -35,7 +35,7 @@ advance_subscriptions() {
   # Change: psql CREATE FUNCTION pg_temp. ... (to read the WAL)
   # Change: psql CREATE TEMP TABLE ...
   # Irreversible: psql SELECT pg_replication_origin_advance(...) (to the last commit that the node has applied)
-  sql=$(sql_prepare_session && sql_list_wal && sql_advance_origins)
+  sql="${SQL_PREPARE_SESSION}${SQL_LIST_WAL}${SQL_ADVANCE_ORIGINS}"
   ask_instances 60 "${database}" "${name}" "${primaries}" missed "${sql}" \
     | jq -r 'to_entries[] | "\(.key) \(.value.missed // ["the other nodes"] | select(. != []) | join(", "))"' \
     | while read -r instance missed; do

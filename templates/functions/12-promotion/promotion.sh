@@ -101,7 +101,7 @@ observe_held_node() {
       if [[ -d "${directory}/pgdata" ]]; then echo "{\"${id}\": {\"has_data\": true}}"; fi
     fi
   done <<<"${listing}"
-  sql=$(sql_instance_state)
+  sql="${SQL_INSTANCE_STATE}"
   states=$(ask_instances 30 "${database}" postgres "${running}" state "${sql}")
   echo "${states}"
   listing=$(jq -r 'with_entries(select(.value.state)) | keys[] as $id

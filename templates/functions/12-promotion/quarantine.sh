@@ -30,9 +30,9 @@ get_etcd_roles() {
   local user="$1"
   local entry users
   if ! entry=$(etcdctl_timed user get -w json "${user}" 2>/dev/null); then
-    users=$(read_etcd user list) || return
+    users=$(read_etcd user list)
     if ! is_listed "${user}" "${users}"; then return 0; fi
-    entry=$(read_etcd user get -w json "${user}") || return
+    entry=$(read_etcd user get -w json "${user}")
   fi
   jq -r '.roles[]?' <<<"${entry}"
 }

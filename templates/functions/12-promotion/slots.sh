@@ -11,7 +11,7 @@
 #   read_only     the instances that stay read-only until their missing slots exist and their sequences are advanced
 #   may_lag       whether an instance that was left out of the promotion may have had more commits
 #   is_promoted   whether the new primary is running and has been prepared for writes
-#   peers         {PEER: {has_slot, position, last_commit, received_until}} as of the promotion: see sql_list_peers.
+#   peers         {PEER: {has_slot, position, last_commit, received_until}} as of the promotion: see SQL_LIST_PEERS.
 #                 sent_until is added when the peer is checked: the time up to which it has this node's commits
 
 # Terminates any process that is using one of a replica's Spock slots. Then prints {obstacle, progress, peers}: any
@@ -19,13 +19,10 @@
 # answer, unless an obstacle has been found.
 observe_slots() {
   local database="$1" name="$2" instance="$3"
-  local obstacle_sql progress_sql peers_sql
-  obstacle_sql=$(sql_release_slots && echo ';' && sql_find_slot_obstacle) || return
-  progress_sql=$(sql_progress) && peers_sql=$(sql_list_peers) || return
   # When: the database has other nodes
   # Change: psql SELECT pg_terminate_backend(...) (the process that holds one of the replica's Spock slots)
-  ask_instances 30 "${database}" "${name}" "${instance}" obstacle "${obstacle_sql}" "${instance}" progress \
-    "${progress_sql}" "${instance}" peers "${peers_sql}" \
+  ask_instances 30 "${database}" "${name}" "${instance}" obstacle "${SQL_RELEASE_SLOTS};${SQL_FIND_SLOT_OBSTACLE}" \
+    "${instance}" progress "${SQL_PROGRESS}" "${instance}" peers "${SQL_LIST_PEERS}" \
     | jq -nce 'input[] | select(.obstacle > "" or (.obstacle and has("progress") and .peers))'
 }
 
@@ -52,7 +49,8 @@ park_slots() {
   record=$(jq_record_promotion -nc --arg instance '' --argjson may_lag "${may_lag}" \
     <<<"${earlier} ${peers} ${progress}") || abort
   save_promotion "${scope}" "${record}" || abort
-  sql=$(sql_park_slots is_replaying="${is_replaying}" && echo ';' && sql_list_peers) || abort
+  sql=$(sql_park_slots is_replaying="${is_replaying}") || abort
+  sql+=$'\n'";${SQL_LIST_PEERS}"
   # When: the database has other nodes
   # Change: psql SELECT pg_terminate_backend(...) (the process that holds one of the replica's Spock slots)
   # Change: psql SELECT pg_copy_logical_replication_slot(...) (copies each Spock slot to plan_recovery_<subscriber>)
@@ -90,12 +88,11 @@ save_promotion() {
 # SYSTEM in a query with several statements.
 set_read_only() {
   local database="$1" instance="$2" value="$3"
-  local sql reload
-  if [[ "${value}" == 'on' ]]; then sql=$(sql_refuse_writes) || return; else sql=$(sql_accept_writes) || return; fi
-  reload=$(sql_reload_settings) || return
+  local sql
+  if [[ "${value}" == 'on' ]]; then sql="${SQL_REFUSE_WRITES}"; else sql="${SQL_ACCEPT_WRITES}"; fi
   # Change: psql ALTER SYSTEM ... default_transaction_read_only (on, until the new primary is prepared)
   # Change: psql SELECT pg_reload_conf()
-  run query_instance "${database}" "${instance}" postgres '\set ON_ERROR_STOP on' "${sql}" "${reload}" </dev/null
+  run query_instance "${database}" "${instance}" postgres '\set ON_ERROR_STOP on' "${sql}" "${SQL_RELOAD_SETTINGS}" </dev/null
 }
 
 # Waits for a promotion, and then prepares the new primary for writes: creates its missing slots, and advances its
@@ -120,7 +117,7 @@ open_promoted_node() {
   # Change: psql SELECT pg_create_logical_replication_slot(...)
   if [[ "${missing}" != '[]' ]]; then run query_instance "${database}" "${primary}" "${name}" "${sql}" </dev/null; fi
   if [[ "${may_lag}" == 'true' ]]; then
-    sql=$(sql_skip_keys)
+    sql="${SQL_SKIP_KEYS}"
     # When: an instance is left out
     # Irreversible: psql SELECT setval(...) (skips up to 10,000 keys that the old primary may have used)
     run query_instance "${database}" "${primary}" "${name}" "${sql}" </dev/null
@@ -142,9 +139,9 @@ open_promoted_node() {
 # unless commits are waiting for a synchronous standby.
 probe_primary() {
   local scope="$1"
-  local leader sql
+  local leader
   leader=$(get_record "/patroni/${scope}/leader") || return
-  sql=$(sql_instance_state) || return
-  ask_instances 30 "${scope%%:*}" postgres "${leader:-none}" state "${sql}" | jq -r 'keys[0] as $leader | .[].state
-    | if .is_primary then "primary \($leader) \(.awaited_standbys // "")" else "not promoted" end'
+  ask_instances 30 "${scope%%:*}" postgres "${leader:-none}" state "${SQL_INSTANCE_STATE}" \
+    | jq -r 'keys[0] as $leader | .[].state
+      | if .is_primary then "primary \($leader) \(.awaited_standbys // "")" else "not promoted" end'
 }

@@ -23,7 +23,7 @@ finish_promotions() {
 
 resume_subscribers() {
   local database="$1" records="$2"
-  local plan name primaries silent pair scope peer own theirs slots sql progress
+  local plan name primaries silent pair scope peer own theirs slots progress
   local -a pairs resumed=()
   info "Looking for the nodes of ${database} that have to subscribe to a new primary"
   if ! plan=$(plan_subscriptions "${database}" "${records}"); then
@@ -38,11 +38,10 @@ resume_subscribers() {
   advance_subscriptions "${database}" "${name}" "${primaries}"
   # Rarely: a host has moved
   if ((${#pairs[@]} > 0)); then repoint_subscriptions "${database}"; fi
-  sql=$(sql_progress)
   for pair in "${pairs[@]}"; do
     read -r scope peer own theirs slots <<<"${pair}"
     progress='{}'
-    if [[ "${theirs}" != 'removed' ]] && ! progress=$(ask_instance "${database}" "${theirs}" "${name}" "${sql}"); then
+    if [[ "${theirs}" != 'removed' ]] && ! progress=$(ask_instance "${database}" "${theirs}" "${name}" "${SQL_PROGRESS}"); then
       warn "could not query ${theirs}, so ${peer} does not receive the changes of ${scope} yet. A later step tries again"
       continue
     fi
@@ -61,14 +60,13 @@ resume_subscribers() {
 # for the primaries that should answer: those of promoted nodes, and of nodes with an instance on this host.
 plan_subscriptions() {
   local database="$1" records="$2"
-  local description fields name instances sql deadline profiles plan
+  local description fields name instances deadline profiles plan
   description=$(get_database "${database}") || return
   fields=$(jq -r '"\([.instances[]?.id] | join(" "));\(.spec.database_name)"' <<<"${description}") || return
   IFS=';' read -r instances name <<<"${fields}"
-  sql=$(sql_node_profile) || return
   deadline=$(get_deadline "${DEADLINE_FRESH}") || return
   while true; do
-    profiles=$(ask_instances 30 "${database}" "${name}" "${instances}" profile "${sql}") || return
+    profiles=$(ask_instances 30 "${database}" "${name}" "${instances}" profile "${SQL_NODE_PROFILE}") || return
     plan=$(jq_plan_subscriptions -nr --arg host "${HOST}" <<<"${records} ${description} ${profiles}") || return
     if [[ -z "${plan%%$'\n'*}" ]] || ! is_before "${deadline}"; then break; fi
     info "Waiting for the primary of ${plan%%$'\n'*} in database ${database}"
@@ -169,7 +167,7 @@ check_gaps() {
 find_end_of_gap() {
   local database="$1" name="$2" provider="$3" from="$4" to="$5" after="$6"
   local sql caught_up
-  sql=$(sql_commit_clock) || return
+  sql="${SQL_COMMIT_CLOCK}"
   caught_up=$(ask_instance "${database}" "${from}" "${name}" "${sql}" | jq -er .) || return
   catch_up "${database}" "${name}" "${provider}" "${from}" "${to}" || return
   sql=$(sql_first_applied provider="${provider}" after="${after}" caught_up="${caught_up}") || return

@@ -48,7 +48,7 @@ probe_wal_tail() {
   last="${segments[-1]##*/}"
   records=$(read_wal "${instance}" "${directory}" --limit 1 --start "${earlier}" "${before}" "${last}" 2>&1) \
     || status=$?
-  check_answer "${unreadable}" 'pg_waldump' "${status}" "${records}" || return
+  check_answer "${unreadable}" 'pg_waldump' "${status}" "${records}"
   if ((status != 0)); then
     debug "could not read the WAL in ${directory}: ${records}"
     echo possible
@@ -56,7 +56,7 @@ probe_wal_tail() {
   fi
   { records=$(read_wal "${instance}" "${directory}" --rmgr Transaction --start "${start}" "${first}" "${last}"); } \
     2>"${SCRATCH}/wal-error" || status=$?
-  check_answer "${unreadable}" 'pg_waldump' "${status}" "$(<"${SCRATCH}/wal-error")" || return
+  check_answer "${unreadable}" 'pg_waldump' "${status}" "$(<"${SCRATCH}/wal-error")"
   if [[ "${first}" != "${before}" ]] && { [[ "${last}" == "${before}" ]] || is_preallocated "${wal}/${first}"; }; then
     stop="${position}" # the next segment was never begun
   elif ((status == 0)); then

@@ -1,4 +1,4 @@
-# Reads a database, the host entries, and each instance's result of sql_find_obstacles. Prints the combined obstacles to
+# Reads a database, the host entries, and each instance's result of SQL_FIND_OBSTACLES. Prints the combined obstacles to
 # adding a node to that database while it has $survivors other nodes, including obstacles that come from its spec and
 # its hosts. $has_scripts is false before Control Plane 0.8, and $offset is the UTC offset of the Control Plane.
 include "slot-names";

@@ -1,24 +1,24 @@
 # Checks whether a node of a database could be rebuilt by copying another node. The check runs in the rehearsal (a
 # restore test before any incident), before a node is dropped, and before a new node is copied.
 
-# Prints {obstacles, needs}: see sql_find_obstacles. Only the existing instances that the request keeps are queried.
+# Prints {obstacles, needs}: see SQL_FIND_OBSTACLES. Only the existing instances that the request keeps are queried.
 get_obstacles() {
   local database_file="$1" request_file="$2" survivors="$3"
-  local database name instances='' sql has_scripts offset accepts_any_name
-  database=$(jq -r .id "${database_file}")
-  name=$(jq -r .spec.database_name "${database_file}")
+  local database name instances='' has_scripts offset accepts_any_name
+  database=$(jq -r .id "${database_file}") || return
+  name=$(jq -r .spec.database_name "${database_file}") || return
   if ((survivors > 0)) && can_query_database "${database_file}"; then
     instances=$(jq -nr '[input.spec.nodes[] | select(.source_node | not) | [.name] + (.host_ids[] | [.])] as $kept
-      | input.instances[]? | select(IN([.node_name, .host_id]; $kept[])).id' "${request_file}" "${database_file}")
+      | input.instances[]? | select(IN([.node_name, .host_id]; $kept[])).id' \
+      "${request_file}" "${database_file}") || return
   fi
   has_scripts=$(api_query /v1/openapi.json 'any(.. | objects; has("post_init"))' 2>/dev/null) || has_scripts=null
   accepts_any_name=$(get_behavior accepts-any-database-name) || return
-  offset=$(get_control_plane_utc_offset)
-  sql=$(sql_find_obstacles)
+  offset=$(get_control_plane_utc_offset) || return
   {
-    jq -c --arg id "${database}" '{$id, spec}' "${request_file}"
+    jq -c --arg id "${database}" '{$id, spec}' "${request_file}" || return
     echo "${HOST_ENTRIES}"
-    ask_instances 30 "${database}" "${name}" "${instances}" result "${sql}"
+    ask_instances 30 "${database}" "${name}" "${instances}" result "${SQL_FIND_OBSTACLES}"
   } | jq_list_obstacles -nc --argjson survivors "${survivors}" --argjson has_scripts "${has_scripts}" \
     --arg offset "${offset}" --arg host "${HOST}" --argjson accepts_any_name "${accepts_any_name}"
 }
@@ -35,8 +35,8 @@ warn_of_obstacles() {
 # Exits unless a new node could be copied from the existing nodes that the update request keeps.
 require_copyable_database() {
   local database="$1" request_file="$2" fix="$3"
-  local directory survivors result
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local survivors result
   survivors=$(jq '.spec.nodes | map(select(.source_node | not)) | length' "${request_file}")
   result=$(get_obstacles "${directory}/database.json" "${request_file}" "${survivors}")
   if is_true .is_unanswered <<<"${result}"; then # a node that is starting may answer by now

@@ -20,8 +20,8 @@ change_primaries() {
 # names.
 correct_slots() {
   local database="$1" nodes="$2"
-  local directory is_respelled peers sql
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local is_respelled peers sql
   if [[ -z "${nodes}" ]]; then return 0; fi
   is_respelled=$(jq_has_respelled_name "${directory}/database.json")
   if [[ "${is_respelled}" == 'false' ]]; then return 0; fi

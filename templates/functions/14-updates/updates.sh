@@ -11,8 +11,8 @@ update_database() {
 # same task instead of sending the request again. The caller deletes that entry when it is no longer needed.
 attempt_update() {
   local database="$1" kind="$2" query="$3" watcher="${4:-}"
-  local directory task
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local task
   task=$(find_update_to_resume "${database}" "${kind}")
   if [[ -z "${task}" ]]; then
     if ! is_cancelling "${database}"; then require_no_hold "${database}" "${directory}/${kind}.json"; fi
@@ -52,8 +52,8 @@ require_no_hold() {
 # built from the older spec would undo that change, and would delete the data of any node that has been added.
 require_unchanged_spec() {
   local database="$1"
-  local directory current
-  directory=$(get_database_directory "${database}") || return
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local current
   current=$(get_stored_value "/database_specs/${database}") || die_unreadable "${database}"
   if [[ "${current}" != "$(<"${directory}/stored.json")" ]]; then
     die 75 "the spec of database ${database} has changed since this script read it" \
@@ -81,8 +81,8 @@ note_update() {
 #   superseded           the update failed, and somebody else has updated the database since
 get_noted_update() {
   local database="$1"
-  local directory note updates task is_superseded cancelling=false
-  directory=$(get_database_directory "${database}") || return
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local note updates task is_superseded cancelling=false
   note=$(jq -c '.update // empty' "${directory}/record.json") || return
   if [[ -z "${note}" ]]; then return 0; fi
   updates=$(get_database_tasks "${database}" \
@@ -100,8 +100,8 @@ get_noted_update() {
 # soon as it accepts the request, so the current spec shows what the earlier run has sent.
 find_update_to_resume() {
   local database="$1" kind="$2"
-  local directory update
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local update
   update=$(get_noted_update "${database}") || die_unreadable "${database}"
   jq_find_update_to_resume -nr --argjson update "${update:-null}" --arg kind "${kind}" \
     "${directory}/request.json" "${directory}/${kind}.json"

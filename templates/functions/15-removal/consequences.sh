@@ -42,8 +42,7 @@ announce_removals() {
 # Prints the result of a jq filter on the output of jq_assess_removal for a database.
 assess_removal() {
   local database="$1" filter="$2"
-  local directory
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
   jq_assess_removal -nc "${directory}"/{database,removal-plan}.json | jq -r "${filter}"
 }
 

@@ -8,16 +8,14 @@
 
 has_node_outside() {
   local database="$1" hosts="$2"
-  local directory
-  directory=$(get_database_directory "${database}") || abort
+  local directory="${SHARED_SCRATCH}/databases/${database}"
   # shellcheck disable=SC2016  # a jq variable
   is_true --arg hosts "${hosts}" '[.spec.nodes[].host_ids[]] - $hosts / "," != []' "${directory}/request.json"
 }
 
 is_being_deleted() {
   local database="$1"
-  local directory
-  directory=$(get_database_directory "${database}") || abort
+  local directory="${SHARED_SCRATCH}/databases/${database}"
   is_true 'has("deleted")' "${directory}/record.json"
 }
 
@@ -56,8 +54,7 @@ require_consent_to_delete() {
 
 has_locale() {
   local database="$1"
-  local directory
-  directory=$(get_database_directory "${database}") || abort
+  local directory="${SHARED_SCRATCH}/databases/${database}"
   is_true .spec.locale "${directory}/request.json"
 }
 
@@ -83,8 +80,8 @@ describe_deletion() {
 
 delete_database() {
   local database="$1"
-  local directory hosts instances nodes
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local hosts instances nodes
   hosts=$(jq -r '[.spec.nodes[].host_ids[]] | join(",")' "${directory}/request.json")
   hosts=$(select_lost_hosts "${hosts}")
   require_hosts_still_down "${hosts}"

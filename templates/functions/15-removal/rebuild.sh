@@ -35,8 +35,8 @@ is_set_aside() {
 
 require_rebuildable_node() {
   local database="$1" node="$2"
-  local directory choices hosts
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local choices hosts
   if is_set_aside "${database}" "${node}"; then return 0; fi
   # shellcheck disable=SC2016  # a jq variable
   if ! is_true -s --arg node "${node}" 'any(.[0].spec.nodes[]; .name == $node) and .[1].spec.nodes != []' \
@@ -71,8 +71,8 @@ require_room_for_dump() {
 # Stops the writes on a node, lets the others receive its last commits, and dumps it.
 set_node_aside() {
   local database="$1"
-  local directory node dump_file name primaries instance others other error
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local node dump_file name primaries instance others other error
   node=$(get_node_to_rebuild "${database}")
   dump_file="${RUN_DIR}/${database}.${node}.dump"
   if is_set_aside "${database}" "${node}"; then return 0; fi
@@ -104,8 +104,7 @@ set_node_aside() {
 # Prints the hosts that a node is on, separated by commas.
 get_node_hosts() {
   local database="$1" node="$2"
-  local directory
-  directory=$(get_database_directory "${database}") || return
+  local directory="${SHARED_SCRATCH}/databases/${database}"
   jq -r --arg node "${node}" '[.spec.nodes[] | select(.name == $node).host_ids[]] | join(",")' "${directory}/request.json"
 }
 

@@ -97,7 +97,7 @@ plan_removals() {
   local -a promoting=()
   REMOVALS=() DELETIONS=()
   for database in "${DATABASES[@]}"; do
-    directory=$(get_database_directory "${database}")
+    directory="${SHARED_SCRATCH}/databases/${database}"
     hosts=$(jq -r --arg lost "${lost_hosts}" '
       [(.spec | .nodes, .services | .[]?.host_ids[]), (.instances, .service_instances | .[]?.host_id)]
       | map(select(IN($lost / "," | .[]))) | unique | join(",")' "${directory}/database.json")
@@ -127,8 +127,8 @@ plan_removals() {
 # all of its instances there, which would include the intact ones.
 require_all_instances_lost() {
   local database="$1" lost="$2"
-  local directory intact
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local intact
   intact=$(jq -r --arg host "${HOST}" --arg lost "${lost}" \
     '[.instances[]? | select(.host_id == $host).id] - $lost / "\n" | join(", ")' "${directory}/database.json")
   if [[ -n "${intact}" ]]; then
@@ -142,8 +142,8 @@ require_all_instances_lost() {
 # because an update that removed only one would wait forever for the others.
 plan_removal() {
   local database="$1" hosts="$2" fix_for_lost_host="$3"
-  local directory rebuilt
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local rebuilt
   if ! is_true 'any(has("etcd_mode"))' <<<"${HOST_ENTRIES}"; then
     die 78 "removing a host from database ${database} requires Control Plane 0.7 or later" \
       'upgrade the Control Plane first'
@@ -167,8 +167,7 @@ plan_removal() {
 
 read_removal() {
   local database="$1" filter="$2"
-  local directory
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
   jq -rc "${filter}" "${directory}/removal-plan.json"
 }
 
@@ -182,8 +181,8 @@ get_removed_hosts() {
 # irreversible. The check is skipped if all the hosts are retired and no node is being rebuilt, since no copy is needed.
 require_way_back() {
   local database="$1" hosts="$2"
-  local directory nodes rebuilt host replaced=''
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local nodes rebuilt host replaced=''
   nodes=$(read_removal "${database}" '.dropped[]')
   rebuilt=$(read_removal "${database}" .rebuilt)
   for host in ${hosts//,/ }; do
@@ -196,8 +195,8 @@ require_way_back() {
 
 is_awaiting_promotion() {
   local database="$1"
-  local directory state
-  directory=$(get_database_directory "${database}") || abort
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local state
   is_true 'any(.spec.nodes[]; .host_ids[1])' "${directory}/request.json" || return 1
   state=$(probe_primaries "${database}" "${directory}/removal.json") || abort
   [[ "${state}" != 'ready' ]]
@@ -207,8 +206,8 @@ is_awaiting_promotion() {
 # that is neither available nor degraded, or whose task is being cancelled: its nodes may never get a primary.
 wait_for_primaries() {
   local database="$1"
-  local directory state primaries hosts
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local state primaries hosts
   state=$(jq -r .state "${directory}/database.json")
   if ! is_one_of "${state}" available degraded || is_cancelling "${database}"; then return 0; fi
   primaries=$(probe_primaries "${database}" "${directory}/removal.json") || primaries='' # the wait below retries
@@ -232,7 +231,7 @@ require_removable_host() {
   if [[ "${updates_databases}" == 'false' ]]; then return 0; fi
   load_databases || return
   for database in "${DATABASES[@]}"; do
-    directory=$(get_database_directory "${database}") || return
+    directory="${SHARED_SCRATCH}/databases/${database}"
     if is_true '.state | IN("available", "degraded", "failed")' "${directory}/database.json"; then
       require_valid_update "${database}" "${directory}/request.json" "${lost_hosts}" 'add --also' || return
     fi
@@ -243,8 +242,8 @@ require_removable_host() {
 # so that its nodes and services can be added again later.
 plan_removal_record() {
   local database="$1"
-  local directory rebuilt hosts rebuilt_hosts voters size record
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local rebuilt hosts rebuilt_hosts voters size record
   rebuilt=$(read_removal "${database}" .rebuilt)
   hosts=$(get_removed_hosts "${database}")
   rebuilt_hosts=$(get_node_hosts "${database}" "${rebuilt}")
@@ -260,8 +259,7 @@ plan_removal_record() {
 # deletes the instances, and a node that is added again should listen on the same port.
 get_request_with_ports() {
   local database="$1"
-  local directory
-  directory=$(get_database_directory "${database}") || return
+  local directory="${SHARED_SCRATCH}/databases/${database}"
   get_database_resources "${database}" | jq_keep_ports -nc "${directory}/request.json" -
 }
 
@@ -271,7 +269,7 @@ save_database_specs() {
   if [[ -e "${RUN_DIR}/specs" ]]; then return 0; fi
   run mkdir -p -- "${RUN_DIR}/specs.new"
   for database in "${DATABASES[@]}"; do
-    directory=$(get_database_directory "${database}")
+    directory="${SHARED_SCRATCH}/databases/${database}"
     jq_redact_spec "${directory}/database.json" >"${SCRATCH}/redacted.json"
     run cp -- "${SCRATCH}/redacted.json" "${RUN_DIR}/specs.new/${database}"
   done
@@ -285,8 +283,8 @@ describe_removal() {
 
 remove_database_hosts() {
   local database="$1"
-  local directory removed lost actions action
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local removed lost actions action
   if [[ ! -e "${directory}/progress.json" ]]; then
     wait_for_primaries "${database}"
     require_comparable_survivors "${database}"
@@ -338,7 +336,7 @@ revoke_removed_logins() {
   local lost_hosts="$1"
   local database directory instances
   for database in "${DATABASES[@]}"; do
-    directory=$(get_database_directory "${database}")
+    directory="${SHARED_SCRATCH}/databases/${database}"
     instances=$(jq -r --arg lost "${lost_hosts}" '.hosts[$lost / "," | .[]].instances[]?' "${directory}/record.json")
     revoke_logins "${instances}"
   done

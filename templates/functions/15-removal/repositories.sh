@@ -2,17 +2,16 @@
 
 has_backup_repository() {
   local database="$1"
-  local directory
-  directory=$(get_database_directory "${database}") || abort
+  local directory="${SHARED_SCRATCH}/databases/${database}"
   is_true '.spec | any(., .nodes[]; .backup_config.repositories[0])' "${directory}/request.json"
 }
 
 # Exits if all nodes use the same backup repositories, and this host can reach none of them.
 require_reachable_repository() {
   local database="$1"
-  local directory unreachable count
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local unreachable count
   local -a places
-  directory=$(get_database_directory "${database}")
   unreachable=$(list_unreachable_repositories "${database}" "${directory}/request.json")
   count=$(jq '.spec as $spec | [$spec.nodes[] | (.backup_config // $spec.backup_config).repositories | length] | max' \
     "${directory}/request.json")

@@ -43,18 +43,16 @@ poll_progress() {
 
 probe_progress() {
   local database="$1" instance="$2" name="$3"
-  local sql
-  sql=$(sql_progress) || return
-  query_instance "${database}" "${instance}" "${name}" "${sql}" >"${SCRATCH}/query-result" 2>"${SCRATCH}/query-error" \
-    && echo yes || echo no
+  query_instance "${database}" "${instance}" "${name}" "${SQL_PROGRESS}" \
+    >"${SCRATCH}/query-result" 2>"${SCRATCH}/query-error" && echo yes || echo no
 }
 
 # Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to progress.json.
 compare_survivors() {
   local database="$1"
-  local directory nodes lost_nodes will_repair=true
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local nodes lost_nodes will_repair=true
   local -a surviving_nodes
-  directory=$(get_database_directory "${database}")
   get_database "${database}" >"${directory}/status.json"
   nodes=$(jq -r '.spec.nodes[].name' "${directory}/removal.json")
   mapfile -t surviving_nodes <<<"${nodes}"
@@ -76,7 +74,7 @@ require_comparable_survivors() {
   local databases=("$@")
   local database directory nodes findings finding unknown=''
   for database in "${databases[@]}"; do
-    directory=$(get_database_directory "${database}")
+    directory="${SHARED_SCRATCH}/databases/${database}"
     nodes=$(read_removal "${database}" .survivors)
     get_source_of_truth "${database}" "${nodes}" >/dev/null # exits if the chosen source is not a survivor
     compare_survivors "${database}"
@@ -115,8 +113,8 @@ preview_convergence() {
 # retains to tell which rows it has deleted.
 repair_survivors() {
   local database="$1"
-  local directory hosts nodes recorded status=0
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local hosts nodes recorded status=0
   recorded=$(get_losses "${database}") || die_unreadable "${database}"
   if [[ "${recorded}" == '[]' ]] && is_true '.losses == []' "${directory}/progress.json"; then return 0; fi
   hosts=$(get_removed_hosts "${database}")
@@ -137,8 +135,8 @@ repair_survivors() {
 # record, so the records would be misleading.
 accept_survivors() {
   local database="$1"
-  local directory findings
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local findings
   findings=$(jq -r '.findings[]' "${directory}/progress.json")
   if [[ -n "${findings}" ]]; then add_repair_note "${database}" "${findings}"; fi
   forget_losses "${database}"

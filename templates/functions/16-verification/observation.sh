@@ -44,31 +44,31 @@ ask_round() {
   listing=$(jq_list_questions -nr --arg round "${round}" <<<"${known}") || return
   while read -r instances subject argument; do
     case "${subject}" in
-      state) sql=$(sql_instance_state) || return ;;
-      readiness) sql=$(sql_instance_readiness) || return ;;
-      spock) sql=$(sql_node_profile) || return ;;
-      progress | received) sql=$(sql_progress) || return ;;
+      state) sql="${SQL_INSTANCE_STATE}" ;;
+      readiness) sql="${SQL_INSTANCE_READINESS}" ;;
+      spock) sql="${SQL_NODE_PROFILE}" ;;
+      progress | received) sql="${SQL_PROGRESS}" ;;
       sync_event)
         # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data, even in a dry run)
-        sql=$(sql_sync_event) || return
+        sql="${SQL_SYNC_EVENT}"
         ;;
       segment)
         # Change: psql SELECT pg_switch_wal() (even in a dry run)
-        sql=$(sql_close_wal_segment) || return
+        sql="${SQL_CLOSE_WAL_SEGMENT}"
         ;;
       snapshot)
         # When: a replica is still copying a slot
         # Change: psql SELECT pg_log_standby_snapshot() (a record in the WAL, even in a dry run)
-        sql=$(sql_log_standby_snapshot) || return
+        sql="${SQL_LOG_STANDBY_SNAPSHOT}"
         ;;
-      open_transactions) sql=$(sql_list_open_transactions) || return ;;
+      open_transactions) sql="${SQL_LIST_OPEN_TRANSACTIONS}" ;;
       contains:*) sql=$(sql_has_commits commits="${argument}") || return ;;
       archived) sql=$(sql_is_archived segment="${argument}") || return ;;
       irregularities)
         age=$(get_incident_age) || return # Postgres counts back from its own clock, so this must be fresh
         sql=$(sql_find_irregularities incident_age="${age}" checked="${argument}") || return
         ;;
-      schema) sql=$(sql_describe_schema) || return ;;
+      schema) sql="${SQL_DESCRIBE_SCHEMA}" ;;
       *) continue ;;
     esac
     questions+=("${instances}" "${subject}" "${sql}")

@@ -225,9 +225,9 @@ open_nodes() {
 # a restart to get its own port back, and a firewall may have kept this host from requesting that restart.
 advise_on_failed_opening() {
   local database="$1"
-  local directory instance host restart
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local instance host restart
   if is_true '.status == "completed"' "${SCRATCH}/task.json"; then return 0; fi
-  directory=$(get_database_directory "${database}")
   jq -nr 'input.closed as $nodes | input.instances[]? | select(IN(.node_name; $nodes[]?)) | "\(.id) \(.host_id)"' \
     "${directory}"/{record,database}.json | while read -r instance host; do
     restart=$(describe_restarting_instance "${instance}")

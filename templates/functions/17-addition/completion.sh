@@ -10,8 +10,8 @@
 # of this, so that the operator can continue with a node that cannot be completed.
 complete_nodes() {
   local database="$1" nodes="$2"
-  local directory node
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local node
   if is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then return 0; fi
   if ! can_query_database "${directory}/database.json"; then
     warn "Postgres accepts no query on database ${database} from ${HOST}. Check the replication sets, sequences and \
@@ -132,7 +132,7 @@ copy_own_sets() {
     return 0
   fi
   fill_gaps "${database}" "${node}" subscription
-  sql=$(sql_enable_subscriptions)
+  sql="${SQL_ENABLE_SUBSCRIPTIONS}"
   # Change: psql SELECT spock.sub_enable(...) (on the rebuilt node)
   change_node "${database}" "${node}" "${node}" "${sql}"
   providers=$(read_profiles "${node}" '.profiles[.rebuilt].subscriptions | keys[]')
@@ -174,7 +174,7 @@ restart_table_copies() {
   instance=$(read_profiles "${node}" '.profiles[.rebuilt].instance') || return
   # Rarely: Spock has failed to copy a table
   # Change: psql CREATE SCHEMA plan_sandbox ... ALTER ROLE (to run a statement as the table's owner; never committed)
-  sql=$(sql_run_as_owner && sql_restart_table_copies) || return
+  sql="${SQL_RUN_AS_OWNER}${SQL_RESTART_TABLE_COPIES}"
   # Rarely: Spock has failed to copy a table
   # Change: psql LOCK ... DELETE FROM ... (on the rebuilt node only: the rows of that copy, which starts over)
   # Change: psql UPDATE spock.local_sync_status ... pg_terminate_backend(...) (on the rebuilt node: restarts the subscription's worker)
@@ -203,7 +203,7 @@ restore_sequences() {
   if [[ -z "${sequences}" ]]; then return 0; fi
   while read -r sequence; do
     # Change: psql CREATE SCHEMA plan_sandbox ... ALTER ROLE (to run a statement as the table's owner; never committed)
-    sql=$(sql_run_as_owner && sql_restore_sequence sequence="${sequence}")
+    sql="${SQL_RUN_AS_OWNER}$(sql_restore_sequence sequence="${sequence}")"
     # Change: psql ALTER SEQUENCE ... setval(...) (on the rebuilt node only: its old range, after its last key)
     change_node "${database}" "${node}" "${node}" "${sql}" \
       || warn_failed_statement "${database}" "${node}"

@@ -2,9 +2,9 @@
 # backup, so such a node is unprotected until then.
 take_first_backups() {
   local database="$1"
-  local directory nodes node
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local nodes node
   local -A task_of=()
-  directory=$(get_database_directory "${database}")
   get_database "${database}" >"${directory}/status.json" || die_unreadable "${database}"
   wait_for "${DEADLINE_API}" "the nodes of ${database}" 'check patronictl list on the hosts of that node' \
     ready probe_primaries "${database}" "${directory}/status.json"
@@ -29,8 +29,8 @@ take_first_backups() {
 # running, the API accepts the backup of another only with force.
 start_first_backup() {
   local database="$1" node="$2" running="$3"
-  local directory task query=''
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local task query=''
   task=$(jq -r --arg node "${node}" '.backup_tasks[$node] // empty' "${directory}/record.json")
   if [[ -z "${task}" ]]; then
     warn_if_replica_sorts_first "${database}" "${node}"
@@ -48,8 +48,8 @@ start_first_backup() {
 # lacks_backup_for. That happens after a failover, or if an older release of these scripts added the replicas first.
 warn_if_replica_sorts_first() {
   local database="$1" node="$2"
-  local directory replica
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local replica
   replica=$(jq -r --arg node "${node}" '.instances | map(select(.node_name == $node)) | min_by(.id)
     | select(.postgres.role == "replica").id' "${directory}/status.json")
   if [[ -z "${replica}" ]]; then return 0; fi

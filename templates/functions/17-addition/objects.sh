@@ -2,16 +2,14 @@
 # the lost node had, and whatever is outside that schema, such as the database's settings and grants, and other
 # databases. These functions find all such differences with one comparison, restore the safe ones, and report the rest.
 
-# Reads profiles as {NODE: PROFILE}, and adds the `objects` of each, or fails. See sql_describe_instance.
+# Reads profiles as {NODE: PROFILE}, and adds the `objects` of each, or fails. See SQL_DESCRIBE_INSTANCE.
 add_objects() {
   local database="$1" database_name="$2"
-  local profiles instances schema_sql instance_sql
+  local profiles instances
   profiles=$(cat) || return
   instances=$(jq -r '.[].instance' <<<"${profiles}") || return
-  schema_sql=$(sql_describe_schema) || return
-  instance_sql=$(sql_describe_instance) || return
-  ask_instances 60 "${database}" "${database_name}" "${instances}" schema "${schema_sql}" \
-    "${instances}" objects "${instance_sql}" | jq -ce --slurpfile profiles /dev/fd/4 '
+  ask_instances 60 "${database}" "${database_name}" "${instances}" schema "${SQL_DESCRIBE_SCHEMA}" \
+    "${instances}" objects "${SQL_DESCRIBE_INSTANCE}" | jq -ce --slurpfile profiles /dev/fd/4 '
       select(all(.schema and .objects)) | map_values(.schema.digests + .objects) as $objects
       | $profiles[0] | map_values(.objects = $objects[.instance])' 4<<<"${profiles}"
 }

@@ -24,8 +24,8 @@ require_cleared_hosts() {
 # earlier run has already sent, because this run can only wait for it.
 require_no_old_data() {
   local database="$1"
-  local directory hosts kind resumed
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local hosts kind resumed
   hosts=$(jq -nr 'input.hosts as $recorded | input.actions[0].hosts[]? | . as $host
     | select($recorded[$host] | IN(.nodes[]?.host_ids[]; $host) and (.is_rebuilt | not))' \
     "${directory}"/{record,addition-plan}.json)

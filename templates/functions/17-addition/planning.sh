@@ -9,7 +9,7 @@ plan_lost_instance_removals() {
   local database directory lost rebuilt
   REMOVALS=() DELETIONS=()
   for database in "${DATABASES[@]}"; do
-    directory=$(get_database_directory "${database}")
+    directory="${SHARED_SCRATCH}/databases/${database}"
     lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
     if [[ -n "${lost}" ]]; then require_all_instances_lost "${database}" "${lost}"; fi
     # shellcheck disable=SC2016  # a jq variable
@@ -59,7 +59,7 @@ observe_hosts() {
   voters=$(get_voters)
   moves=$(list_moves)
   retired=$(read_etcd get --prefix --keys-only plan-recovery/retired/)
-  accepts_any_name=$(get_behavior accepts-any-database-name) || return
+  accepts_any_name=$(get_behavior accepts-any-database-name)
   jq_observe_hosts -nc --arg api "${RECOVERY_API}" --arg host "${HOST}" --arg now "${now}" --arg up "${up}" \
     --argjson accepts_any_name "${accepts_any_name}" \
     --arg candidates "${candidates}" --arg voters "${voters}" --arg moves "${moves}" --arg retired "${retired}" \
@@ -68,8 +68,8 @@ observe_hosts() {
 
 plan_addition() {
   local database="$1" observation="$2"
-  local directory update removal='null' known awaited is_outdated=false
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local update removal='null' known awaited is_outdated=false
   update=$(get_noted_update "${database}") || die_unreadable "${database}"
   if [[ -e "${directory}/removal-plan.json" ]]; then removal=$(read_removal "${database}" .); fi
   if is_listed "${database}" "${OPTIONS[--database]:-}"; then is_outdated=$(probe_outdated_patroni "${database}"); fi
@@ -93,12 +93,11 @@ plan_addition() {
 # removal record does not show what an update by somebody else has written to them.
 probe_outdated_patroni() {
   local database="$1"
-  local directory instances voters sql
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local instances voters
   instances=$(jq -r '.instances[]? | select(.state == "available").id' "${directory}/database.json")
   voters=$(list_voting_members)
-  sql=$(sql_instance_readiness)
-  ask_instances 30 "${database}" postgres "${instances}" readiness "${sql}" \
+  ask_instances 30 "${database}" postgres "${instances}" readiness "${SQL_INSTANCE_READINESS}" \
     | jq_lacks_etcd_server --arg voters "${voters}"
 }
 
@@ -110,8 +109,7 @@ probe_outdated_patroni() {
 #   the hosts and options    see jq_observe_hosts
 observe_addition() {
   local database="$1" known="$2"
-  local directory
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
   jq_observe_addition -nc --arg cancelling "${OPTIONS['--cancel-task']:-}" \
     --arg skipped "${OPTIONS['--skip-verification']:-}" \
     - "${directory}"/{request,database,record}.json <<<"${known}" >"${directory}/observation.json"
@@ -119,15 +117,13 @@ observe_addition() {
 
 plan_actions() {
   local database="$1"
-  local directory
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
   jq_plan_addition -c "${directory}/observation.json" >"${directory}/addition-plan.json"
 }
 
 read_plan() {
   local database="$1" filter="$2"
-  local directory
-  directory=$(get_database_directory "${database}") || return
+  local directory="${SHARED_SCRATCH}/databases/${database}"
   jq -rc "${filter}" "${directory}/addition-plan.json"
 }
 
@@ -150,15 +146,13 @@ announce_additions() {
 # Writes the request of the planned addition, withdrawal or opening to KIND.json, if there is one.
 save_request() {
   local database="$1" kind="$2"
-  local directory
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
   read_plan "${database}" ".actions[] | select(.kind == \"${kind}\").request" >"${directory}/${kind}.json"
 }
 
 require_possible_addition() {
   local database="$1"
-  local directory
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
   save_request "${database}" addition
   if [[ ! -s "${directory}/addition.json" ]]; then return 0; fi
   require_valid_update "${database}" "${directory}/addition.json" '' 'run recover.sh --replace'

@@ -9,15 +9,15 @@ plan_restorations() {
   for database in ${requested}; do
     if ! is_listed "${database}" "${OPTIONS[--database]:-${database}}"; then continue; fi
     plan_restoration "${database}"
-    directory=$(get_database_directory "${database}")
+    directory="${SHARED_SCRATCH}/databases/${database}"
     if [[ -s "${directory}/creation.json" ]]; then RESTORATIONS+=("${database}"); fi
   done
 }
 
 plan_restoration() {
   local database="$1"
-  local directory candidates node host
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local candidates node host
   mkdir -p -- "${directory}"
   etcdctl_timed get --print-value-only "plan-recovery/restore/${database}" >"${directory}/order.json" \
     || die_unreadable "${database}"
@@ -41,8 +41,8 @@ plan_restoration() {
 
 plan_attempts() {
   local database="$1" node="$2"
-  local directory unreachable problem
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local unreachable problem
   jq_choose_versions -nc "${directory}/order.json" - <<<"${HOST_ENTRIES}" >"${directory}/revised.json"
   problem=$(jq -r '.problem // empty' "${directory}/revised.json")
   if [[ -n "${problem}" ]]; then
@@ -70,28 +70,26 @@ build_creation_request() {
 # replication sets that contain partitions or row filters.
 add_restore_script() {
   local request_file="$1"
-  local name statements settings script
+  local name statements settings
   name=$(jq -r .spec.database_name "${request_file}")
   # Change: psql {DELETE FROM,ALTER TABLE,UPDATE} replication_set_table ... (run by the Control Plane, before it creates Spock again)
-  statements=$(sql_prepare_replication_sets)
+  statements="${SQL_PREPARE_REPLICATION_SETS}"
   settings=$(sql_set_statements database="${name}" statements="${statements}")
   # Change: psql COPY ... TO PROGRAM ... (a post_init script in the spec, which starts psql for those statements)
-  script=$(sql_run_in_database)
-  jq -c --arg settings "${settings}" --arg script "${script}" '.spec.scripts.post_init = [$settings, $script]' \
+  jq -c --arg settings "${settings}" --arg script "${SQL_RUN_IN_DATABASE}" '.spec.scripts.post_init = [$settings, $script]' \
     "${request_file}"
 }
 
 describe_restoration() {
   local database="$1"
-  local directory
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
   jq_describe_restoration -r "${directory}/creation.json"
 }
 
 restore_from_repository() {
   local database="$1"
-  local directory task observation
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local task observation
   if is_created_by_others "${database}"; then
     info "Database ${database} has been created by somebody else, and is left as it is"
     show_closed_nodes "${database}" ''
@@ -145,10 +143,10 @@ open_restored_node() {
 # attempt has failed, continues with the next repository.
 try_repositories() {
   local database="$1" resumed_task="$2"
-  local directory node revised task description
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local node revised task description
   local listing
   local -a attempts=()
-  directory=$(get_database_directory "${database}")
   node=$(jq -r '.spec.nodes[0].name' "${directory}/creation.json")
   listing=$(jq -sc --arg resumed "${resumed_task}" '.[0].revised as $last | .[1:]
     | .[(select($resumed != "") | index([$last]) // -1 | . + 1) // 0:][]' "${directory}"/{order,attempts}.json)
@@ -191,8 +189,8 @@ script again, which restores the data again"
 
 report_dropped_repositories() {
   local database="$1"
-  local directory dropped
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local dropped
   dropped=$(jq -r 'def repositories: [.spec | ., .nodes[] | .backup_config.repositories[]?];
     (.request | repositories) - (.revised // .request | repositories) | map(.id // .type) | unique | join(", ")' \
     "${directory}/order.json")
@@ -203,8 +201,7 @@ report_dropped_repositories() {
 
 is_created_by_others() {
   local database="$1"
-  local directory
-  directory=$(get_database_directory "${database}") || abort
+  local directory="${SHARED_SCRATCH}/databases/${database}"
   # shellcheck disable=SC2016  # a jq variable
   [[ -e "${directory}/database.json" ]] && is_true -n 'input.attempt as $attempt
     | $attempt == null or input.spec.nodes[0].backup_config.repositories[0].id != $attempt' \
@@ -222,7 +219,7 @@ end_restoration() {
 list_restorations_with_copies() {
   local database directory
   for database in "${RESTORATIONS[@]}"; do
-    directory=$(get_database_directory "${database}")
+    directory="${SHARED_SCRATCH}/databases/${database}"
     jq -nr --arg registered "${REGISTERED_HOSTS}" 'input as $creation | $creation.spec.nodes[0].name as $restored
       | select(any(input.request.spec.nodes[] | select(.name != $restored).host_ids[]; IN($registered / "\n" | .[])))
       | $creation.id' "${directory}"/{creation,order}.json
@@ -232,8 +229,7 @@ list_restorations_with_copies() {
 # Prints the task that is creating the database or has created it, so that the restore is not started twice.
 find_restoration_to_resume() {
   local database="$1"
-  local directory
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
   if [[ ! -e "${directory}/database.json" ]]; then return 0; fi
   get_database_tasks "${database}" \
     | jq -r 'map(select(.type == "create")) | last | select(.status | IN("pending", "running", "completed")).task_id' \
@@ -244,8 +240,8 @@ find_restoration_to_resume() {
 # first. A database in any other state may have been repaired by somebody, so the script exits instead.
 create_from_repository() {
   local database="$1" revised="$2"
-  local directory state order closed
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local state order closed
   state=$(probe_database_state "${database}")
   case "${state}" in
     absent) ;;
@@ -272,8 +268,8 @@ create_from_repository() {
 
 report_restore_point() {
   local database="$1"
-  local directory fields instance name created_at sql time
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
+  local fields instance name created_at sql time
   fields=$(jq -r '"\(.instances[0].id) \(.created_at) \(.spec.database_name)"' "${directory}/database.json")
   read -r instance created_at name <<<"${fields}"
   sql=$(sql_last_restored_commit created_at="${created_at}")
@@ -289,8 +285,7 @@ report_restore_point() {
 # restored node's own host is listed too, if it also had other nodes or services.
 record_missing_hosts() {
   local database="$1" observation="$2"
-  local directory
-  directory=$(get_database_directory "${database}")
+  local directory="${SHARED_SCRATCH}/databases/${database}"
   jq_list_missing_hosts -nc "${directory}"/{order,request}.json >"${SCRATCH}/missing.json"
   # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile missing "${SCRATCH}/missing.json" --argjson hosts "${observation}" \

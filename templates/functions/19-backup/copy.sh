@@ -24,7 +24,7 @@ require_valid_recipients() {
   local error status=0
   require_commands age
   error=$(age --encrypt "${@/#/--recipient=}" </dev/null 2>&1 >/dev/null) || status=$?
-  check_answer '^1 .*(recipient|plugin)' 'age' "${status}" "${error}" || abort
+  check_answer '^1 .*(recipient|plugin)' 'age' "${status}" "${error}"
   if ((status != 0)); then
     die 78 "cannot encrypt to before.recipients: ${error%%$'\n'*}" 'correct the inventory, and compile again'
   fi
@@ -55,14 +55,14 @@ copy_off_host() {
 try_copy() {
   local program="$1" file="$2" target="$3" proxy="$4"
   local problem
-  problem=$(get_target_problem "${program}" "${target}" "${proxy}")
+  problem=$(get_target_problem "${program}" "${target}" "${proxy}") || abort
   if [[ -n "${problem}" ]]; then
     info "${target} is not an off-host target: ${problem}. Mount the share, or name a remote target as HOST:PATH"
-    run rm -f -- plan-recovery/off-host-copy # earlier releases counted such copies
+    run rm -f -- plan-recovery/off-host-copy || abort # earlier releases counted such copies
     return 1
   fi
   if ! try_transfer "$@"; then
-    explain_failed_copy "${program}" "${target}"
+    explain_failed_copy "${program}" "${target}" || abort
     return 1
   fi
 }
@@ -70,10 +70,10 @@ try_copy() {
 explain_failed_copy() {
   local program="$1" target="$2"
   local login server
-  login=$(describe_login "${program}" "${target}")
+  login=$(describe_login "${program}" "${target}") || return
   if [[ -n "${login}" ]]; then info "${login}"; fi
   if [[ -n "${login}" && "${program}" == 'rsync' ]]; then
-    server=$(get_address_in "${target}")
+    server=$(get_address_in "${target}") || return
     if [[ "${target%%:*}" == *@* ]]; then server="${target%%@*}@${server}"; fi
     info "To test that login, and to accept the server's host key, run: ssh ${server} true"
   fi
@@ -90,7 +90,7 @@ try_transfer() {
     run copy_with_rclone "${proxy}" "${file}" "${directory}" || status="$?"
   fi
   if ((status != 0)); then
-    output=$(tail -n 5 -- "${SCRATCH}/output")
+    output=$(tail -n 5 -- "${SCRATCH}/output") || abort
     info "${program} exited with status ${status}: ${output:-timed out}"
     return 1
   fi

@@ -34,10 +34,13 @@ assess_losses() {
 # Prints the table row for a quorum. The row's backup is this host's last off-host copy of an archive.
 describe_quorum() {
   local name="$1"
-  local copied now off_host='no' age='"none"'
-  if copied=$(sed -n 's/^time \([0-9]\+\)$/\1/p' plan-recovery/off-host-copy 2>/dev/null) && [[ -n "${copied}" ]]; then
+  local copied_at='' now off_host='no' age='"none"'
+  if [[ -e plan-recovery/off-host-copy ]]; then
+    copied_at=$(sed -n 's/^time \([0-9]\+\)$/\1/p' plan-recovery/off-host-copy)
+  fi
+  if [[ -n "${copied_at}" ]]; then
     now=$(date +%s)
-    off_host='yes' age=$((now - copied))
+    off_host='yes' age=$((now - copied_at))
   fi
   printf '{"kind": "quorum", "name": "%s", "offHost": "%s", "age": %s}\n' "${name}" "${off_host}" "${age}"
 }

@@ -30,7 +30,7 @@ call_tar() {
 write_archive_head() {
   local directory="$1" target="$2"
   local block
-  (cd -- "${directory}" && sha256sum manifest.json >manifest.sha256)
+  (cd -- "${directory}" && sha256sum manifest.json >manifest.sha256) || return
   # Both calls of tar fail, because the archive is cut off.
   call_tar --create - "${directory}" snapshot.db | head -c 9M >"${target}" || true
   block=$(tar --list --block-number --file "${target}" | sed -n 's/^block \([0-9]*\): snapshot\.db$/\1/p') || true
@@ -43,14 +43,14 @@ pack_in_place() {
   local directory="$1"
   local head="${SCRATCH}/head.tar" snapshot="${STAGING_DIR}/snapshot.db" block=4096 record=81920 length size
   write_archive_head "${directory}" "${head}" || return
-  length=$(stat -c %s -- "${head}")
+  length=$(stat -c %s -- "${head}") || abort
   printf '%*s' "$(((block - length % block) % block))" '' >>"${directory}/manifest.json" # JSON ignores white space
   write_archive_head "${directory}" "${head}" || return
-  length=$(stat -c %s -- "${head}")
+  length=$(stat -c %s -- "${head}") || abort
   run fallocate --insert-range --offset 0 --length "${length}" -- "${snapshot}" || return
 
   # A tar file ends with at least two blocks of zeros, and on a record boundary.
-  size=$(stat -c %s -- "${snapshot}")
+  size=$(stat -c %s -- "${snapshot}") || abort
   if ! run dd "if=${head}" "of=${snapshot}" bs=1M conv=notrunc \
     || ! run truncate --size "$((((size + 1536) / record + 1) * record))" -- "${snapshot}" \
     || ! run mv -T -- "${snapshot}" "${STAGING_DIR}/archive.tar"; then

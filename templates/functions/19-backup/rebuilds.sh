@@ -5,7 +5,7 @@
 # uncertain.
 # Records the figures for watch.sh.
 check_rebuilds() {
-  local key database result figures=''
+  local key database result needs figures=''
   UNREBUILDABLE='' DOUBTFUL=''
   read_host_entries || HOST_ENTRIES='[]'
   for key in ${LIVE_KEYS}; do
@@ -26,7 +26,8 @@ check_rebuilds() {
     elif is_true '.obstacles[0]' <<<"${result}"; then
       DOUBTFUL+="${DOUBTFUL:+, }${database}"
     elif is_true '.needs[0]' <<<"${result}"; then
-      info "Database ${database} can be rebuilt on a host with $(jq -r '.needs | join(", ")' <<<"${result}")"
+      needs=$(jq -r '.needs | join(", ")' <<<"${result}")
+      info "Database ${database} can be rebuilt on a host with ${needs}"
     fi
     figures+="${database} $(jq -r '.obstacles | "\(map(select(.is_blocking)) | length) \(length)"' <<<"${result}")"$'\n'
   done
@@ -51,13 +52,12 @@ get_obstacles_of_any_loss() {
 # only for a node that has both replicas and subscribers.
 warn_of_unsafe_failover() {
   local database="$1" database_file="$2"
-  local name instances sql answers lacking
+  local name instances answers lacking
   instances=$(jq -r '[.spec.nodes | select(length > 1)[] | select(.host_ids[1]).name] as $nodes
     | .instances[]? | select(IN(.node_name; $nodes[])).id' "${database_file}")
   if [[ -z "${instances}" ]] || ! can_query_database "${database_file}"; then return 0; fi
   name=$(jq -r .spec.database_name "${database_file}")
-  sql=$(sql_instance_readiness)
-  answers=$(ask_instances 30 "${database}" "${name}" "${instances}" readiness "${sql}") || answers='{}'
+  answers=$(ask_instances 30 "${database}" "${name}" "${instances}" readiness "${SQL_INSTANCE_READINESS}") || answers='{}'
   lacking=$(jq -r '[to_entries[] | select(.value.readiness.lacks_snapshots).key] | join(", ")' <<<"${answers}")
   if [[ -n "${lacking}" ]]; then
     warn "a failover in database ${database} may skip the last commits of a primary, because spock.failover_slots_database is not set on ${lacking}. Set it to ${name} in the postgresql_conf of the spec, and restart those instances"

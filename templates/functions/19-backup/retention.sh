@@ -22,7 +22,9 @@ prune_backups() {
 
 is_log_large() {
   local size
-  size=$(stat -c %s -- plan-recovery/log 2>/dev/null) && ((size > 4 * 1024 * 1024))
+  if [[ ! -e plan-recovery/log ]]; then return 1; fi
+  size=$(stat -c %s -- plan-recovery/log) || abort
+  ((size > 4 * 1024 * 1024))
 }
 
 # Removes old backup and rehearsal lines from the log, to which hourly backups add 30 MB a year. The last 1000 lines and
@@ -35,13 +37,18 @@ trim_log() {
     | run write_file "${LOG_FILE}"
 }
 
+# Prints the newest archive that lacks no file, or nothing. A damaged archive is passed over. Any other failure to read
+# one stops the script, because otherwise the only complete backup could be deleted.
 get_newest_complete_archive() {
-  local files file
+  local files file manifest
   files=$(list_archives)
   while IFS= read -r file; do
-    if tar -xOf "${file}" --occurrence manifest.json | jq -ne 'input.missing == ""' >/dev/null; then
+    if [[ -z "${file}" ]] || ! is_read_by_tar tar -xOf "${file}" --occurrence manifest.json; then continue; fi
+    manifest=$(tar -xOf "${file}" --occurrence manifest.json)
+    # shellcheck disable=SC2016  # a jq variable
+    if is_true -n --arg manifest "${manifest}" '($manifest | try fromjson.missing catch null) == ""'; then
       printf '%s\n' "${file}"
       return
     fi
-  done <<<"${files}" 2>/dev/null
+  done <<<"${files}"
 }

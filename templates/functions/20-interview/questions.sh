@@ -19,7 +19,7 @@ ask_to_choose() {
   local typed listed
   printf -v listed ', %s' "${choices[@]}"
   while true; do
-    typed=$(ask "${question}" "${default}") || return
+    typed=$(ask "${question}" "${default}")
     if is_one_of "${typed}" "${choices[@]}"; then break; fi
     info "Type one of: ${listed#, }"
   done
@@ -32,7 +32,7 @@ ask_for_file() (
   local path
   cd -- "${directory}" || return
   while true; do
-    path=$(ask "${question}" "${default}") || return
+    path=$(ask "${question}" "${default}")
     if [[ "${path}" == *AGE-SECRET-KEY-* ]]; then
       info 'That is a key, and it is now on your screen. To paste it unseen, press Enter first.'
       continue

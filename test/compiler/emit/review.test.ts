@@ -65,7 +65,7 @@ test('every shared function is shown once, and every link to one leads to a scri
       ? (text
           .split('\n# ---- functions\n')[1]
           ?.split('\n# ---- runtime')[0]
-          ?.match(/^\w+(?=\(\) )/gmu) ?? [])
+          ?.match(/^\w+(?=\(\) )|(?<=^IFS= read -rd '' )SQL_\w+/gmu) ?? [])
       : [],
   );
   expect([...listShownFunctions(textOf('REVIEW.html'), /./u)].sort()).toEqual(
@@ -112,9 +112,9 @@ test("the cluster's review does not describe a repair that the inventory forbids
 
 test('quorum is signed without reading SQL, and no step has a placeholder', () => {
   const listSql = (title: RegExp) =>
-    listShownFunctions(textOf('REVIEW.html'), title).filter((name) => name.startsWith('sql_'));
+    listShownFunctions(textOf('REVIEW.html'), title).filter((name) => /^sql_/iu.test(name));
   expect(listSql(/: restoring quorum/u)).toEqual([]);
-  expect(listSql(/: verification/u)).toContain('sql_instance_state');
+  expect(listSql(/: verification/u)).toContain('SQL_INSTANCE_STATE');
   expect(sheet.match(/^1\. .*</gmu)).toBeNull();
 });
 

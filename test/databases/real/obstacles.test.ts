@@ -101,7 +101,7 @@ test('a copy that Spock has given up shows its cause', async () => {
   const { sql, replicate, rebuild, call, stop, start } = await startNodes('n1', 'n2');
   await replicate('n1', 'CREATE TABLE t (id int PRIMARY KEY)');
   await rebuild('n2');
-  const ask = () => call('re-add-host-1', 'ask_instance db1 db1-n2-n2 app "$(sql_copy_state)"');
+  const ask = () => call('re-add-host-1', 'ask_instance db1 db1-n2-n2 app "$SQL_COPY_STATE"');
   expectExit(await ask(), 0, '"is_down":false', '"has_failed":false', /"size_mb":\d/u);
 
   sql('n2', 'ALTER SYSTEM SET logging_collector = on');
@@ -126,7 +126,7 @@ test('a slot without a subscriber is reported, and dropped if the Control Plane 
   followAdvice(result.output.replace(/run on n2.*/u, ''));
 
   // The fake API says how Spock would spell the name, which is all that decides whether to look.
-  const drop = `load_databases; sed -i 's/"app"/"my-app"/' "$(get_database_directory db1)/database.json"
+  const drop = `load_databases; sed -i 's/"app"/"my-app"/' "$SCRATCH/databases/db1/database.json"
     correct_slots db1 n1,n3`;
   expect(cluster.database.spec.database_name).toBe('app');
   expectExit(await call('re-add-host-1', drop), 0);

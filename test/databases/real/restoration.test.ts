@@ -43,7 +43,7 @@ test('after a restore, the Control Plane reads no partition twice, and row filte
 test('an empty transaction is one that logical decoding sends', async () => {
   const { call, sql } = await startNodes('n1');
   sql('n1', "SELECT pg_catalog.pg_create_logical_replication_slot('slot', 'pgoutput')");
-  const commit = 'ask_instance db1 db1-n1-n1 app "$(sql_commit_empty_transaction)"';
+  const commit = 'ask_instance db1 db1-n1-n1 app "$SQL_COMMIT_EMPTY_TRANSACTION"';
   expectExit(await call('re-add-host-1', commit), 0, /"0\/\w+"/u);
   const changes = `SELECT string_agg(chr(get_byte(data, 0)), '') FROM pg_logical_slot_peek_binary_changes(
     'slot', NULL, NULL, 'proto_version', '1', 'publication_names', 'none', 'messages', 'true')`;
@@ -75,7 +75,7 @@ test.each([
   );
   stop('n1');
   start('n1');
-  const statements = `sql_set_statements database=app statements='CREATE ROLE reached;'; echo ';'; sql_run_in_database`;
+  const statements = `sql_set_statements database=app statements='CREATE ROLE reached;'; echo ';'; echo "$SQL_RUN_IN_DATABASE"`;
   expectExit(
     await call('re-add-host-1', `query_instance db1 db1-n1-n1 postgres "$(${statements})"`),
     0,

@@ -82,7 +82,7 @@ probe_replicas() {
 get_nodes() {
   local listing
   local -a ids
-  listing=$(docker_retry node ls --quiet) || return
+  listing=$(docker_retry node ls --quiet)
   mapfile -t ids <<<"${listing}"
   docker_retry node inspect "${ids[@]}"
 }

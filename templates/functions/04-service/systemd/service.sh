@@ -10,8 +10,7 @@ get_service_state() {
 get_stop_command() { echo "systemctl stop ${SERVICE}"; }
 
 get_start_command() {
-  local drop_in
-  drop_in=$(get_drop_in_path plan-recovery-hold.conf)
+  local drop_in="/etc/systemd/system/${SERVICE}.d/plan-recovery-hold.conf"
   echo "rm -f ${drop_in} && systemctl daemon-reload && systemctl start ${SERVICE}"
 }
 
@@ -45,8 +44,7 @@ require_service_stopped() {
 
 # Stops this host's Control Plane and keeps it stopped, even across a reboot, until start_service.
 stop_service() {
-  local drop_in
-  drop_in=$(get_drop_in_path plan-recovery-hold.conf)
+  local drop_in="/etc/systemd/system/${SERVICE}.d/plan-recovery-hold.conf"
   write_drop_in plan-recovery-hold.conf <<END
 # A recovery script has stopped this unit. It does not start while this file exists.
 [Unit]

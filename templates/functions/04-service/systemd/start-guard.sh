@@ -19,8 +19,7 @@ remove_start_guard() {
 
 # The drop-in uses ExecStartPre, because systemd retries a unit after that fails, but not after ExecCondition fails.
 get_start_guard_drop_in() {
-  local script
-  script=$(get_drop_in_path plan-start-guard.sh)
+  local script="/etc/systemd/system/${SERVICE}.d/plan-start-guard.sh"
   printf '[Service]\nExecStartPre=/bin/bash %s\n' "${script}"
 }
 

@@ -5,16 +5,10 @@ get_unit_property() {
   systemctl show --property="${name}" --value "${SERVICE}"
 }
 
-get_drop_in_path() {
-  local name="$1"
-  echo "/etc/systemd/system/${SERVICE}.d/${name}"
-}
-
 # Writes standard input to a file in the unit's drop-in directory. It is under /etc, so it survives a reboot.
 write_drop_in() {
   local name="$1"
-  local path
-  path=$(get_drop_in_path "${name}")
+  local path="/etc/systemd/system/${SERVICE}.d/${name}"
   run install -d -m 755 -- "${path%/*}"
   # Change: write /etc/systemd/system/${SERVICE}.d/${name}
   run write_file "${path}"
@@ -24,8 +18,7 @@ write_drop_in() {
 
 remove_drop_in() {
   local name="$1"
-  local path
-  path=$(get_drop_in_path "${name}")
+  local path="/etc/systemd/system/${SERVICE}.d/${name}"
   if [[ -e "${path}" ]]; then
     # Change: rm /etc/systemd/system/${SERVICE}.d/${name}
     run rm -- "${path}"

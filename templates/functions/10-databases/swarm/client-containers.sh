@@ -24,7 +24,7 @@ get_client_container() (
 # print nothing instead of trying again.
 open_client_service() {
   local database="$1" instance="$2"
-  local client_file="${SCRATCH%%/databases/*}/client-service.${database}" service container
+  local client_file="${SHARED_SCRATCH}/client-service.${database}" service container
   : >>"${client_file}"
   if [[ "$(<"${client_file}")" == 'failed' ]]; then return 0; fi
   service=$(get_client_service_name "${database}") || return
@@ -55,7 +55,7 @@ find_service_container() {
 start_client_container() {
   local database="$1" instance="$2" service="$3" container="$4"
   if [[ -z "${container}" ]] || ! is_step_of_another_script; then
-    : >"${SCRATCH%%/databases/*}/own-client-service.${database}"
+    : >"${SHARED_SCRATCH}/own-client-service.${database}"
     add_exit_hook close_client_services
   fi
   if [[ -z "${container}" ]]; then

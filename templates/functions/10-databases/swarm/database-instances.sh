@@ -37,13 +37,12 @@ can_query_database() { true; }
 # own network, so psql runs there with an instance's certificate, as Spock does.
 query_within() {
   local seconds="$1" database="$2" instance="$3" database_name="$4"
-  local container connection settings sql status=0
+  local container connection sql status=0
   local -a psql_command
   connection=$(get_connection "${database}" "${instance}") || return
   container=$(get_client_container "${database}" "${instance}") || return
-  settings=$(sql_configure_session) || return
   psql_command=(env "PGDATABASE=${database_name}" psql -XAtwq -d "${connection}")
-  for sql in "${settings}" "${@:5}"; do psql_command+=(-c "${sql}"); done
+  for sql in "${SQL_CONFIGURE_SESSION}" "${@:5}"; do psql_command+=(-c "${sql}"); done
   if [[ -n "${container}" ]]; then
     with_timeout "${seconds}" 'docker' exec "${container}" "${psql_command[@]}" || status=$?
   else

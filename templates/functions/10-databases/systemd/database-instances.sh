@@ -31,10 +31,9 @@ can_query_database() {
 # Prints the results of queries on any host's instance, in one session.
 query_within() {
   local seconds="$1" database="$2" instance="$3" database_name="$4"
-  local settings sql
+  local sql
   local -a queries=()
-  settings=$(sql_configure_session) || return
-  for sql in "${settings}" "${@:5}"; do queries+=(-c "${sql}"); done
+  for sql in "${SQL_CONFIGURE_SESSION}" "${@:5}"; do queries+=(-c "${sql}"); done
   run_client "${seconds}" "${database}" "${instance}" "${database_name}" psql -XAtwq "${queries[@]}"
 }
 

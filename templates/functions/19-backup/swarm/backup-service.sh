@@ -14,8 +14,8 @@ export_stack_file() {
 list_container_paths() {
   local container="$1"
   local mounts
-  mounts=$(jq -c '.Mounts // []' <<<"${container}")
-  jq -r '.[] | select(.Type != "volume").Source' <<<"${mounts}"
+  mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
+  jq -r '.[] | select(.Type != "volume").Source' <<<"${mounts}" || return
   jq -r '.Config.Env[]? | capture("^[^=]+=(?<path>/.*)").path' <<<"${container}" | map_container_paths "${mounts}"
 }
 
@@ -24,12 +24,12 @@ list_container_paths() {
 list_service_files() {
   local container paths path
   container=$(inspect_own_container) || return
-  get_config_path "${container}"
-  paths=$(list_container_paths "${container}")
+  get_config_path "${container}" || return
+  paths=$(list_container_paths "${container}") || return
   while IFS= read -r path; do
     if is_responding "${path}"; then find -L "${path}" -maxdepth 0 -type f -size -1025k || true; fi
   done <<<"${paths}"
-  list_tls_files
+  list_tls_files || return
   list_version_manifests "${container}"
 }
 
@@ -112,33 +112,36 @@ collect_stack_dependencies() {
 # needs a file.
 collect_stack_file() {
   local target="$1"
-  local exported expected
-  expected=$(get_stack_file)
+  local exported is_worker
   if [[ -s "${STACK_FILE}" ]]; then
     run cp -L -- "${STACK_FILE}" "${target}"
   elif exported=$(export_stack_file 2>/dev/null); then
     printf '%s\n' "${exported}" >"${target}"
     # Update any copy that an earlier recovery has left in plan-recovery/, because the next recovery would use that copy
     # instead of the one in the backup.
-    if [[ -s "${expected}" && "$(<"${expected}")" != "${exported}" ]]; then rewrite_file "${expected}" <"${target}"; fi
-  elif [[ -s "${expected}" ]]; then
-    run cp -L -- "${expected}" "${target}"
-  elif docker_once info --format '{{json .}}' 2>/dev/null \
-    | jq -ne 'input.Swarm | .LocalNodeState == "active" and .ControlAvailable == false' >/dev/null 2>&1; then
-    warn "this backup has no stack file, because a Swarm worker cannot export one: copy yours to ${expected}"
+    if [[ -s "${STACK_PATH}" && "$(<"${STACK_PATH}")" != "${exported}" ]]; then
+      rewrite_file "${STACK_PATH}" <"${target}"
+    fi
+  elif [[ -s "${STACK_PATH}" ]]; then
+    run cp -L -- "${STACK_PATH}" "${target}"
   else
-    note_missing "${expected} (stack ${STACK} could not be exported instead)"
+    is_worker=$(docker_once info --format '{{json .}}' 2>/dev/null \
+      | jq -n 'input.Swarm | .LocalNodeState == "active" and .ControlAvailable == false' 2>/dev/null) || is_worker=''
+    if [[ "${is_worker}" == 'true' ]]; then
+      warn "this backup has no stack file, because a Swarm worker cannot export one: copy yours to ${STACK_PATH}"
+    else
+      note_missing "${STACK_PATH} (stack ${STACK} could not be exported instead)"
+    fi
   fi
 }
 
 require_service_in_backup() {
   local directory="$1"
-  local expected backup_command
-  expected=$(get_stack_file)
+  local backup_command
   backup_command=$(get_backup_command)
   if [[ ! -s "${directory}/stack.yaml" ]]; then
     die 78 "${BACKUP_FILE} has no stack file, which a new Swarm would need" \
-      "copy yours to ${expected}, run ${backup_command}, then run this script again"
+      "copy yours to ${STACK_PATH}, run ${backup_command}, then run this script again"
   fi
   require_deployable_stack "${directory}/stack.yaml"
   SWARM_SETTINGS=$(get_recorded '.swarm // {}')

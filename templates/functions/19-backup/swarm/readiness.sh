@@ -27,16 +27,16 @@ list_validation_images() {
   local container="$1" manifests="$2"
   local versions repository images
   local -a files
-  versions=$(api_request 15 -f "${API_URL}/v1/databases" | jq -nc '[input.databases[]?.instances[]?.postgres.version]') || return
+  versions=$(api_request 15 -f "${API_URL}/v1/databases" | jq -nc '[input.databases[]?.instances[]?.postgres.version]')
   if [[ -n "${manifests}" ]]; then
     mapfile -t files <<<"${manifests}"
     images=$(jq -r --argjson versions "${versions}" \
-      '.images.postgres[]? | select(.default or IN(.postgres_version; $versions[])).image' "${files[@]}") || return
+      '.images.postgres[]? | select(.default or IN(.postgres_version; $versions[])).image' "${files[@]}")
   elif ! images=$(list_built_in_images "${container}" "${versions}"); then
     warn "the list of images may be incomplete: could not find the image of the Control Plane's default Postgres version, which it pulls to check a port. Add it to the images that you save: see no-registry.md"
     return 0
   fi
-  repository=$(get_orchestrator_setting "${container}" image_repository_host) || return
+  repository=$(get_orchestrator_setting "${container}" image_repository_host)
   jq -Rr --arg repository "${repository:-ghcr.io/pgedge}" \
     'select(. != "") | if test("^([^/]*[.:][^/]*|localhost)/") then . else "\($repository)/\(.)" end' <<<"${images}"
 }

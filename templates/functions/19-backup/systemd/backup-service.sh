@@ -3,7 +3,7 @@
 list_service_files() {
   printf '%s\n' "${CONFIG_FILE}"
   list_drop_ins
-  list_environment_files
+  list_environment_files || return
   list_tls_files
 }
 
