@@ -26,10 +26,11 @@ export function reviewCommand(): Command {
       'with --digests: only this subject, such as base or scripts',
       parseSingleValue,
     )
-    .option('--usual', 'with --digests: only the code of the usual recovery');
+    .option('--usual', 'only the changes and the code of the usual recovery');
   return setHelp(outputOptions(command).action(run), {
     examples: {
       'plan review recovery': 'show every change that its scripts can make',
+      'plan review recovery --usual': 'show only what the usual recovery changes',
       'plan review recovery --digests >reviewed.txt': 'record what you have reviewed',
       'plan review recovery --digests --subject base >>reviewed.txt': 'record one subject',
       'plan review recovery-2 --known reviewed.txt': 'list only what has changed since',
@@ -46,9 +47,10 @@ export function reviewCommand(): Command {
 
 async function run(directory: string, options: ReviewOptions, command: Command): Promise<void> {
   const { subject, usual, digests } = options;
-  if ((subject !== undefined || usual) && !digests)
-    exitWithUsage(command, '--subject and --usual need --digests');
   const known = options.known ?? null;
+  if (subject !== undefined && !digests) exitWithUsage(command, '--subject needs --digests');
+  if (usual && known !== null && !digests)
+    exitWithUsage(command, '--known checks all of the code, so leave out --usual');
   const { expandSubject, formatDigests, formatReview, listSubjects } = await import(
     '../review/format-review.ts'
   );
@@ -66,7 +68,7 @@ async function run(directory: string, options: ReviewOptions, command: Command):
     );
   }
   if (!(await printReport(reviewed, options)) || result === null) return;
-  if (!digests) print(formatReview(result, known));
+  if (!digests) print(formatReview(result, known, options));
   // Digests of changed files must not count as reviewed.
   else if (diagnostics.length === 0) print(formatDigests(result, options));
 }

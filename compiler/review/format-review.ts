@@ -61,7 +61,11 @@ export function listSubjects({ digests, parts }: ReviewResult): readonly string[
   ];
 }
 
-export function formatReview(result: ReviewResult, knownFile: string | null): string {
+export function formatReview(
+  result: ReviewResult,
+  knownFile: string | null,
+  { usual: isUsualOnly }: Selection = {},
+): string {
   const { directory, manifest, readingList, fresh, absent } = result;
   const scripts = readingList.reduce((sum, { paths }) => sum + paths.length, 0);
   const paragraphs = [
@@ -72,17 +76,20 @@ export function formatReview(result: ReviewResult, knownFile: string | null): st
     ],
     ...(fresh === null
       ? [
-          ...formatChanges(result),
+          ...formatChanges(result, isUsualOnly),
           result.parts.usual.subjects.length === 0
             ? formatReadingList(result)
-            : formatSubjects(result),
+            : formatSubjects(result, isUsualOnly),
         ]
       : [formatNewItems(fresh, result, knownFile)]),
   ];
   return `${paragraphs.map((lines) => lines.join('\n')).join('\n\n')}\n`;
 }
 
-function formatChanges({ changes: { usual, rare, other } }: ReviewResult) {
+function formatChanges(
+  { changes: { usual, rare, other }, parts }: ReviewResult,
+  isUsualOnly = false,
+) {
   if (usual.length + other.length === 0) {
     return [
       ['These scripts do not list their changes. Compile the inventory again to get the list.'],
@@ -90,6 +97,8 @@ function formatChanges({ changes: { usual, rare, other } }: ReviewResult) {
   }
   const section = (title: string, scripts: readonly ScriptChanges[]) =>
     scripts.length === 0 ? [] : [[title], ...scripts.map(formatScriptChanges)];
+  const promotion = other.filter(({ path }) => parts.usual.scripts.includes(path));
+  const remaining = other.filter((script) => !promotion.includes(script));
   return [
     [
       'Changes, with their lines. ! cannot be undone, {a,b} is each of these, ... is further arguments, and $x and <x>',
@@ -97,8 +106,9 @@ function formatChanges({ changes: { usual, rare, other } }: ReviewResult) {
       'in plan-recovery/, such as $RUN_DIR, are not listed.',
     ],
     ...section('THE USUAL RECOVERY', usual),
-    ...section('RARER PATHS OF THE SAME SCRIPTS', rare),
-    ...section('SCRIPTS THAT RUN ONLY ON REQUEST', other),
+    ...section('PROMOTION, WHICH THE USUAL RECOVERY STARTS IF A NODE HAS REPLICAS', promotion),
+    ...section('RARER PATHS OF THE NUMBERED SCRIPTS', isUsualOnly ? [] : rare),
+    ...section('SCRIPTS THAT THE USUAL RECOVERY DOES NOT RUN', isUsualOnly ? [] : remaining),
   ];
 }
 
@@ -119,23 +129,26 @@ function formatScriptChanges({ path, title, similar, changes }: ScriptChanges): 
   ];
 }
 
-function formatSubjects(result: ReviewResult): readonly string[] {
-  const parts = [result.parts.usual, result.parts.other];
+function formatSubjects(result: ReviewResult, isUsualOnly = false): readonly string[] {
+  const parts = isUsualOnly ? [result.parts.usual] : [result.parts.usual, result.parts.other];
   const formatRow = (name: string, cells: readonly (string | number)[]) =>
-    `  ${name.padEnd(14)}${cells.map((cell) => String(cell).padStart(16)).join('')}`;
+    `  ${name.padEnd(16)}${cells.map((cell) => String(cell).padStart(16)).join('')}`;
   const countLines = (name: string, { lines, subjects }: (typeof parts)[number]) =>
     name === scriptsSubject
       ? subjects.reduce((rest, subject) => rest - subject.lines, lines)
       : (subjects.find((subject) => subject.name === name)?.lines ?? 0);
   return [
     'To review the code, read it by subject in REVIEW.html. Each function is counted once.',
-    formatRow('Lines', ['usual recovery', 'remaining code']),
-    ...listSubjects(result).map((name) =>
-      formatRow(
-        name,
-        parts.map((part) => countLines(name, part)),
+    'The usual recovery is triage.sh, recover.sh, the numbered scripts and promotion, without their rare paths.',
+    formatRow('Lines', ['usual recovery', 'remaining code'].slice(0, parts.length)),
+    ...listSubjects(result)
+      .filter((name) => parts.some((part) => countLines(name, part) > 0))
+      .map((name) =>
+        formatRow(
+          name,
+          parts.map((part) => countLines(name, part)),
+        ),
       ),
-    ),
     formatRow(
       'total',
       parts.map(({ lines }) => lines),

@@ -10,7 +10,12 @@ import {
   type SharedCode,
 } from '../emit/review/reading-list.ts';
 import { countLines } from '../emit/review/sections.ts';
-import { arrangeBySubject, type CodePart, type CodeParts } from '../emit/review/subjects.ts';
+import {
+  arrangeBySubject,
+  type CodePart,
+  type CodeParts,
+  listFunctions,
+} from '../emit/review/subjects.ts';
 import { type ChangeSummary, selectExamples, summarizeChanges } from '../emit/review/summary.ts';
 import { sha256 } from '../io/sha256.ts';
 import type { Plan } from '../plan/ir.ts';
@@ -162,14 +167,13 @@ function orderAsEmitted(bundle: OpenBundle): readonly string[] {
   );
 }
 
-function describePart({ kinds, unheaded, subjects, lines }: CodePart) {
+function describePart(part: CodePart) {
+  const { kinds, subjects, lines } = part;
   return {
     lines,
     scripts: kinds.flatMap(({ paths }) => paths),
     /** The digests of its functions. */
-    functions: [...unheaded, ...subjects.flatMap(({ functions }) => functions)].map(({ text }) =>
-      sha256(text),
-    ),
+    functions: listFunctions(part).map(({ text }) => sha256(text)),
     subjects: subjects.map(({ number, name, lines, fingerprint }) => ({
       number,
       name,

@@ -36,8 +36,12 @@ export interface Review {
 type ListedChange = SummaryChange & { readonly path: string };
 
 export function buildAuditView(review: Review) {
+  const total = (share: 'usual' | 'rest') =>
+    formatCount(review.parts.reduce((sum, part) => sum + part[share].lines, 0));
   return {
     ...createViewBuilder(review.plan).planView,
+    usualTotal: total('usual'),
+    otherTotal: total('rest'),
     parts: listPartsWithCode(review).map((part) => ({
       ...describePart(part.part, review),
       ...describeCode(part),
@@ -137,25 +141,31 @@ function describeSteps(examples: readonly Example[], { plan, scripts }: Review) 
   }));
 }
 
+function formatCount(lines: number): string {
+  return String(lines).replace(/\B(?=(?:\d{3})+$)/gu, ',');
+}
+
 function describeCode({ usual, rest, borrowsFrom }: PartCode) {
-  const formatCount = (lines: number) => String(lines).replace(/\B(?=(?:\d{3})+$)/gu, ',');
-  const isDivided = usual.lines > 0;
+  const describePortion = (code: CodePart, caption: string) =>
+    code.lines === 0 ? [] : { caption, kinds: describeKinds(code), items: describeFunctions(code) };
   return {
-    lines: isDivided
-      ? `${formatCount(usual.lines)}, and ${formatCount(rest.lines)} on rarer paths`
-      : formatCount(rest.lines),
+    usualLines: formatCount(usual.lines),
+    otherLines: formatCount(rest.lines),
     borrowsFrom: borrowsFrom.map(({ title }) => ({ title, anchor: toAnchor(title) })),
-    kinds: [...usual.kinds, ...rest.kinds].map(({ paths: [path = '', ...others], title, own }) => ({
-      path,
-      title: [title],
-      others: others.length === 0 ? '' : pluralize(others.length, 'similar script'),
-      lines: sumLines([own]),
-    })),
     portions: [
-      { caption: 'On the usual path:', items: describeFunctions(usual) },
-      { caption: isDivided ? 'Only on rarer paths:' : '', items: describeFunctions(rest) },
-    ].filter(({ items }) => items.length > 0),
+      describePortion(usual, 'In the usual recovery:'),
+      describePortion(rest, usual.lines > 0 ? 'Outside the usual recovery:' : ''),
+    ].flat(),
   };
+}
+
+function describeKinds({ kinds }: CodePart) {
+  return kinds.map(({ paths: [path = '', ...others], title, own }) => ({
+    path,
+    title: [title],
+    others: others.length === 0 ? '' : pluralize(others.length, 'similar script'),
+    lines: sumLines([own]),
+  }));
 }
 
 function describeFunctions({ unheaded, subjects }: CodePart) {

@@ -89,7 +89,7 @@ function listPanels(parts: readonly PartCode[]): Panel[] {
   ];
   return parts.flatMap(({ part: { title }, usual, rest }) => [
     ...list(usual, `${title.toLowerCase()}, on the usual path`),
-    ...list(rest, `${title.toLowerCase()}${usual.lines > 0 ? ', on rarer paths' : ''}`),
+    ...list(rest, `${title.toLowerCase()}${usual.lines > 0 ? ', on other paths' : ''}`),
   ]);
 }
 

@@ -27,7 +27,15 @@ export function findRole(path: string): Role | undefined {
   return roles.find((role) => name.startsWith(`${actions[role]}-`));
 }
 
-export function isRecoverScript(path: string): boolean {
+/**
+ * Whether the usual recovery runs this script although it is not one of the plan's numbered steps. The operator runs
+ * triage.sh and recover.sh, and other scripts start the promote script.
+ */
+export function isUsualExtra(path: string): boolean {
+  return isRecoverScript(path) || /(?:^|\/)triage\.sh$/u.test(path) || findRole(path) === 'promote';
+}
+
+function isRecoverScript(path: string): boolean {
   return /(?:^|\/)recover\.sh$/u.test(path);
 }
 

@@ -5,7 +5,7 @@ import { compareFiles, readFileHeading, readSubjectHeading } from '../headings.t
 import { listExpectedConditions } from '../usual-path.ts';
 import { findUsualFunctions } from './paths.ts';
 import type { ScriptKind } from './reading-list.ts';
-import { getPartOf, isRecoverScript, type ReviewPart } from './review-parts.ts';
+import { getPartOf, isUsualExtra, type ReviewPart } from './review-parts.ts';
 import { locateSections, type Section, type Sections, sumLines } from './sections.ts';
 import type { ChangeSummary } from './summary.ts';
 
@@ -37,10 +37,10 @@ export interface CodeParts {
 /** The code that is listed under one part of the review. */
 export interface PartCode {
   readonly part: ReviewPart;
-  /** Only quorum, which everyone reads, has its usual path set apart. */
+  /** The part's share of the usual recovery. These shares add up to the `usual` of `arrangeBySubject`. */
   readonly usual: CodePart;
   readonly rest: CodePart;
-  /** The earlier parts that list functions which this one calls too. */
+  /** The other parts that list functions which this part's scripts call too. */
   readonly borrowsFrom: readonly ReviewPart[];
 }
 
@@ -57,10 +57,16 @@ export function arrangeBySubject(kinds: readonly ScriptKind[], summary: ChangeSu
   const take = createDivider(scripts);
   const usual = scripts.filter(({ isUsual }) => isUsual);
   const other = scripts.filter(({ isUsual }) => !isUsual);
-  return { usual: take(usual, findUsualCode(usual)), other: take(other, listCode(scripts)) };
+  return {
+    usual: take(usual, findUsualCode(usual, scripts)),
+    other: take(other, listCode(scripts)),
+  };
 }
 
-/** A function belongs to the first part whose scripts have it. */
+/**
+ * A function belongs to the first part that calls it in the usual recovery. If no part does, it belongs to the first
+ * part whose scripts contain it.
+ */
 export function arrangeByPart(
   kinds: readonly ScriptKind[],
   summary: ChangeSummary,
@@ -68,28 +74,35 @@ export function arrangeByPart(
 ): readonly PartCode[] {
   const scripts = locateScripts(kinds, summary);
   const take = createDivider(scripts);
-  const owners = new Map<string, ReviewPart>();
-  return parts.map((part) => {
-    const own = scripts.filter(({ path }) => getPartOf(path) === part.name);
-    const usual = own.filter(({ isUsual }) => isUsual && part.name === 'quorum');
-    const code = listCode(own);
-    const lenders = new Set([...code].map((text) => owners.get(text)));
-    for (const text of code) owners.set(text, owners.get(text) ?? part);
-    return {
-      part,
-      usual: take(usual, findUsualCode(usual)),
-      rest: take(
-        own.filter((script) => !usual.includes(script)),
-        code,
-      ),
-      borrowsFrom: parts.filter((each) => lenders.has(each)),
-    };
+  const listScripts = ({ name }: ReviewPart) =>
+    scripts.filter(({ path }) => getPartOf(path) === name);
+  const divided = parts
+    .map((part) => {
+      const usual = listScripts(part).filter(({ isUsual }) => isUsual);
+      return { part, usual: take(usual, findUsualCode(usual, scripts)) };
+    })
+    .map(({ part, usual }) => {
+      const other = listScripts(part).filter(({ isUsual }) => !isUsual);
+      return { part, usual, rest: take(other, listCode(listScripts(part))) };
+    });
+  return divided.map((own) => {
+    const code = listCode(listScripts(own.part));
+    const lenders = divided.filter(
+      (other) =>
+        other !== own &&
+        [other.usual, other.rest].flatMap(listFunctions).some(({ text }) => code.has(text)),
+    );
+    return { ...own, borrowsFrom: lenders.map(({ part }) => part) };
   });
+}
+
+export function listFunctions({ unheaded, subjects }: CodePart): readonly Piece[] {
+  return [...unheaded, ...subjects.flatMap(({ functions }) => functions)];
 }
 
 function locateScripts(kinds: readonly ScriptKind[], summary: ChangeSummary): LocatedScript[] {
   const isUsualPath = (path: string) =>
-    isRecoverScript(path) || summary.usual.some((script) => script.path === path);
+    isUsualExtra(path) || summary.usual.some((script) => script.path === path);
   return kinds.map((kind) => {
     const [path = ''] = kind.paths;
     const sections = locateSections(kind.text);
@@ -101,8 +114,14 @@ function listCode(scripts: readonly LocatedScript[]): ReadonlySet<string> {
   return new Set(scripts.flatMap(({ sections }) => sections.functions.map(({ text }) => text)));
 }
 
-function findUsualCode(scripts: readonly LocatedScript[]): ReadonlySet<string> {
-  const expected = scripts.flatMap(({ sections }) => listExpectedConditions(sections.main.text));
+/** A condition that any usual script of the bundle expects, such as a restore from a backup, is not rare in the others. */
+function findUsualCode(
+  scripts: readonly LocatedScript[],
+  all: readonly LocatedScript[],
+): ReadonlySet<string> {
+  const expected = all
+    .filter(({ isUsual }) => isUsual)
+    .flatMap(({ sections }) => listExpectedConditions(sections.main.text));
   return new Set(scripts.flatMap(({ sections }) => findUsualFunctions(sections, expected)));
 }
 

@@ -75,7 +75,8 @@ test('every shared function is shown once, and every link to one leads to a scri
 
 test.each([
   [/quorum, on the usual path/u, ['require_quorum_lost', 'revive_swarm', 'hold_promotions']],
-  [/quorum, on rarer paths/u, ['create_swarm', 'apply_new_address', 'load_backup']],
+  [/quorum, on other paths/u, ['create_swarm', 'apply_new_address', 'load_backup']],
+  [/promotion, on the usual path/u, ['lift_promotion_holds']],
   [/row repair/u, ['change_nodes']],
   [/backups and monitoring/u, ['prune_backups']],
 ])('the code of %s has %j', (title, names) => {
@@ -83,7 +84,7 @@ test.each([
 });
 
 test('the overview gives the sum of the lines that each part lists, and each part is signed alone', () => {
-  const rows = [...sheet.matchAll(/^\| \[(.+?)\].*\| (.+) \|$/gmu)];
+  const rows = [...sheet.matchAll(/^\| \[(.+?)\].*\| ([\d,]+ \| [\d,]+) \|$/gmu)];
   const sum = (numbers: readonly string[] | null) =>
     (numbers ?? []).reduce((total, each) => total + Number(each.replace(',', '')), 0);
   expect(rows).toHaveLength(8);

@@ -199,6 +199,30 @@ test('the changes of the usual recovery come first, with real values and their l
   expect(rest).toMatch(/! +DELETE http:\/\/10\.0\.1\.1:3000\/v1\/hosts\/s-2$/mu);
 });
 
+test('the usual recovery includes triage and promotion, and the audit page has the same totals', async () => {
+  const { result } = await pristineReview;
+  if (result === null) throw new Error('no result');
+  const { usual, other } = result.parts;
+  expect(usual.scripts).toEqual(
+    expect.arrayContaining(['triage.sh', 'recover.sh', 'if-needed/promote-on-s-1.sh']),
+  );
+  expect(other.scripts).toContain('if-needed/repair-on-s-1.sh');
+  const totals = [usual, other].map(({ lines }) => lines.toLocaleString('en')).join(' | ');
+  expect(files.find(({ path }) => path === 'REVIEW.md')?.text).toContain(
+    `| Total | | | | ${totals} |`,
+  );
+});
+
+test('--usual leaves out the rare changes and the remaining code', async () => {
+  const { result } = await pristineReview;
+  if (result === null) throw new Error('no result');
+  const text = formatReview(result, null, { usual: true });
+  expect(text).toContain('docker swarm init --force-new-cluster');
+  expect(text).toContain('if-needed/promote-on-s-1.sh: ');
+  expect(text).not.toMatch(/swarm leave|undo-on|remaining code/u);
+  expect(text).toMatch(new RegExp(`^ {2}total +${result.parts.usual.lines}\n$`, 'mu'));
+});
+
 test('--json follows the steps into their functions', async () => {
   const { result } = await reviewBundle(bundle, null);
   const [prepare, restore] = result?.kinds ?? [];
