@@ -215,89 +215,98 @@ describe.each(releases)('of %s', (commit) => {
   });
 });
 
-describe.each(['53a20cd', '2a02352', 'ddcce66', 'cb1fd744', 'ce12268c', '6f16a8ba', '1d5b397a'])(
-  'reviewing a bundle of %s',
-  (commit) => {
-    const original = join(place, commit, 'lost');
-    const digests = join(fixtures, commit, 'digests.txt');
-    const script = '02-restore-on-host-1.sh';
-    const hasRuntime = !['53a20cd', '2a02352'].includes(commit);
-    const editCopy = (change: (text: string) => string) => {
-      const copy = mkdtempSync(join(place, 'edited-'));
-      cpSync(original, copy, { recursive: true });
-      edit(copy, script, change);
-      return copy;
-    };
+describe.each([
+  '53a20cd',
+  '2a02352',
+  'ddcce66',
+  'cb1fd744',
+  'ce12268c',
+  '6f16a8ba',
+  '1d5b397a',
+  'd15c931b',
+  'f74532f1',
+])('reviewing a bundle of %s', (commit) => {
+  const original = join(place, commit, 'lost');
+  const digests = join(fixtures, commit, 'digests.txt');
+  const script = '02-restore-on-host-1.sh';
+  const hasRuntime = !['53a20cd', '2a02352'].includes(commit);
+  const editCopy = (change: (text: string) => string) => {
+    const copy = mkdtempSync(join(place, 'edited-'));
+    cpSync(original, copy, { recursive: true });
+    edit(copy, script, change);
+    return copy;
+  };
 
-    test('--known accepts the digests that release printed', async () => {
-      expect((await reviewBundle(original, digests)).result?.fresh).toEqual([]);
-    });
+  test('--known accepts the digests that release printed', async () => {
+    expect((await reviewBundle(original, digests)).result?.fresh).toEqual([]);
+  });
 
-    test.each([
-      /^#!.*\n/u,
-      /^readonly .*\n/mu,
-      /^# -+ (functions|what the page).*\n/mu,
-      /^main\(\) \{.*\n/mu,
-      /$/u,
-    ])(
-      '--known notices a command inserted after %s',
-      { tags: ['exhaustive'] },
-      async (position) => {
-        const { result } = await reviewBundle(
-          editCopy((text) => text.replace(position, '$&reboot\n')),
-          digests,
-        );
-        expect(result?.fresh?.map(({ scripts }) => scripts)).toEqual([[script]]);
-      },
+  test.each([
+    /^#!.*\n/u,
+    /^readonly .*\n/mu,
+    /^# -+ (functions|what the page).*\n/mu,
+    /^main\(\) \{.*\n/mu,
+    /$/u,
+  ])('--known notices a command inserted after %s', { tags: ['exhaustive'] }, async (position) => {
+    const { result } = await reviewBundle(
+      editCopy((text) => text.replace(position, '$&reboot\n')),
+      digests,
     );
+    expect(result?.fresh?.map(({ scripts }) => scripts)).toEqual([[script]]);
+  });
 
-    test('--json lists conditional commands', async () => {
-      const { result } = await reviewBundle(original, null);
-      const commands = result?.kinds.find(({ paths }) => paths.includes(script))?.commands;
-      const conditionalMove = hasRuntime
-        ? /^run mv -T -- \S+new" etcd$/u
-        : /^(\?|run) mv -T -- \S*etcd'? \S+before\/etcd"$/u;
-      expect(commands).toContainEqual(expect.stringMatching(conditionalMove));
-    });
+  test('--json lists conditional commands', async () => {
+    const { result } = await reviewBundle(original, null);
+    const commands = result?.kinds.find(({ paths }) => paths.includes(script))?.commands;
+    const conditionalMove = hasRuntime
+      ? /^run mv -T -- \S+new" etcd$/u
+      : /^(\?|run) mv -T -- \S*etcd'? \S+before\/etcd"$/u;
+    expect(commands).toContainEqual(expect.stringMatching(conditionalMove));
+  });
 
-    test('diff --json names changed functions, in the runtime and across releases', async () => {
-      const edited = editCopy((text) => text.replace(/^main\(\) \{.*\n/mu, '$&  :\n'));
-      const laterName = commit === 'ddcce66' ? 'begin_run' : expect.any(String);
-      const changedSince = hasRuntime ? laterName : 'main';
-      for (const [other, name] of [
-        [edited, 'main'],
-        [newest, changedSince],
-      ] as const) {
-        const { said } = await inJson(['diff', original, other]);
-        expect(said).toHaveProperty(
-          'result.functions',
-          expect.arrayContaining([expect.objectContaining({ name, what: 'changed' })]),
-        );
-      }
-    });
-  },
-);
+  test('diff --json names changed functions, in the runtime and across releases', async () => {
+    const edited = editCopy((text) => text.replace(/^main\(\) \{.*\n/mu, '$&  :\n'));
+    const laterName = commit === 'ddcce66' ? 'begin_run' : expect.any(String);
+    const changedSince = hasRuntime ? laterName : 'main';
+    for (const [other, name] of [
+      [edited, 'main'],
+      [newest, changedSince],
+    ] as const) {
+      const { said } = await inJson(['diff', original, other]);
+      expect(said).toHaveProperty(
+        'result.functions',
+        expect.arrayContaining([expect.objectContaining({ name, what: 'changed' })]),
+      );
+    }
+  });
+});
 
-test.each(['2a02352', 'ddcce66', 'cb1fd744', 'ce12268c', '6f16a8ba', '1d5b397a'])(
-  'plan record reads the logs of %s, and leaves backups out of the incident',
-  (commit) => {
-    const archive = join(fixtures, commit, 'hosts.tar.gz');
-    const entries = ['healthy/host-1', 'finished/host-1', 'finished/host-2'].flatMap(
-      (host) =>
-        readRecord(
-          execFileSync('tar', ['-xzOf', archive, `${host}/plan-recovery/log`], {
-            encoding: 'utf8',
-          }),
-          host,
-        ).entries,
-    );
-    const timeline = buildTimeline(entries);
-    expect(timeline.runs.map(({ status }) => status)).toEqual(Array(8).fill(0));
-    const text = formatTimeline(timeline);
-    expect(text).toContain(`- From ${timeline.runs[2]?.began} `);
-    expect(text).toContain('- Not shown: 2 runs');
-  },
-);
+test.each([
+  '2a02352',
+  'ddcce66',
+  'cb1fd744',
+  'ce12268c',
+  '6f16a8ba',
+  '1d5b397a',
+  'd15c931b',
+  'f74532f1',
+])('plan record reads the logs of %s, and leaves backups out of the incident', (commit) => {
+  const archive = join(fixtures, commit, 'hosts.tar.gz');
+  const entries = ['healthy/host-1', 'finished/host-1', 'finished/host-2'].flatMap(
+    (host) =>
+      readRecord(
+        execFileSync('tar', ['-xzOf', archive, `${host}/plan-recovery/log`], {
+          encoding: 'utf8',
+        }),
+        host,
+      ).entries,
+  );
+  const timeline = buildTimeline(entries);
+  expect(timeline.runs.map(({ status }) => status)).toEqual(Array(8).fill(0));
+  const text = formatTimeline(timeline);
+  expect(text).toContain(`- From ${timeline.runs[2]?.began} `);
+  expect(text).toContain('- Not shown: 2 runs');
+});
 
 test('a reviewed bundle with client hosts stays reviewed, unless it is edited', async () => {
   const directory = join(place, '6f16a8ba/with-clients');
@@ -318,7 +327,7 @@ test('a reviewed bundle with client hosts stays reviewed, unless it is edited', 
   expect(edited.result?.fresh?.flatMap(({ scripts }) => scripts)).toEqual([moved, misdirected]);
 });
 
-test.each(['6f16a8ba', '1d5b397a'])(
+test.each(['6f16a8ba', '1d5b397a', 'd15c931b', 'f74532f1'])(
   'a review of %s holds for clients in mixed states, unless their steps are reordered',
   async (commit) => {
     const directory = join(place, commit, 'mixed-clients');

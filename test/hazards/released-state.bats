@@ -37,7 +37,7 @@ released='ddcce66/three-servers-two-lost'
 
 setup_file() {
   local release
-  for release in ddcce66 cb1fd744 ce12268c 6f16a8ba 1d5b397a; do
+  for release in ddcce66 cb1fd744 ce12268c 6f16a8ba 1d5b397a d15c931b f74532f1; do
     mkdir "${GENERATED}/${release}"
     node -e 'process.stdin.pipe(zlib.createBrotliDecompress()).pipe(process.stdout)' \
       <"${BATS_TEST_DIRNAME}/../fixtures/releases/${release}/bundles.tar.br" | tar -x -C "${GENERATED}/${release}" "${three}"
@@ -115,6 +115,20 @@ finish_after() {
   finish_after "cb1fd744/${restore}" host-1 host-2 host-3
 }
 
+@test "f74532f1 stopped after phase 4: the current scripts finish the same recovery" {
+  finish_after "f74532f1/${start}" host-2 host-3
+}
+
+# bats test_tags=exhaustive
+@test "f74532f1 stopped after phase 2: the current scripts finish the same recovery" {
+  finish_after "f74532f1/${restore}" host-1 host-2 host-3
+}
+
+# bats test_tags=exhaustive
+@test "d15c931b stopped after phase 4: the current scripts finish the same recovery" {
+  finish_after "d15c931b/${start}" host-2 host-3
+}
+
 @test "1d5b397a stopped after phase 4: the current scripts finish the same recovery" {
   finish_after "1d5b397a/${start}" host-2 host-3
 }
@@ -131,7 +145,7 @@ finish_after() {
 
 @test "recover/1: recover.sh --json says all that it said since cb1fd744" {
   local release bundle reports
-  for release in cb1fd744 ce12268c 6f16a8ba 1d5b397a; do
+  for release in cb1fd744 ce12268c 6f16a8ba 1d5b397a d15c931b f74532f1; do
     world_after "${release}/${restore}"
     reports=()
     for bundle in "${release}/${three}" "${three}"; do
