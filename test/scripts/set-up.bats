@@ -72,3 +72,18 @@ use_bundle() {
   assert_ran 'docker swarm update --snapshot-interval 5'
   refute_output --partial 'longer than necessary'
 }
+
+@test "a quick revival on a Swarm worker says that it has no effect" {
+  use_bundle "${three}"
+  set_state host/host-2/swarm worker
+  run on_machine host-2 "${GENERATED}/${three}/set-up.sh" --apply --quick-revival
+  assert_line --partial '--quick-revival has no effect on host-2'
+  assert_not_ran 'docker swarm update'
+}
+
+@test "a quick revival on a client host says that it has no effect" {
+  use_bundle "${five}"
+  run on_machine eu-worker-1 "${GENERATED}/${five}/set-up.sh" --quick-revival
+  assert_ended 0
+  assert_line --partial '--quick-revival has no effect on a client host'
+}

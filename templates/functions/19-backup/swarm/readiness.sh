@@ -67,6 +67,10 @@ offer_quick_revival() {
 
 shorten_revival() {
   load_docker_info
+  if ! is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"; then
+    warn "--quick-revival has no effect on ${HOST}, which is not a Swarm manager. Give it on a server that is a manager"
+    return
+  fi
   # Change: docker swarm update --snapshot-interval 5 (restarts nothing)
   if has_slow_revival; then run docker_retry swarm update --snapshot-interval 5; fi
 }
