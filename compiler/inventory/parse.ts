@@ -2,6 +2,7 @@
 
 import type * as z from 'zod';
 import { compareHosts, type Host } from '../cluster/hosts.ts';
+import type { Voter } from '../cluster/quorum.ts';
 import { namedBecause } from '../cluster/quorum.ts';
 import { type Code, isCode } from '../diagnostics/codes.ts';
 import {
@@ -53,6 +54,8 @@ import { skipOptionalQuestions } from './unanswered.ts';
 
 export interface ParsedInventory {
   readonly inventory: Inventory;
+  /** The hosts with their declared states. `inventory` omits those states if quorum survives the declared losses. */
+  readonly declared: readonly Voter[];
   /** Position of a value, by its path in the text (hosts in the order of the text). */
   readonly locate: Locate;
   /** Warnings and notes. */
@@ -105,10 +108,11 @@ export function parseInventory(
     ),
   ]);
   if (!checked.success || hasErrors(diagnostics)) return { ok: false, diagnostics };
-  // If quorum survives the declared losses, compile a pre-incident bundle.
+  // If quorum survives the declared losses, compile a pre-incident bundle, which ignores those losses.
   const isKept = diagnostics.some(({ code }) => code === 'INV034');
   const inventory = resolve(checked.data, lost, isKept);
-  return { ok: true, inventory, locate: document.locate, diagnostics };
+  const declared = markHostsLost(checked.data.hosts, lost);
+  return { ok: true, inventory, declared, locate: document.locate, diagnostics };
 }
 
 /** Reported alone and without a position, so that no source excerpt can print the key. */

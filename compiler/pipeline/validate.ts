@@ -9,7 +9,7 @@ import {
   reportCannotRun,
   reportProblems,
 } from '../diagnostics/result.ts';
-import { parseInventory } from '../inventory/parse.ts';
+import { type ParsedInventory, parseInventory } from '../inventory/parse.ts';
 import type { Inventory } from '../inventory/schema.ts';
 import { inputName, readInputText } from '../io/read.ts';
 
@@ -27,8 +27,8 @@ export async function validateInventoryFile(
   strict: boolean,
 ): Promise<Report<Validity>> {
   const file = inputName(given);
-  return inspect(given, lost, strict, new Set(), (inventory) => {
-    const { servers, words } = assessQuorum(inventory);
+  return inspect(given, lost, strict, new Set(), ({ inventory, declared }) => {
+    const { servers, words } = assessQuorum({ hosts: declared });
     const clients = inventory.hosts.length - servers.length;
     return { file, cluster: inventory.cluster, servers: servers.length, clients, quorum: words };
   });
@@ -66,7 +66,7 @@ export async function reportQuorum(
   file: string,
   lost: readonly string[],
 ): Promise<Report<QuorumReport>> {
-  return inspect(file, lost, false, recoveryOnlyCodes, (inventory) => {
+  return inspect(file, lost, false, recoveryOnlyCodes, ({ inventory }) => {
     const quorum = assessQuorum(inventory);
     const isLost = quorum.verdict === 'lost';
     const chosen = isLost ? chooseRecoveryHost(inventory)?.host : undefined;
@@ -114,7 +114,7 @@ async function inspect<Summary>(
   lost: readonly string[],
   strict: boolean,
   irrelevant: ReadonlySet<Code>,
-  summarize: (inventory: Inventory) => Summary,
+  summarize: (parsed: ParsedInventory) => Summary,
 ): Promise<Report<Summary>> {
   const file = inputName(given);
   const input = await readInputText(given);
@@ -122,5 +122,5 @@ async function inspect<Summary>(
   const sources = new Map([[file, input.text]]);
   const parsed = applyStrict(parseInventory(input.text, file, lost, irrelevant), strict);
   if (!parsed.ok) return { ...reportProblems(parsed.diagnostics), sources };
-  return { exit: 0, diagnostics: parsed.diagnostics, sources, result: summarize(parsed.inventory) };
+  return { exit: 0, diagnostics: parsed.diagnostics, sources, result: summarize(parsed) };
 }

@@ -5,6 +5,8 @@ import { tryParseJson } from '../io/json.ts';
 import { type Entry, entrySchema } from './entry.ts';
 import { parseLog } from './log.ts';
 
+const useOriginal = "Use the unmodified plan-recovery/log from the host's data directory.";
+
 /** A truncated last line is only a warning, because a power cut can cause it. */
 export function readRecord(
   text: string,
@@ -21,9 +23,17 @@ export function readRecord(
     if (read.success) entries.push(read.data);
     else diagnostics.push(unreadable(file, at + 1, at === lines.length - 1));
   }
-  if (entries.length === 0 && diagnostics.length === 0)
-    diagnostics.push(unreadable(file, 1, false));
+  const isOnlyCutShort = diagnostics.length === 1 && diagnostics[0]?.code === 'RCD002';
+  if (entries.length === 0 && !isOnlyCutShort) return { entries, diagnostics: [notALog(file)] };
   return { entries, diagnostics };
+}
+
+function notALog(file: string): Diagnostic {
+  return createDiagnostic('RCD001', [file, { line: 1, column: 1 }], {
+    what: 'this file is not a log of the recovery scripts',
+    why: 'None of its lines is a log entry.',
+    remedy: useOriginal,
+  });
 }
 
 function unreadable(file: string, line: number, cut: boolean): Diagnostic {
@@ -32,8 +42,6 @@ function unreadable(file: string, line: number, cut: boolean): Diagnostic {
     why: cut
       ? 'The host probably lost power while writing it. The other lines are still used.'
       : 'The timeline would have a gap.',
-    remedy: cut
-      ? 'Copy the file again, unless the host did lose power.'
-      : "Use the unmodified plan-recovery/log from the host's data directory.",
+    remedy: cut ? 'Copy the file again, unless the host did lose power.' : useOriginal,
   });
 }

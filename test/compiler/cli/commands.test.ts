@@ -154,6 +154,9 @@ describe('plan validate', () => {
 
   test('reports an intact quorum and an unknown --lost host, and --strict fails on a warning', () => {
     expect(plan(['validate', 'kept.json']).stderr).toContain('warning[INV034]');
+    expect(plan(['validate', 'undeclared.json', '--lost', 's-1']).stdout).toMatch(
+      /\nQuorum intact: 4 of 5 servers are up, 3 are required\n$/u,
+    );
     expect(plan(['validate', 'undeclared.json', '--lost', 's-9']).stderr).toContain('INV042');
     expect(plan(['validate', 'alone.json']).status).toBe(0);
     expect(plan(['validate', 'alone.json', '--strict']).status).toBe(0);

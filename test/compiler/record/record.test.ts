@@ -39,11 +39,17 @@ describe('reading', () => {
     ['another form', '{"event":"start"}\n'],
     ['a field too many', `${line({ ...end, more: 1 })}\n`],
     ['nothing', ''],
+    ['a file that is no log, once', 'one\ntwo\nthree'],
   ])('%s is an error with its line', (_, text) => {
     const { diagnostics } = readRecord(text, 'record.jsonl');
     expect(diagnostics.map(({ code, file, line: at }) => [code, file, at])).toEqual([
       ['RCD001', 'record.jsonl', 1],
     ]);
+  });
+
+  test('a damaged line among valid ones is an error with its own line', () => {
+    const { diagnostics } = readRecord(`${line(start)}\nhello\n${line(end)}\n`, 'r');
+    expect(diagnostics.map(({ code, line: at }) => [code, at])).toEqual([['RCD001', 2]]);
   });
 
   test('a last line cut short by a power cut is a warning, and the others count', () => {
