@@ -75,10 +75,11 @@ export function loadTemplates() {
 
 /**
  * Quotes a value so that bash reads it literally and ShellCheck accepts it.
- * Throws a TypeError if it is not a string, or contains NUL, which bash cannot hold.
+ * Throws a TypeError if it is neither a string nor an integer, or contains NUL, which bash cannot hold.
  */
 export function sh(value: unknown): string {
-  if (typeof value !== 'string') throw new TypeError(`not a string: ${typeof value}`);
+  if (Number.isSafeInteger(value)) return `'${value}'`;
+  if (typeof value !== 'string') throw new TypeError(`not a string or an integer: ${typeof value}`);
   if (value.includes('\0')) throw new TypeError('bash strings cannot contain NUL');
   const inside = value.replace(needsEscaping, (found) =>
     found === "'" ? "'\\''" : `'"${found.replace(/[\\$`]/gu, '\\$&')}"'`,

@@ -38,6 +38,12 @@ export const defaultDataDirectory = {
   systemd: '/var/lib/pgedge-control-plane',
 } as const;
 
+/**
+ * The defaults of the `recovery` settings that parsing leaves out unless the inventory sets them. Filling them in would
+ * change the digest of every inventory that was written before the setting existed.
+ */
+export const omittedDefaults = { repairRows: true };
+
 interface Field {
   readonly description: string;
   readonly examples: readonly unknown[];
@@ -440,14 +446,13 @@ export const recoveryObject = strict({
         'How the verify script restarts the Control Plane on Swarm: the servers that were gated and then the recovery host, all hosts at once, or only the servers that were gated.',
       examples: ['rolling'],
     }),
-  // Left out unless it is set, so that existing inventories keep their digests.
   repairRows: z
     .boolean()
     .optional()
     .meta({
       description:
         "Whether the repair script may change an application's rows. With false, it only compares them and reports.",
-      default: true,
+      default: omittedDefaults.repairRows,
       examples: [false],
     }),
   owner: z

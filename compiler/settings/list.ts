@@ -5,6 +5,7 @@ import {
   type HostText,
   type InventoryText,
   inventoryObject,
+  omittedDefaults,
   serviceName,
 } from '../inventory/schema.ts';
 import { asRecord } from '../io/json.ts';
@@ -18,6 +19,16 @@ export interface Setting {
   readonly value: unknown;
   readonly defaultValue: unknown;
   readonly isDefault: boolean;
+}
+
+type Omitted = typeof omittedDefaults;
+
+/** Returns a setting that a plan leaves out unless the inventory sets it, or else the default of that setting. */
+export function getSetting<Key extends keyof Omitted>(
+  recovery: { readonly [Each in Key]?: Omitted[Each] | undefined },
+  key: Key,
+): Omitted[Key] {
+  return recovery[key] ?? omittedDefaults[key];
 }
 
 /** Reads a plan of any release. Returns null if its values are no inventory. */
@@ -47,7 +58,7 @@ function buildDefaults({ cluster, orchestrator, swarm, systemd, hosts }: Invento
     orchestrator === 'swarm' ? serviceName(swarm.stack, host) : systemd.unit;
   return {
     ...defaults,
-    recovery: { ...defaults.recovery, repairRows: true },
+    recovery: { ...defaults.recovery, ...omittedDefaults },
     hosts: defaults.hosts.map((host) => ({ ...host, service: getService(host) })),
   };
 }

@@ -23,6 +23,8 @@ export BATS_LIB_PATH="${PWD}/node_modules"
 if (($# == 0)) || [[ ! -e "${*: -1}" ]]; then
   set -- "$@" test/scripts test/hazards test/monitoring
 fi
+# Without GNU parallel, bats can still run the tests of each file at the same time.
+type -P parallel >/dev/null || set -- --no-parallelize-across-files "$@"
 jobs=$(($(nproc) + 1)) # bats takes up to a second to notice that a job has finished
 # The worlds live in memory, because the scripts sync every file that they write.
 TMPDIR=$(mktemp -d)

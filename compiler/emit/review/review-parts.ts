@@ -4,6 +4,7 @@
 import type { Plan, Role } from '../../plan/ir.ts';
 import { actions } from '../../plan/names.ts';
 import { getPartTitle, type PartName, partOfRole, partTitles } from '../../plan/parts.ts';
+import { getSetting } from '../../settings/list.ts';
 
 export interface ReviewPart {
   readonly name: PartName;
@@ -49,7 +50,7 @@ export function getPartOf(path: string): PartName {
 /** In reading order. The words are Markdown, and contain no value of the inventory. */
 export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[] {
   const swarm = cluster.orchestrator === 'swarm';
-  const repairsRows = recovery.repairRows !== false;
+  const repairsRows = getSetting(recovery, 'repairRows');
   const copiesBackups = (cluster.before.rsync ?? cluster.before.rclone) !== null;
   const onSwarm = (words: string) => (swarm ? words : '');
   const ifRepairing = (words: string) => (repairsRows ? words : '');

@@ -4,6 +4,7 @@ import type { Host } from '../../cluster/hosts.ts';
 import { apiUrl, clientUrl, peerUrl, runName } from '../../plan/addresses.ts';
 import type { Plan, Role, Script } from '../../plan/ir.ts';
 import { hasDisk } from '../../plan/scripts.ts';
+import { getSetting } from '../../settings/list.ts';
 import { backupView } from './backup-view.ts';
 
 export type ScriptView = ReturnType<ReturnType<typeof createViewBuilder>['viewOf']>;
@@ -69,7 +70,7 @@ function buildPlanView(plan: Plan, hosts: readonly HostView[], recoveryHost: Hos
       .map(({ subject }) => subject),
     totalLoss,
     restoresBackup: !usesLocalData,
-    repairsRows: recovery.repairRows !== false,
+    repairsRows: getSetting(recovery, 'repairRows'),
     restart: recovery.restart,
     restartsTogether: recovery.restart === 'all-at-once',
     snapshot: {

@@ -72,6 +72,7 @@ test('lists, parents and indexes may be read', () => {
 test.each([
   ['', "''"],
   ['plain', "'plain'"],
+  [12, "'12'"],
   ['~/a~', `''"~"'/a~'`],
   ["it's", "'it'\\''s'"],
   ['a$b "c"', String.raw`'a'"\$"'b "c"'`],
@@ -80,6 +81,6 @@ test.each([
   expect(sh(given)).toBe(want);
 });
 
-test.each([[1], [null], [undefined], [['a']], ['nul\0']])('not quoted: %j', (given) => {
+test.each([[1.5], [null], [undefined], [['a']], ['nul\0']])('not quoted: %j', (given) => {
   expect(() => sh(given)).toThrow(TypeError);
 });
