@@ -106,7 +106,10 @@ function formatChanges(
       'in plan-recovery/, such as $RUN_DIR, are not listed.',
     ],
     ...section('THE USUAL RECOVERY', usual),
-    ...section('PROMOTION, WHICH THE USUAL RECOVERY STARTS IF A NODE HAS REPLICAS', promotion),
+    ...section(
+      'PROMOTION, WHICH THE USUAL RECOVERY STARTS IF A NODE HAS REPLICAS (ALL OF ITS PATHS)',
+      promotion,
+    ),
     ...section('RARER PATHS OF THE NUMBERED SCRIPTS', isUsualOnly ? [] : rare),
     ...section('SCRIPTS THAT THE USUAL RECOVERY DOES NOT RUN', isUsualOnly ? [] : remaining),
   ];

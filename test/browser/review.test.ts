@@ -46,7 +46,11 @@ async function open(files: Iterable<{ path: string; text: string }>, width = 140
   return page;
 }
 
-test.each([1400, 400])(
+async function countSheets(page: Page, format: string): Promise<number> {
+  return (await page.pdf({ format })).toString('latin1').match(/\/MediaBox/gu)?.length ?? 0;
+}
+
+test.each([1920, 1280, 400])(
   'at %i pixels, a change opens its code, and a call in it opens that function',
   async (width) => {
     const page = await open(three, width);
@@ -99,6 +103,7 @@ test('every link leads to a place on the page, or to the manual', async () => {
   expect(targets.length).toBeGreaterThan(500);
   expect(targets.filter((target) => !ids.has(target ?? ''))).toEqual([
     'manual/how-it-works.html',
+    'manual/glossary.html',
     'manual/testing.html',
     'manual/testing.html',
   ]);
@@ -118,11 +123,37 @@ test.each([
     });
   await page.locator('#restoring-quorum').evaluate((heading) => {
     while (heading.previousSibling !== null) heading.previousSibling.remove();
+    heading.closest('main')?.replaceChildren(...(heading.parentElement?.childNodes ?? []));
   });
   for (const format of ['A4', 'Letter']) {
-    const sheets = (await page.pdf({ format })).toString('latin1').match(/\/MediaBox/gu);
-    expect(sheets?.length).toBeLessThanOrEqual(pages);
+    expect(await countSheets(page, format)).toBeLessThanOrEqual(pages);
   }
+});
+
+test("only the cluster's review is printed, unless the reader asks for the audit", async () => {
+  const page = await open(three);
+  expect(await countSheets(page, 'A4')).toBeLessThanOrEqual(4);
+  await page.getByLabel('Print the audit').check();
+  expect(await countSheets(page, 'A4')).toBeGreaterThan(10);
+});
+
+test('no list mixes bullets with checkboxes, which would hide the bullets', async () => {
+  const page = await open(three);
+  expect(await page.locator('ul:has(> .box) > :not(.box), .box p').count()).toBe(0);
+});
+
+test.each([1920, 1280])('at %i pixels, a line of 120 columns does not wrap', async (width) => {
+  const page = await open(three, width);
+  await page
+    .getByRole('link', { name: /^docker kill/u })
+    .first()
+    .click();
+  const heights = await page
+    .locator('aside section:visible pre > *')
+    .evaluateAll((lines) =>
+      lines.filter(({ textContent }) => textContent.length <= 120).map((line) => line.clientHeight),
+    );
+  expect(Math.max(...heights)).toBeLessThan(1.5 * Math.min(...heights));
 });
 
 test('it is accessible with code open', { tags: ['exhaustive'] }, async () => {

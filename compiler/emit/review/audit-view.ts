@@ -1,6 +1,6 @@
 // The values that audit.md.hbs reads.
 
-import type { Plan } from '../../plan/ir.ts';
+import type { Plan, Role } from '../../plan/ir.ts';
 import { actions } from '../../plan/names.ts';
 import { pluralize } from '../../text/pluralize.ts';
 import { readChangeList } from '../changes/list.ts';
@@ -38,8 +38,22 @@ type ListedChange = SummaryChange & { readonly path: string };
 export function buildAuditView(review: Review) {
   const total = (share: 'usual' | 'rest') =>
     formatCount(review.parts.reduce((sum, part) => sum + part[share].lines, 0));
+  const findPath = (role: Role) =>
+    review.examples.find(({ script }) => script.role === role)?.path ?? '';
+  const paths = {
+    prepare: findPath('prepare'),
+    restore: findPath('restore'),
+    rewrite: findPath('rewrite'),
+    start: findPath('start'),
+    reattach: findPath('reattach'),
+    promote: findPath('promote'),
+  };
+  const { planView } = createViewBuilder(review.plan);
   return {
-    ...createViewBuilder(review.plan).planView,
+    ...planView,
+    folder: review.folder,
+    paths,
+    gates: planView.swarm && planView.returning.length > 0,
     usualTotal: total('usual'),
     otherTotal: total('rest'),
     parts: listPartsWithCode(review).map((part) => ({

@@ -37,11 +37,11 @@ export function createReviewEmitter() {
     const summary = summarizeChanges(examples, (path) => scripts.get(path) ?? null);
     const parts = arrangeByPart(kinds, summary, describeParts(plan));
     const review = { plan, folder, summary, examples, scripts, parts };
-    const markdown = [
-      render(templates.review, { ...buildClusterView(review), title }),
-      render(templates.audit, buildAuditView(review)),
-    ].join('\n');
-    yield { path: 'REVIEW.md', mode: 0o644, text: markdown };
+    const markdown = {
+      cluster: render(templates.review, { ...buildClusterView(review), title }),
+      audit: render(templates.audit, buildAuditView(review)),
+    };
+    yield { path: 'REVIEW.md', mode: 0o644, text: `${markdown.cluster}\n${markdown.audit}` };
     const html = emitReviewHtml(title, markdown, scripts, parts, templates);
     yield { path: 'REVIEW.html', mode: 0o644, text: html };
     yield reviewScript;

@@ -23,6 +23,8 @@ export function buildClusterView({ plan, folder }: Review) {
   const covered = { ...inventory.recovery, host: isForAnySurvivor ? null : recovery.host };
   const { planView } = createViewBuilder(plan);
   const zones = assessPlacement(cluster.hosts).map(describeZoneLoss);
+  const settings = describeSettings(inventory);
+  const gaps = listGaps({ ...inventory, recovery: covered });
   return {
     ...planView,
     offHost: [code(planView.backup.offHost)],
@@ -31,11 +33,9 @@ export function buildClusterView({ plan, folder }: Review) {
     apiUrl: apiUrl(cluster.api, host),
     hostRows: cluster.hosts.map((each) => describeHost(each, zones.length > 0)),
     zones,
-    settings: describeSettings(inventory),
-    gaps: listGaps({ ...inventory, recovery: covered }).map((gap) => ({
-      ...gap,
-      text: [gap.text],
-    })),
+    settings,
+    gaps: gaps.map((gap) => ({ ...gap, text: [gap.text] })),
+    hasWarnings: [...settings, ...gaps].some(({ isWarning }) => isWarning),
     rejoinsByRemoval: recovery.rejoin === 'guide',
     tools: (plan.tools ?? []).map((tool) => ({ ...tool, path: toolPath(tool) })),
   };

@@ -23,7 +23,7 @@ interface Panel {
 /** `scripts` has the text of every script that the Markdown links to. */
 export function emitReviewHtml(
   title: string,
-  markdown: string,
+  markdown: { readonly cluster: string; readonly audit: string },
   scripts: ReadonlyMap<string, string>,
   parts: readonly PartCode[],
   templates: Templates,
@@ -49,11 +49,14 @@ export function emitReviewHtml(
     return `<a href="#${id}">`;
   }
 
-  const { intro, rest } = convertMarkdownToHtml(markdown);
-  const body = linkToHtmlPages(intro + rest).replace(
-    /<a href="([\w./-]+\.sh)(?:#(\w+)(?:-(\d+))?)?">/gu,
-    linkToCode,
-  );
+  function convert(text: string) {
+    const { intro, rest } = convertMarkdownToHtml(text);
+    const scriptLink = /<a href="([\w./-]+\.sh)(?:#(\w+)(?:-(\d+))?)?">/gu;
+    return { html: linkToHtmlPages(intro + rest).replace(scriptLink, linkToCode) };
+  }
+
+  // Converting the links fills `mainSections` and `targets`, so it comes before the panels.
+  const [cluster, audit] = [convert(markdown.cluster), convert(markdown.audit)];
   const mainPanels = [...mainSections].map(([path, piece]) => ({
     title: `Main section of ${path}`,
     introduction: '',
@@ -65,7 +68,8 @@ export function emitReviewHtml(
     style,
     // Allows only this style sheet, so that injected markup could not run or load anything.
     policy: `default-src 'none'; style-src 'sha256-${createHash('sha256').update(style).digest('base64')}'; base-uri 'none'; form-action 'none'`,
-    body: { html: body },
+    cluster,
+    audit,
     panels: [...mainPanels, ...panels].map(({ title, introduction, pieces }) => ({
       title,
       introduction,

@@ -95,11 +95,37 @@ test('the overview gives the sum of the lines that each part lists, and each par
 });
 
 test("the cluster's review is short, has no notation and no code, and has its own signature", () => {
-  expect(clusterReview.split(/\s+/u).length).toBeLessThan(2000);
+  expect(clusterReview.split(/\s+/u).length).toBeLessThan(2500);
   expect(clusterReview).not.toMatch(/[$<{@]|\.\.\.|\*\*!/u);
   expect(clusterReview).toMatch(/\*\*This cluster\.\*\* Reviewed by: /u);
   expect(clusterReview).not.toMatch(/\]\(\S+\.sh/u);
   expect(clusterReview).toContain('**Warning:** This bundle works only if s-1 survives');
+});
+
+test.each([
+  /new copy of a node that is still closed to clients/u,
+  /fires no triggers, and can lock a table/u,
+  /schema `plan_recovery`/u,
+  /receives the superuser's certificates/u,
+  /--snapshot-interval 10000/u,
+])("the cluster's review mentions %s", (effect) => {
+  expect(clusterReview).toMatch(effect);
+});
+
+test('the owner is asked to accept warnings only if there are any', () => {
+  const inventory = {
+    cluster: 'acme',
+    before: {
+      rsync: 'vault:acme',
+      recipients: ['age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p'],
+    },
+    swarm: { stackFile: '/root/stack.yaml' },
+    hosts: [1, 2, 3].map((n) => ({ id: `s-${n}`, addresses: [`10.0.0.${n}`], mode: 'server' })),
+  };
+  const plans = buildPlans(unwrap(parseInventory(JSON.stringify(inventory), 'safe')).inventory);
+  const [text] = splitReview([...emitBundle(plans.slice(0, 1), null, loadTemplates())]);
+  expect(text).not.toMatch(/Warning:|accepts each warning/u);
+  expect(clusterReview).toContain('accepts each warning');
 });
 
 test("the cluster's review does not describe a repair that the inventory forbids", () => {
@@ -201,7 +227,7 @@ test('a new line in a function changes only a few other lines of the bundle', ()
     return { path, count: text.split('\n').filter((line) => !known.has(line)).length };
   });
   expect(counts).toContainEqual({ path: '01-prepare-on-s-1.sh', count: 1 });
-  expect(counts.filter(({ path, count }) => path !== 'SHA256SUMS' && count > 3)).toEqual([]);
+  expect(counts.filter(({ path, count }) => path !== 'SHA256SUMS' && count > 4)).toEqual([]);
 });
 
 test.each([/writes to the etcd keys/u, /leave another Swarm/u, /be killed/u])(
