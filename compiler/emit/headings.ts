@@ -1,10 +1,11 @@
-// The comments that divide the functions of a script into chapters, each chapter by subject, and each subject by
-// source file. A subject or file can recur in a script. Its introduction stands only under its first heading.
+// Writes and parses the comments that structure the functions of an emitted script. There are three levels of heading:
+// the chapter (such as Steps or Checks), the subject (a folder of templates/functions/), and the source file. A subject
+// or file can appear in several chapters, but its introduction is printed only under its first heading.
 
 import { type BashFunction, parseFunctions } from '../bash/functions.ts';
 import { compareText } from '../text/characters.ts';
 
-/** The headings above a function, each with its comment. They are empty in the scripts of earlier releases. */
+/** The subject and file headings above a function, with their introductions. Empty in scripts of earlier releases. */
 export interface Headings {
   readonly subject: string;
   readonly file: string;
@@ -23,14 +24,17 @@ export function formatSubjectHeading(number: number, title: string, introduction
   return `${`# ==== ${number}. ${title} `.padEnd(120, '=')}\n${comment}\n`;
 }
 
-/** A comment at the top of the file becomes part of the heading, unless it belongs to the first function. */
+/**
+ * Prepends a file heading. A comment at the top of the file joins that heading if an empty line follows it. Otherwise
+ * the comment belongs to the first function.
+ */
 export function addFileHeading(path: string, bash: string): string {
   return `# == ${path}\n${/^(?:#.*\n)+\n/u.test(bash) ? '' : '\n'}${bash}`;
 }
 
 export function readSubjectHeading(text: string) {
   const [, number = '0', title = ''] = /^# ==== (\d+)\. (.*) =+$/mu.exec(text) ?? [];
-  // What the compiler adds to the introduction differs from script to script.
+  // Drops the generated lists of variables and state that follow the introduction, because they differ between scripts.
   const [introduction = ''] = text
     .replace(/^.*\n/u, '')
     .replace(/^# ?/gmu, '')
@@ -72,7 +76,7 @@ export function parseHeadedFunctions(
 
 const getTitle = (text: string) => text.replace(/\n.*/su, '');
 
-/** Puts each heading above the first of its functions. */
+/** Joins the functions into one text, and inserts a heading wherever the chapter, subject or file changes. */
 export function joinUnderHeadings(
   chapters: readonly Chapter<Headings & { readonly text: string }>[],
 ): string {
@@ -100,7 +104,7 @@ export function removeHeadings(text: string): string {
   return text.replace(heading, '');
 }
 
-/** A subject is read from its bash, so the jq and SQL that it calls come after that. */
+/** Sorts bash files before jq and SQL files, because a reader starts with the bash that calls the other two. */
 export function compareFiles(a: string, b: string): number {
   return Number(b.endsWith('.sh')) - Number(a.endsWith('.sh')) || compareText(a, b);
 }

@@ -1,4 +1,5 @@
-// Loads the bash library: `templates/functions/`, one folder for each subject.
+// Loads the library of bash functions from `templates/functions/`. Each folder there is a module, which is called a
+// subject.
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { packageRoot } from '../package/root.ts';
@@ -9,9 +10,9 @@ const orchestrators = ['swarm', 'systemd'] as const;
 type Orchestrator = (typeof orchestrators)[number];
 
 export interface Subject {
-  /** Such as `12-promotion`. A subject calls only those that sort before it. */
+  /** Such as `12-promotion`. A subject may only call functions of its own folder and of folders with a lower number. */
   readonly folder: string;
-  /** Its heading and its functions for each orchestrator, including those that its jq and SQL files become. */
+  /** The subject's heading and functions for each orchestrator, including the wrappers of its jq and SQL files. */
   readonly bash: Readonly<Record<Orchestrator, string>>;
 }
 
@@ -33,7 +34,7 @@ export function loadSubjects(): readonly Subject[] {
     });
 }
 
-/** The functions that only triage.sh and watch.sh call. They are the last subject. */
+/** Loads the functions that only triage.sh and watch.sh use, as the last subject of the library. */
 export function loadMonitoring(number: number): string {
   const paths = ['triage', 'watch']
     .flatMap((folder) => listFiles(`../${folder}`).map((name) => `${folder}/${name}`))
@@ -51,7 +52,7 @@ function listFiles(folder: string): readonly string[] {
 
 const listFilesOnce = memoize(listFiles);
 
-/** Scripts carry only the first paragraph of a README. The rest is for maintainers. */
+/** Builds a subject's heading from the title and first paragraph of its README. The rest is only for maintainers. */
 function loadHeading(number: number, folder: string): string {
   const [title = '', introduction = ''] = read(`${folder}/README.md`).split('\n\n');
   return formatSubjectHeading(number, title.replace(/^# /u, ''), introduction.trim());
@@ -66,7 +67,7 @@ function loadFiles(folder: string, paths: readonly string[]) {
   });
 }
 
-/** A folder that is named after an orchestrator is only for that one. */
+/** A file in a folder named `swarm` or `systemd` is used only on that orchestrator. */
 function isUsedOn(orchestrator: Orchestrator, path: string): boolean {
   return orchestrators.every((each) => each === orchestrator || !path.includes(`${each}/`));
 }

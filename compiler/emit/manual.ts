@@ -8,7 +8,7 @@ import { buildPolicy, linkToHtmlPages } from './runbook/page.ts';
 import type { EmittedFile } from './scripts/script.ts';
 import type { Templates } from './templates.ts';
 
-/** These pages are about work on the machine where plan is installed. */
+/** These pages are left out of bundles, because they describe work on the machine where plan is installed. */
 const workstationPages = [
   'README.md',
   'set-up.md',
@@ -47,13 +47,13 @@ function renderPage(markdown: string, templates: Templates): string {
   });
 }
 
-/** A pre-incident bundle has the same pages for each server. */
+/** Cached, because a pre-incident bundle repeats the same pages for each server. */
 const convertPage = memoize((markdown) => {
   const { intro, rest } = convertMarkdownToHtml(markdown);
   return linkToHtmlPages(intro + rest);
 });
 
-/** Reduces each link to one of these pages to its text. */
+/** Replaces each link to one of the given pages with its plain text, so that the bundle has no broken links. */
 function unlinkPages(markdown: string, pages: readonly string[]): string {
   return markdown.replace(/\[([^\]]+)\]\(([^)#]+)[^)]*\)/gu, (link, text: string, page: string) =>
     pages.includes(page) ? text : link,

@@ -25,7 +25,10 @@ export interface ScriptParts {
   readonly runtime: string;
 }
 
-/** The first alternative is the current marker; the others come from earlier releases. */
+/**
+ * The comments that begin each section. In each pattern, the first word is the current one, and the others are those of
+ * earlier releases.
+ */
 const markers = {
   main: /^# ---+ (?:main|page|values)/mu,
   functions: /^# ---+ (?:functions|what the page calls|steps)/mu,
@@ -43,7 +46,10 @@ export function getGeneratedSection(text: string): string {
   return end < 0 ? text : text.slice(0, end);
 }
 
-/** Users keep digests of these parts for `plan review --known`, so the boundaries must not move. */
+/**
+ * Splits a script into its main section, functions and runtime. Users store digests of these parts for `plan review
+ * --known`, so moving a boundary would invalidate their reviews.
+ */
 export function splitScript(text: string): ScriptParts {
   if (!isRecoveryScript(text)) {
     const { functions, rest } = splitUtility(text);
@@ -54,12 +60,12 @@ export function splitScript(text: string): ScriptParts {
   return { main: generated + rest, ...shared };
 }
 
-/** A bundle has few of these, and each is split several times. */
+/** Cached, because a bundle has only a few utilities, such as triage.sh, and each is split several times. */
 const splitUtility = memoize(extractFunctions);
 
 const functionsMarker = '# ---- functions\n';
 
-/** The functions sections that this process has emitted, which need not be parsed to be split again. */
+/** Remembers the functions in each functions section that this process has emitted, to avoid parsing it again. */
 const emittedSections = new Map<string, readonly ScriptFunction[]>();
 
 export function joinFunctions(chapters: readonly Chapter<ScriptFunction>[]): string {
@@ -86,7 +92,7 @@ export function extractFunctions(text: string) {
   return { functions, rest: removeFunctions(text, functions) };
 }
 
-/** Also removes the headings and the empty lines. */
+/** Removes the given functions from a text, together with the headings and the empty lines. */
 export function removeFunctions(
   text: string,
   functions: readonly { readonly text: string }[],
@@ -95,12 +101,15 @@ export function removeFunctions(
   return removeHeadings(rest).replace(/\n{2,}/gu, '\n');
 }
 
-/** Blanks a digest of the plan that changes with almost any edit of the inventory, and so tells a reviewer nothing. */
+/**
+ * Replaces the value of PLAN_FAMILY with zeros. That digest changes with almost any edit of the inventory, so it would
+ * make every script look changed to a reviewer.
+ */
 export function maskPlanFamily(text: string): string {
   return text.replace(/(?<=^readonly PLAN_FAMILY=')[0-9a-f]{8}(?='$)/mu, '00000000');
 }
 
-/** A multi-line array constant. These list every host, and recur in most scripts of a bundle. */
+/** Matches a multi-line array constant. Such arrays list every host, and recur in most scripts of a bundle. */
 export const arrayConstant = /^(?:readonly|declare) -[aA] \w+=\(\n(?: .*\n)*\)$/gmu;
 
 /** Removes comments, quoted values and words with digits, so that scripts of one kind compare equal. */

@@ -31,7 +31,10 @@ export function loadTemplates() {
       swarm: subjects.map(({ bash }) => bash.swarm).join('\n'),
       systemd: subjects.map(({ bash }) => bash.systemd).join('\n'),
     },
-    /** Its parts are inlined here, because a script's functions are linked from the text of one template. */
+    /**
+     * The files in templates/recover/ are inlined here, because the linker finds the functions that a script needs in
+     * the text of a single template.
+     */
     recover: read('recover.sh.hbs').replace(/^\{\{> (\w+)\}\}\n/gmu, (_, part: string) =>
       read(`recover/${part}.sh.hbs`),
     ),
@@ -87,8 +90,9 @@ export function sh(value: unknown): string {
   return `'${inside}'`;
 }
 
-// In single quotes, ShellCheck takes a leading ~, $, backticks, typographic quotes and a final backslash for mistakes.
+// Matches the characters that `sh` puts outside single quotes: the quote itself, and those that ShellCheck would report
+// as a likely mistake there, which are a leading ~, $, backticks, typographic quotes and a final backslash.
 const needsEscaping = /^~|'|[\\$`\u2018-\u201b]*[$`\u2018-\u201b]|\\+(?='|$)/gu;
 
-/** A value as `sh` quotes it. */
+/** Matches a value as `sh` quotes it. */
 export const quotedValue = /'(?:[^']|'\\''|'"[^"]*"')*'/gu;

@@ -9,7 +9,10 @@ import { renderStandalone } from './scripts/link.ts';
 import type { EmittedFile } from './scripts/script.ts';
 import type { Templates } from './templates.ts';
 
-/** How old the last backup may be: one daily run may be missed, or two hourly ones. */
+/**
+ * The age in hours at which monitoring warns about the last backup. It allows for one missed daily run, or two missed
+ * hourly runs.
+ */
 const backupMaxHours = { daily: 48, hourly: 3 };
 
 export function emitTriage(plan: Plan, templates: Templates): readonly EmittedFile[] {

@@ -1,4 +1,5 @@
-// Follows the calls in bash, and tells the usual path from those that `# Rarely:` comments mark.
+// Finds the usual path of a script: the functions that it reaches without entering a branch under a `# Rarely:`
+// comment.
 
 import { listNames } from '../bash/functions.ts';
 import { flatten, type Outline, parseOutline } from '../bash/syntax.ts';
@@ -18,7 +19,7 @@ export const listConditionalNodes = memoize((code): readonly ConditionalNode[] =
     if (declared.length === 0 && !/# (?:When|Rarely): /u.test(code.slice(node.start, node.end))) {
       return flatten([node]).map((each) => ({ node: each, conditions: outer }));
     }
-    // The test of an `if` runs whether or not it holds.
+    // The condition of an `if` is always evaluated, so a comment above the `if` applies only to its branches.
     const isTest = (index: number) => index === 0 && code.startsWith('if ', node.start);
     return [
       { node, conditions: outer },
@@ -35,7 +36,10 @@ export const listConditionalNodes = memoize((code): readonly ConditionalNode[] =
 /** The code of every function of a script by its name, including those of the main section. */
 export type Functions = ReadonlyMap<string, string>;
 
-/** The conditions that a main section marks with `When`. The library, which knows no plan, may call them rare. */
+/**
+ * Lists the conditions that a main section declares with `# When:`. The library is the same for every plan, and may
+ * mark such a condition as rare, but this plan expects it. Restoring a backup after a total loss is an example.
+ */
 export function listExpectedConditions(main: string): readonly string[] {
   return main.match(/(?<=^ *# When: ).*/gmu) ?? [];
 }

@@ -11,7 +11,7 @@ function bracketed(address: string): string {
   return address.includes(':') ? `[${address}]` : address;
 }
 
-/** `http://10.0.0.1:3000`. */
+/** Returns the URL of a host's Control Plane API, such as `http://10.0.0.1:3000`. */
 export function apiUrl({ scheme }: Pick<Plan['cluster']['api'], 'scheme'>, host: Host): string {
   return `${scheme}://${bracketed(host.addresses[0])}:${host.ports.api}`;
 }
@@ -23,22 +23,22 @@ export function apiTls(api: Plan['cluster']['api']): readonly string[] {
     : [];
 }
 
-/** `https://10.0.0.1:2379`, for clients: etcd always speaks TLS here. */
+/** Returns etcd's client URL on a host, such as `https://10.0.0.1:2379`. The Control Plane's etcd always uses TLS. */
 export function clientUrl(host: Host): string {
   return `https://${bracketed(host.addresses[0])}:${host.ports.etcdClient}`;
 }
 
-/** `https://10.0.0.1:2380`, for other members. */
+/** Returns etcd's peer URL on a host, such as `https://10.0.0.1:2380`. */
 export function peerUrl(host: Host): string {
   return `https://${bracketed(host.addresses[0])}:${host.ports.etcdPeer}`;
 }
 
-/** `10.0.0.1:2377`: where a machine joins the Swarm. */
+/** Returns the address at which other machines join a manager's Swarm, such as `10.0.0.1:2377`. */
 export function swarmAddress(host: Host): string {
   return `${bracketed(host.addresses[0])}:${swarmPort}`;
 }
 
-/** Uniquely names the plan's directory on a host, and prefixes its cluster token. */
+/** Returns the name that prefixes this plan's recovery directories on the hosts, and its etcd cluster token. */
 export function runName({ name, runDigest }: Pick<Plan, 'name' | 'runDigest'>): string {
   return `${name}-${runDigest.slice(0, 12)}`;
 }

@@ -10,8 +10,8 @@ import type { Plan } from './ir.ts';
 import { planScripts } from './scripts.ts';
 
 /**
- * Builds the plan for one recovery host. Throws if the caller passes a quorum that is not lost, or a
- * host that is not there: both are our own bugs.
+ * Builds the plan for one recovery host. Throws if quorum is intact, or if the chosen host is not in the inventory.
+ * Validation rejects both cases, so either one is a bug in the caller.
  */
 export function buildPlan(inventory: Inventory, quorum: Quorum, choice: RecoveryChoice): Plan {
   const { recovery, swarm, hosts } = inventory;

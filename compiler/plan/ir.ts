@@ -49,16 +49,16 @@ const scriptObject = z.strictObject({
   /** Position in the execution order, starting at 1. Null for scripts outside the recovery. */
   order: z.int().min(1).nullable(),
   role,
-  /** The host it runs on. */
+  /** The host on which the script runs. */
   host: id,
-  /** The host it acts on, which is often the same. */
+  /** The host that the script acts on. It differs from `host` if, for example, the script removes another host. */
   subject: id,
   /**
    * always: part of the expected recovery. if-needed: run only if another script or the runbook says so.
    * before: before any incident. undo: a rollback.
    */
   when: z.enum(['always', 'if-needed', 'before', 'undo']),
-  /** The next step, printed as the script's last line. */
+  /** The text that the script prints as its last line, which tells the operator what to run next. */
   next: line,
 });
 export type Script = ValueOf<typeof scriptObject>;
@@ -74,7 +74,7 @@ const clusterObject = z.strictObject({
   /** Docker's socket on every host. Swarm only. */
   dockerSocket: absolutePath.optional(),
   api: apiObject.unwrap(),
-  /** Plans of earlier releases have none, and get the defaults. */
+  /** The backup and monitoring settings. Plans of earlier releases lack them, and get the defaults. */
   before: beforeObject,
   /** Server-mode hosts first, then client-mode hosts, each by natural id order. */
   hosts: z.array(resolvedHost).min(1),
@@ -88,23 +88,23 @@ const deadlines = settings.deadlines.unwrap().shape;
 const planRecovery = z.strictObject({
   host: id,
   chosen: recoveryChosen,
-  /** Why this host: `named in the inventory`, or the choice and its reason. */
+  /** Why this recovery host was chosen, in words, such as `named in the inventory`. */
   because: line,
   snapshot: z.strictObject({
     source: snapshot.source.unwrap(),
     path: snapshot.path.unwrap(),
     sha256: snapshot.sha256.unwrap(),
   }),
-  /** Null disables the bump. */
+  /** The value for etcdutl's --bump-revision, or null to leave the revision as it is. */
   revisionBump: z.int().nullable(),
   rewriteMembership: settings.rewriteMembership.unwrap(),
-  /** In seconds. 0 disables the window. */
+  /** For how many seconds phase 3 lets running clients replace their old etcd auth tokens. 0 skips that step. */
   tokenWindow: settings.tokenWindow.unwrap(),
   rejoin: settings.rejoin.unwrap(),
   restart: settings.restart.unwrap(),
   repairRows: settings.repairRows,
   owner: settings.owner.unwrap(),
-  /** Seconds. */
+  /** Timeouts, in seconds. */
   deadlines: z.strictObject({
     stop: deadlines.stop.unwrap(),
     swarm: deadlines.swarm.unwrap().optional(),
@@ -125,15 +125,15 @@ const planQuorum = quorumObject.omit({ alive: true }).extend({
 /** What `plan compile` decides and `plan emit` turns into scripts. */
 export const planObject = z.strictObject({
   format: z.literal(planFormat),
-  /** Covers the rest of the plan. It detects edits and identifies a directory as a bundle. */
+  /** The digest of all other fields. It reveals an edit of plan.json, and identifies a directory as a bundle. */
   digest: sha256,
   /** The version of plan that compiled it. */
   compiler: line,
   /** `<cluster>-<recovery host>`: names data that scripts set aside on hosts. */
   name: id,
   /**
-   * Digest of the inventory as understood (defaults filled, hosts sorted), not of its text. Notes and
-   * zones are not part of it.
+   * The digest of the parsed inventory, with defaults filled in and hosts sorted, so reformatting the file does not
+   * change it. Notes and zones are not part of it.
    */
   inventory: sha256,
   /** Names the directories of this plan's recoveries on the hosts. */
@@ -141,7 +141,7 @@ export const planObject = z.strictObject({
   cluster: clusterObject,
   recovery: planRecovery,
   quorum: planQuorum,
-  /** In the order of execution, then those outside the recovery. */
+  /** The scripts of the recovery in the order of execution, followed by those without a fixed position. */
   scripts: z.array(scriptObject).min(1),
   /** The bundled tools, if any. */
   tools: bundledTools.optional(),

@@ -6,7 +6,10 @@ import type { Script } from './ir.ts';
 /** The properties that determine a script's path. */
 type Named = Pick<Script, 'role' | 'host' | 'subject' | 'when' | 'order'>;
 
-/** Names a script and its template. Some roles differ, because plan.json has to keep them. */
+/**
+ * The word for each role in the names of scripts and templates. Some words differ from their role, because the role
+ * names in plan.json cannot change.
+ */
 export const actions: Readonly<Record<Script['role'], string>> = {
   prepare: 'prepare',
   restore: 'restore',
@@ -31,7 +34,7 @@ export const actions: Readonly<Record<Script['role'], string>> = {
   undo: 'undo',
 };
 
-/** The expected scripts are at the top of the bundle, and the others in folders. */
+/** The scripts that the recovery is expected to run are at the top of the bundle. The others are in folders. */
 const folders: Readonly<Record<Script['when'], string>> = {
   always: '',
   'if-needed': 'if-needed/',
@@ -39,10 +42,7 @@ const folders: Readonly<Record<Script['when'], string>> = {
   undo: 'undo/',
 };
 
-/**
- * `reattach-on-host-2`; `remove-host-2-on-host-1` if a script runs on another host than the one it is
- * about.
- */
+/** Returns a name such as `reattach-on-host-2`, or `remove-host-2-on-host-1` for a script that acts on another host. */
 function getScriptName({ role, host, subject }: Named): string {
   const about = subject === host && role !== 're-add' ? '' : `-${subject}`;
   return `${actions[role]}${about}-on-${host}`;

@@ -1,4 +1,5 @@
-// The jobs of a bundle. The review has each signed alone, and recover.sh names each before it runs it.
+// Groups the scripts into parts, such as promotion or rollback. An auditor can sign each part separately, and
+// recover.sh prints the title of a part before it runs a script of that part.
 
 import type { Role } from './ir.ts';
 

@@ -79,7 +79,7 @@ function describeEdit(place: string): string {
   return `${truncate(place)} is not what this compiler makes of the values in the plan`;
 }
 
-/** Where two JSON values differ, such as `recovery.host`, in their order. */
+/** Lists the paths, such as `recovery.host`, at which two JSON values differ. */
 function listDifferences(a: unknown, b: unknown, place = ''): readonly string[] {
   if (toCanonicalJson(a) === toCanonicalJson(b)) return [];
   const isList = Array.isArray(a) && Array.isArray(b);

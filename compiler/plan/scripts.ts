@@ -9,8 +9,11 @@ import { assignScriptPaths } from './names.ts';
 type Unplaced = Pick<Script, 'role' | 'when'> & { readonly subject: Host; readonly host: Host };
 
 /**
- * A database update waits for every host of the database. So hosts are reattached before others are
- * removed, and removed before they join. Last come the scripts outside the recovery.
+ * Lists the scripts of a plan in the order of execution.
+ *
+ * The Control Plane finishes a database update only when all of that database's hosts are up. Removing a host updates
+ * its databases, so the surviving hosts are reattached first. New machines join after the removals, and the scripts
+ * without a fixed position, such as backups and rollbacks, come last.
  */
 export function planScripts(
   { hosts, orchestrator, recovery: { rejoin } }: Inventory,
@@ -30,7 +33,7 @@ export function planScripts(
   });
   const recovery: readonly Unplaced[] = [
     ...(['prepare', 'restore', 'rewrite', 'start'] as const).map(onRecoveryHost),
-    // The procedure of the guide has no reattachment.
+    // With `rejoin: guide`, servers are removed and joined again, as in pgEdge's guide, instead of being reattached.
     ...(guide ? [] : servers.filter(hasDisk)).map((host) => onHost('reattach', host, 'always')),
     // With Swarm, phase 4 restarts the client hosts remotely.
     ...(swarm ? [] : clients.filter(hasDisk)).map((host) =>
@@ -61,12 +64,14 @@ export function planScripts(
       .map((host) => ({ ...onHost('re-add', host, 'if-needed'), host: chosen })),
     ...hosts.filter(mayReturn).map((host) => onHost('promote', host, 'if-needed')),
     onHost('repair', chosen, 'if-needed'),
-    // With systemd, only a database's own hosts can query it.
+    // With systemd, Postgres accepts its superuser only from the database's own hosts, so every host gets these
+    // scripts.
     ...(swarm ? [] : others.filter(mayReturn)).flatMap((host) => [
       onHost('verify-databases', host, 'if-needed'),
       onHost('repair', host, 'if-needed'),
     ]),
-    // Phase 1 may find that it has to create a Swarm although the inventory does not say so.
+    // Phase 1 may have to create a new Swarm even if the inventory does not expect that. Client hosts must then join
+    // it.
     ...(swarm && !newSwarm ? clients.filter(hasDisk) : []).map((host) =>
       onHost('client-swarm', host, 'if-needed'),
     ),
@@ -96,7 +101,7 @@ export function hasDisk({ state }: Pick<Host, 'state'>): boolean {
   return state !== retired && state !== 'replaced';
 }
 
-/** Whether a host is expected to be removed, and joined if it comes back, as in the guide. */
+/** Whether the plan expects to remove this host from the cluster, rather than to reattach it. */
 function isRemoved(host: Host, guide: boolean): boolean {
   return !hasDisk(host) || (guide && host.mode === 'server');
 }
@@ -124,12 +129,13 @@ function orderScripts(
     subject,
     when,
   }));
-  // Backwards, so that each finds what follows it without searching.
+  // Works out the "Next:" line of each script. Going backwards, the following script has always been seen already.
   const next = new Map<string, string>();
   let expected: (typeof scripts)[number] | undefined;
   const same = new Map<Host, (typeof scripts)[number]>();
   for (const script of scripts.slice(0, recovery.length).reverse()) {
-    // The removal of a host is followed by its join, if it comes back.
+    // After an optional script, such as a removal, the "Next:" line also names the following optional script for the
+    // same host, such as its join.
     const own = script.when === 'if-needed' ? same.get(script.subject) : undefined;
     const after = script.role === 'remove' ? expected : (own ?? expected);
     if (after !== undefined) {

@@ -15,7 +15,7 @@ export function reconstructInventory(plan: unknown): string {
   const { name, notes, orchestrator, systemd, stack, stackFile, dockerSocket, api, before, hosts } =
     asRecord(cluster);
   const { host, chosen, because, revisionBump, toolsDirectory, ...asked } = asRecord(recovery);
-  // plan/1 does not state how the recovery host was chosen, only why.
+  // A plan of format plan/1 has no `chosen` field, so the choice is inferred from the text of `because`.
   const named = chosen === undefined ? because === namedBecause : chosen === 'named';
   return JSON.stringify({
     cluster: name,

@@ -14,7 +14,10 @@ import { evaluateWord, expandText, type Scope, type Value } from './scope.ts';
 export const declarationPattern = /^(Change|Irreversible): (.*?)(?: \(([^()]*)\))?$/u;
 const conditionPattern = /^(When|Rarely): (.*)$/u;
 
-/** A variable may have the name of a function. */
+/**
+ * Matches the commands whose arguments are variable names. Such an argument is not a call, even if a function has the
+ * same name.
+ */
 const takesVariableNames = /^(?:declare|local|mapfile|read|unset)$/u;
 
 /** The library functions of a script that can lead to a change. */
@@ -40,7 +43,7 @@ interface Source {
 
 type Predicate = (word: string) => boolean;
 
-/** How the script gets to a statement. */
+/** The chain of calls and conditions through which the script reaches a statement. */
 interface Path {
   readonly scope: Scope;
   readonly callers: readonly string[];
@@ -50,7 +53,7 @@ interface Path {
   readonly conditions: readonly Condition[];
 }
 
-/** In the order of execution. */
+/** Returns the changes that the script's `preflight` and `apply` can reach, in the order of execution. */
 export function collectChanges({ main, library, constants }: Source): DeclaredChange[] {
   const own = new Map(parseFunctions(main).map((definition) => [definition.name, definition]));
   const isFunction = (word: string) => own.has(word) || library.has(word);
@@ -82,7 +85,8 @@ export function collectChanges({ main, library, constants }: Source): DeclaredCh
       path.scope.variables.set(node.variable, isKnown ? values.flat() : undefined);
     } else if (node.kind === 'command') {
       assignVariables(node, path.scope);
-      // Steps and probes are passed by name, followed by their arguments.
+      // Any word can name a function, because functions are passed to helpers such as `step`. The words after that name
+      // are its arguments.
       for (const [index, { text }] of node.words.entries()) {
         if (!isFunction(text) || takesVariableNames.test(node.words[0]?.text ?? '')) continue;
         const parameters = node.words
@@ -112,10 +116,14 @@ function addConditions(path: Path, comments: readonly Comment[]): Path {
   return added.length === 0 ? path : { ...path, conditions: [...path.conditions, ...added] };
 }
 
-/** The conditions so far decide whether the step runs at all, which a dry run knows. */
+/**
+ * If the command is a call of `step`, starts a new step. The conditions collected so far decide whether that step runs
+ * at all. They are kept apart from the conditions inside the step, because a dry run has evaluated them already.
+ */
 function enterStep(path: Path, node: Outline, isFunction: Predicate): Path {
   if (node.kind !== 'command' || node.words[0]?.text !== 'step') return path;
-  // Different steps may pass their functions to the same one, such as start_job.
+  // A step is named after the last function on its command line, because several steps may use the same wrapper, such
+  // as start_job.
   const words = node.words.slice(2).map(({ text }) => text);
   const step = { name: words.findLast(isFunction) ?? words[0] ?? '', conditions: path.conditions };
   return { ...path, step, conditions: [] };
@@ -145,7 +153,10 @@ function readDeclarations(
   });
 }
 
-/** Only `local` gives a variable a known value. Any other assignment may be conditional. */
+/**
+ * Records the values that a command assigns. Only a `local` declaration counts as a known value, because any other
+ * assignment may depend on a condition.
+ */
 function assignVariables(
   { words, assignments }: Extract<Outline, { kind: 'command' }>,
   scope: Scope,

@@ -1,19 +1,23 @@
-// The list of changes in the header of a script. The dry run, the review and the tests all read it there.
+// Formats and parses the list of changes in the header of a script. The dry run, the review and the tests all read that
+// list.
 
 export interface Condition {
   readonly text: string;
-  /** The usual recovery does not meet it. */
+  /** True if the condition does not hold in the usual recovery. */
   readonly isRare: boolean;
 }
 
 export interface DeclaredChange {
-  /** With the inventory's values. `$name` and `<name>` are known only at run time. */
+  /**
+   * The command, with the inventory's values filled in. `$name` and `<name>` stand for values that are known only at
+   * run time.
+   */
   readonly command: string;
   readonly note: string;
   readonly isIrreversible: boolean;
   /**
-   * `FUNCTION:LINE` of its declaration, counting from the function's comment. Unlike a line of the script, it does not
-   * move when another function is edited.
+   * Where the change is declared, as `FUNCTION:LINE`. The line is counted from the start of the function's comment, so
+   * editing another function does not change it.
    */
   readonly place: string;
   /** The function that the step calls, and the conditions for running the step. */
@@ -31,7 +35,7 @@ export function isRare({ step, conditions }: DeclaredChange): boolean {
   return [...step.conditions, ...conditions].some((condition) => condition.isRare);
 }
 
-/** Completes the warning "Cannot be undone: ...". It is empty if every change can be. */
+/** Returns the text that follows "Cannot be undone:", or an empty string if every change can be undone. */
 export function describeIrreversible(changes: readonly DeclaredChange[]): string {
   const irreversible = changes.filter(({ isIrreversible }) => isIrreversible);
   const usual = irreversible
@@ -65,7 +69,7 @@ export function formatChangeList(changes: readonly DeclaredChange[]): string {
   return [...usual, ...(rare.length > 0 ? ['#   ONLY ON RARER PATHS', ...rare] : [])].join('\n');
 }
 
-/** Whether a listed change is the same command, and happens whenever the other one does. */
+/** Whether `listed` makes `other` redundant: it is the same command, and it runs whenever `other` would. */
 function covers(listed: DeclaredChange, other: DeclaredChange): boolean {
   const isShared = ({ text }: Condition) => other.conditions.some((each) => each.text === text);
   return listed.place === other.place && listed.command === other.command
@@ -79,7 +83,10 @@ function formatConditions(conditions: readonly Condition[]): string {
 
 const conditionsPart = String.raw`((?: {2}\[(?:rarely, )?if [^\]]*\])*)`;
 const headingLine = new RegExp(`^# {3}([a-z_]+):${conditionsPart}$`, 'u');
-/** An entry ends with its place. In an earlier release, it began with its line instead. */
+/**
+ * Matches one entry of the list. An entry ends with its `FUNCTION:LINE`. In an earlier release, it began with a line
+ * number instead.
+ */
 const entryLine = new RegExp(
   String.raw`^#(?: {3,}(\d+)| {4}) ([! ]) (.*?)(?: {2}\(([^()]*)\))?${conditionsPart}(?: {2}@(\w+:\d+))?$`,
   'u',
@@ -112,7 +119,10 @@ export function readChangeList(script: string): readonly Change[] | undefined {
   return changes;
 }
 
-/** Returns a function that turns a place into a line of the script, or into 0 if the script lacks the function. */
+/**
+ * Returns a function that converts `FUNCTION:LINE` into a line number of the script, or into 0 if there is no such
+ * function.
+ */
 export function createLocator(script: string): (place: string) => number {
   const linesBefore = new Map<string, number>();
   let commentStart = 0;
@@ -136,14 +146,14 @@ function readConditions(text: string): readonly Condition[] {
   }));
 }
 
-/** Removes the places and line numbers, which an edit of a shared function can move. */
+/** Removes the source positions from the list of changes, because editing a shared function can shift them. */
 export function removeChangeLines(script: string): string {
   return script
     .replace(/^# {3,}\d+ (?=[! ] )/gmu, '# ')
     .replace(/^(# {5}[! ] .*) {2}@\w+:\d+$/gmu, '$1');
 }
 
-/** Removes the entries and step headings, which is all that follows the legend. */
+/** Removes the list's entries and step headings from the header, and keeps the legend above them. */
 export function removeChangeList(script: string): string {
   return script.replace(/^(# Changes, by step.*\n(?:# \S.*\n)*)(?:# {3}.*\n)+/mu, '$1');
 }

@@ -1,27 +1,36 @@
-// Works out what is known about a script's variables before it runs.
+// Evaluates bash words at compile time, as far as their values are known, so that the list of changes can show real
+// host names and paths.
 
 import type { Word, WordPart } from 'unbash';
 import type { Constants } from '../scripts/constants.ts';
 
-/** Every text that a word can stand for. It is undefined if only the running step knows. */
+/** All the strings that a word can expand to, or undefined if its value is known only at run time. */
 export type Value = readonly string[] | undefined;
 
-/** What one call of a function can see. */
+/** The constants, arguments and local variables that are visible in one call of a function. */
 export interface Scope {
   readonly constants: Constants;
   readonly parameters: readonly Value[];
   readonly variables: Map<string, Value>;
-  /** A dry run executes `apply`, so it can show the variables of that function. */
+  /**
+   * Whether this is the function `apply`. A dry run executes `apply`, so it can print the values of that function's
+   * variables.
+   */
   readonly isApply: boolean;
 }
 
-/** These grow with the cluster. Naming their members would make a new client host change every list. */
+/**
+ * These arrays are never expanded. Otherwise, adding one client host would change the list of changes in every script.
+ */
 const unbounded = new Set(['HOSTS', 'CLIENTS']);
 
 /** `$@`, `$*`, `${name}` or `${TABLE[key]}`, where the key is a variable or `$@`. */
 const reference = /\$([@*])|\$\{(\w+)(?:\[(\w+|\$@)\])?\}/gu;
 
-/** Fills in a declaration. Returns undefined if it names an empty value, such as an unused setting. */
+/**
+ * Substitutes the known values into the text of a `# Change:` comment. Returns undefined if one of them is empty, as
+ * for a setting that is not used.
+ */
 export function expandText(text: string, scope: Scope): string | undefined {
   let isEmpty = false;
   const expanded = text.replace(reference, (_, special?: string, name = '', key?: string) => {

@@ -24,7 +24,7 @@ import {
 
 export interface Review {
   readonly plan: Plan;
-  /** Where the plan is in the bundle: a pre-incident bundle shows its first plan. */
+  /** The plan's folder in the bundle. For a pre-incident bundle, the review shows the first plan. */
   readonly folder: string;
   readonly summary: ChangeSummary;
   readonly examples: readonly Example[];
@@ -125,7 +125,7 @@ function linkToChange({ path, place, command }: Pick<ListedChange, 'path' | 'pla
   return { command: [code(command)], link: `${path}#${place.replace(':', '-')}` };
 }
 
-/** Each check once, with the scripts that make it unless all of them do. */
+/** Lists each preflight check once, and names the scripts that run it unless all of them do. */
 function describeChecks(examples: readonly Example[], { scripts }: Review) {
   const getAction = (path: string) => actions[findRole(path) ?? 'prepare'];
   const allActions = new Set(examples.map(({ path }) => getAction(path)));

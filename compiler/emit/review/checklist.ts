@@ -17,13 +17,13 @@ import { selectExamples, summarizeChanges } from './summary.ts';
 export function createReviewEmitter() {
   const reader = createReadingList();
 
-  /** Returns the file as it is. */
+  /** Adds a script to the reading list, and returns the file unchanged. */
   function add(file: EmittedFile): EmittedFile {
     if (file.path.endsWith('.sh')) reader.add(file.path, file.text);
     return file;
   }
 
-  /** Shows the changes of `plan`, whose scripts were added first. */
+  /** Generates the review files. The scripts of `plan` must have been added before those of any other plan. */
   function* files(title: string, plan: Plan, templates: Templates): Generator<EmittedFile> {
     const reviewScript = add(emitReviewScript(plan, templates));
     const kinds = reader.kinds();

@@ -1,16 +1,20 @@
-// Finds the preflight checks of a script, and the sentence with which the comment of each one explains it.
+// Finds the preflight checks of a script. The review describes each with the sentence "Requires that ..." from its
+// comment.
 
 import type { Functions } from '../usual-path.ts';
 import { listCommands } from './paths.ts';
 
 interface Check {
-  /** Its function. */
+  /** The name of the function that performs the check. */
   readonly name: string;
   /** What follows "Requires that" in its comment. Empty if the comment has no such sentence. */
   readonly requirement: string;
 }
 
-/** The functions that `preflight` calls and that can refuse to go on, and `preflight` itself if it does. */
+/**
+ * Lists the functions that `preflight` calls and that can stop the script, including `preflight` itself if it calls
+ * `die`.
+ */
 export function listChecks(functions: Functions): readonly Check[] {
   const called = listCommands('preflight', functions).map(({ program }) =>
     program === 'die' ? 'preflight' : program,
@@ -20,7 +24,10 @@ export function listChecks(functions: Functions): readonly Check[] {
     .filter(({ name, requirement }) => requirement !== '' || canRefuse(name, functions));
 }
 
-/** A function that only exits with 75, because it could not read something, has nothing to explain. */
+/**
+ * Whether a function can refuse to continue. Exit status 75 does not count, because it only means that a read has
+ * failed, which is not a requirement that a reviewer needs to know.
+ */
 function canRefuse(name: string, functions: Functions): boolean {
   return (
     name.startsWith('require_') ||

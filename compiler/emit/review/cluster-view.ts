@@ -11,7 +11,10 @@ import { createViewBuilder } from '../scripts/view.ts';
 import type { Review } from './audit-view.ts';
 import { abbreviateList } from './summary.ts';
 
-/** The table of hosts has the first three, and the runbook the others. */
+/**
+ * The settings that the review does not list: its table of hosts shows the state, data directory and zone, and the
+ * runbook shows the notes and the reason for the recovery host.
+ */
 const shownElsewhere = /^hosts\[\]\.(?:state|dataDirectory|zone)$|notes$|^recovery\.because$/u;
 
 export function buildClusterView({ plan, folder }: Review) {
@@ -65,7 +68,10 @@ function describeHost(
   };
 }
 
-/** Warnings come first. The hosts share one item for each key. */
+/**
+ * Describes the settings that differ from their defaults, warnings first. A per-host setting is listed once, with the
+ * values of all hosts.
+ */
 function describeSettings(inventory: Parameters<typeof listSettings>[0]) {
   const groups = new Map<string, [Setting, ...Setting[]]>();
   for (const setting of listSettings(inventory)) {

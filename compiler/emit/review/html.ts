@@ -1,5 +1,5 @@
-// Renders REVIEW.html: REVIEW.md in one file with the code that it links to, without JavaScript. Neither an id nor a
-// line number counts from the top of a script, so an edit of one function changes only that function's markup.
+// Renders REVIEW.html, which is REVIEW.md and the code that it links to in one file, without JavaScript. Element ids
+// and line numbers are relative to each function, so editing one function changes only that function's markup.
 
 import { createHash } from 'node:crypto';
 import { createLocator } from '../changes/list.ts';
@@ -12,10 +12,10 @@ import type { Templates } from '../templates.ts';
 import { locateSections } from './sections.ts';
 import type { CodePart, PartCode, Piece } from './subjects.ts';
 
-/** What a link opens next to the text: a main section, the runtime, or one part of a subject. */
+/** The pane of code that a link opens: a main section, the runtime, or some of a subject's functions. */
 interface Panel {
   readonly title: string;
-  /** That of its subject, if it has one. */
+  /** The introduction of the subject that the code belongs to, if any. */
   readonly introduction: string;
   readonly pieces: readonly Piece[];
 }
@@ -97,12 +97,12 @@ function listPanels(parts: readonly PartCode[]): Panel[] {
   ]);
 }
 
-/** The prefix keeps a function apart from a heading of the same name. */
+/** The leading underscore keeps the id of a function from colliding with that of a heading. */
 function getLineId(name: string, line: number): string {
   return line === 1 ? `_${name}` : `_${name}-${line}`;
 }
 
-/** Splits a line into escaped text and, at the odd positions, the words that may be calls. */
+/** Splits a line of bash into a list that alternates between escaped text and words that may be function calls. */
 const splitCode = memoize((line) => {
   const parts = [''];
   // Quoted text and comments are matched only so that their words are skipped.

@@ -1,4 +1,4 @@
-// Lists each change of a part once, however many of its scripts and paths make it.
+// Merges the changes of the scripts in one part of the review, so that each change is listed once.
 
 import type { Change } from '../changes/list.ts';
 
@@ -6,7 +6,10 @@ interface ScriptChange extends Change {
   readonly path: string;
 }
 
-/** A change that is made in several situations keeps its first script, and a condition that covers all of them. */
+/**
+ * If several scripts or paths make the same change, the merged entry links to the first script, and has a condition
+ * that covers all of the paths.
+ */
 export function mergeChanges(changes: readonly ScriptChange[]) {
   const merged = [...groupBy(changes, identify).values()].map((occurrences) => ({
     ...occurrences[0],
@@ -17,12 +20,18 @@ export function mergeChanges(changes: readonly ScriptChange[]) {
   return [...groups.values()].flat().sort((a, b) => Number(!!a.condition) - Number(!!b.condition));
 }
 
-/** Callers differ in whether a dry run knows a value, `$name`, or only the step does, `<name>`. */
+/**
+ * Returns a key that is equal for equal changes. Depending on the caller, the same run-time value appears as `$name`,
+ * if a dry run knows it, or as `<name>`, so the two forms are unified.
+ */
 export function identify({ place, command }: Pick<Change, 'place' | 'command'>): string {
   return `${place} ${command.replace(/\$([a-z]\w*)/gu, '<$1>')}`;
 }
 
-/** The conditions that all occurrences share, or else the innermost one of each. */
+/**
+ * Returns the conditions that all occurrences share. If they share none, joins the innermost condition of each with
+ * "or".
+ */
 function mergeConditions(occurrences: readonly Change[]): string {
   const paths = occurrences.map(({ step, conditions }) => [
     ...new Set([...step.conditions, ...conditions].map(({ text }) => text)),

@@ -23,7 +23,8 @@ export function findUsualFunctions(
   expected: readonly string[] = [],
 ): readonly string[] {
   const functions = indexFunctions(sections);
-  // A utility such as recover.sh has no runtime to call its functions.
+  // The calls begin in the runtime. A utility such as recover.sh has no runtime, so there they begin in the main
+  // section.
   const start = functions.get('runtime') ?? sections.main.text;
   const reached = [...followUsualPath(start, functions, expected)];
   return [...new Set([start, ...reached.flatMap((name) => functions.get(name) ?? [])])];

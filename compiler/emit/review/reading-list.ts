@@ -21,7 +21,9 @@ export interface SharedCode {
   readonly digest: string;
   readonly lines: number;
   readonly isRuntime: boolean;
-  /** Such as `promotion`. Empty for a function under no heading. */
+  /**
+   * The function's module, such as `promotion`. Empty for the runtime, and for a function that is not from the library.
+   */
   readonly subject: string;
   readonly scripts: string[];
 }
@@ -29,7 +31,7 @@ export interface SharedCode {
 /** The name of the runtime in digest files and --json output, kept from earlier releases. */
 export const runtimeName = 'frame';
 
-/** A pre-incident bundle adds each script to two lists. */
+/** Caches the last result, because a pre-incident bundle adds each script to two reading lists in a row. */
 const classifyScript = memoizeLast((text) => {
   const parts = splitScript(text);
   return { ...parts, shape: stripValues(parts.main) };

@@ -1,5 +1,6 @@
-// The parts of a review, each of which can be signed alone, and what each may do in plain words.
-// test/compiler/emit/review-overview.test.ts compares these words with the changes that the scripts declare.
+// Describes the parts of the audit, each of which can be signed separately, and says in plain words what each part's
+// scripts may change. test/compiler/emit/review-overview.test.ts compares these descriptions with the changes that the
+// scripts declare.
 
 import type { Plan, Role } from '../../plan/ir.ts';
 import { actions } from '../../plan/names.ts';
@@ -22,7 +23,10 @@ const roles = (Object.keys(actions) as Role[]).sort(
   (a, b) => actions[b].length - actions[a].length,
 );
 
-/** Goes by the name, because a pre-incident bundle has the scripts of several plans. A utility has no role. */
+/**
+ * Finds a script's role from its file name rather than from a plan, because a pre-incident bundle has the scripts of
+ * several plans. Returns undefined for a utility such as triage.sh.
+ */
 export function findRole(path: string): Role | undefined {
   const name = path.replace(/^(?:.*\/)?(?:\d+-)?/u, '');
   return roles.find((role) => name.startsWith(`${actions[role]}-`));
@@ -40,14 +44,20 @@ function isRecoverScript(path: string): boolean {
   return /(?:^|\/)recover\.sh$/u.test(path);
 }
 
-/** Except for recover.sh, the utilities set up, watch or diagnose. */
+/**
+ * Returns the part of the audit that lists a script. All utilities except recover.sh belong to "Backups and
+ * monitoring".
+ */
 export function getPartOf(path: string): PartName {
   const role = findRole(path);
   if (role !== undefined) return partOfRole[role];
   return isRecoverScript(path) ? 'quorum' : 'backups';
 }
 
-/** In reading order. The words are Markdown, and contain no value of the inventory. */
+/**
+ * Returns the parts in reading order. Their descriptions are unescaped Markdown, so they must not contain inventory
+ * values.
+ */
 export function describeParts({ cluster, recovery }: Plan): readonly ReviewPart[] {
   const swarm = cluster.orchestrator === 'swarm';
   const repairsRows = getSetting(recovery, 'repairRows');

@@ -1,4 +1,5 @@
-// Puts the steps of a script into words. They are read from its code, so they cannot drift.
+// Describes the steps of a script for the review. The titles are read from the script's calls of `step`, so they always
+// match the code.
 
 import type { Word } from 'unbash';
 import type { Plan, Script } from '../../plan/ir.ts';
@@ -48,7 +49,7 @@ function listStepsOf(
   );
 }
 
-/** Puts words in the place of the values that only a running script knows. */
+/** Returns a step's title, with a description in place of each value that is known only at run time. */
 function toText(word: Word | undefined, scope: Scope): string {
   const text = (word && evaluateWord(word, scope))?.join(' ') ?? '';
   return text
@@ -69,7 +70,7 @@ export function describeStep({ title, condition, changes }: Step) {
   };
 }
 
-/** Warns that a step with these changes cannot be undone. Empty if it can. */
+/** Returns the warning for a step with irreversible changes, or an empty string if the step has none. */
 function describeIrreversibleStep(changes: readonly Change[]): string {
   const conditions = changes
     .filter(({ isIrreversible }) => isIrreversible)

@@ -1,4 +1,5 @@
-// Divides the code of a bundle, so that each function is read once, and arranges each share by subject.
+// Divides the code of a bundle into portions to read, so that each function appears in only one portion. Within a
+// portion, the functions are grouped by subject, which is their folder in templates/functions/.
 
 import { sha256 } from '../../io/sha256.ts';
 import { compareFiles, readFileHeading, readSubjectHeading } from '../headings.ts';
@@ -9,7 +10,7 @@ import { getPartOf, isUsualExtra, type ReviewPart } from './review-parts.ts';
 import { locateSections, type Section, type Sections, sumLines } from './sections.ts';
 import type { ChangeSummary } from './summary.ts';
 
-/** A section, and the first script that has it. */
+/** A function or main section, with the path of the first script that contains it. */
 export interface Piece extends Section {
   readonly path: string;
 }
@@ -17,7 +18,7 @@ export interface Piece extends Section {
 interface SubjectCode extends ReturnType<typeof readSubjectHeading> {
   readonly functions: readonly Piece[];
   readonly lines: number;
-  /** It changes with any of the functions, but not with their order. */
+  /** A hash of the functions. It changes if any of them is edited, but not if they are reordered. */
   readonly fingerprint: string;
 }
 
@@ -51,7 +52,7 @@ interface LocatedScript {
   readonly isUsual: boolean;
 }
 
-/** What the usual recovery reaches, whichever part it belongs to, and the rest. */
+/** Divides the code in two: what the usual recovery reaches, and everything else. */
 export function arrangeBySubject(kinds: readonly ScriptKind[], summary: ChangeSummary): CodeParts {
   const scripts = locateScripts(kinds, summary);
   const take = createDivider(scripts);
@@ -114,7 +115,10 @@ function listCode(scripts: readonly LocatedScript[]): ReadonlySet<string> {
   return new Set(scripts.flatMap(({ sections }) => sections.functions.map(({ text }) => text)));
 }
 
-/** A condition that any usual script of the bundle expects, such as a restore from a backup, is not rare in the others. */
+/**
+ * Returns the functions on the usual path of `scripts`. If any usual script in `all` expects a condition, such as the
+ * restore of a backup, that condition is not treated as rare in the other scripts either.
+ */
 function findUsualCode(
   scripts: readonly LocatedScript[],
   all: readonly LocatedScript[],
@@ -125,7 +129,10 @@ function findUsualCode(
   return new Set(scripts.flatMap(({ sections }) => findUsualFunctions(sections, expected)));
 }
 
-/** Returns a function that takes main sections, and those functions that no earlier call has taken. */
+/**
+ * Returns a function that builds one portion from the main sections of some scripts and a set of functions. It skips
+ * the functions that an earlier portion has taken.
+ */
 function createDivider(all: readonly LocatedScript[]) {
   let remaining = mergeInOrder(
     all.map(({ path, sections }) => sections.functions.map((each) => ({ ...each, path }))),
@@ -146,7 +153,10 @@ function createDivider(all: readonly LocatedScript[]) {
   };
 }
 
-/** Lists each function once, after the one that precedes it in its first script. */
+/**
+ * Merges the functions of several scripts without duplicates. A new function is inserted after the function that
+ * precedes it in its own script.
+ */
 function mergeInOrder(lists: readonly (readonly Piece[])[]): readonly Piece[] {
   const merged: Piece[] = [];
   const known = new Map<string, Piece>();

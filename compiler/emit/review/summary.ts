@@ -25,12 +25,12 @@ export interface ChangeSummary {
   readonly other: readonly ScriptChanges[];
 }
 
-/** The first script of its kind, which stands for the others. */
+/** The first of several scripts that differ only in their host. The review shows it in place of the others. */
 export interface Example extends Pick<ScriptChanges, 'path' | 'similar'> {
   readonly script: Script;
 }
 
-/** `folder` is where the plan is in the bundle. */
+/** Picks one script of each kind. `folder` is the plan's folder in the bundle. */
 export function selectExamples({ scripts, cluster, recovery }: Plan, folder: string): Example[] {
   const modes = new Map(cluster.hosts.map(({ id, mode }) => [id, mode]));
   const examples = new Map<string, Example & { readonly similar: string[] }>();
@@ -45,7 +45,10 @@ export function selectExamples({ scripts, cluster, recovery }: Plan, folder: str
   return [...examples.values()];
 }
 
-/** Leaves out a script that cannot be read, or that has no list of changes. */
+/**
+ * Sorts the declared changes of the example scripts. Skips a script that cannot be read, or that has no list of
+ * changes.
+ */
 export function summarizeChanges(
   examples: readonly Example[],
   readScript: (path: string) => string | null,
@@ -55,7 +58,7 @@ export function summarizeChanges(
     const listed = readChangeList(text);
     if (listed === undefined) return [];
     const usual = listed.filter((change) => !isRare(change));
-    // Repeating a usual change in a rare situation tells a reviewer nothing new.
+    // A change that the usual path makes too is not listed again among the rare ones.
     const rare = listed.filter(
       (change) =>
         !usual.some(({ command, line }) => command === change.command && line === change.line),

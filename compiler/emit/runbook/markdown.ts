@@ -35,7 +35,10 @@ export function toAnchor(title: string): string {
 
 const labelledBlank = /([A-Z][\w ,-]*): `(_+)`/u;
 
-/** Marked asks at every token, and the pattern is slow on a long text without a blank. */
+/**
+ * Finds a field to fill in, such as "Date: `____`". Marked calls this for every token, and the regular expression is
+ * slow on long text, so a cheap test comes first.
+ */
 const findBlank = (text: string) => (text.includes('`_') ? labelledBlank.exec(text) : null);
 
 /** Turns "Initials: `____`" into a text field. */
@@ -73,7 +76,8 @@ const renderer: RendererObject = {
     return `<li class="box"><label><input type="checkbox"> <span>${text}</span></label></li>\n`;
   },
 
-  // The first cell heads its row. Narrow screens stack the others and label each with its column.
+  // The first cell of a row is its heading. On a narrow screen the other cells are stacked, and `data-title` labels
+  // each with its column.
   table({ header, rows }) {
     const head = header.map(
       ({ tokens }) => `<th scope="col">${this.parser.parseInline(tokens)}</th>`,

@@ -162,7 +162,7 @@ function listRemovalScripts(id: string, findScripts: FindScripts) {
   }));
 }
 
-/** Each server has its own scripts, and so its own lines. */
+/** Builds a crontab for each server, because each server runs backup scripts of its own. */
 function listCronTables(plan: Plan, servers: readonly Host[], findScripts: FindScripts) {
   const { cron } = backupView(plan).backup;
   const listJobs = (host: string) =>
@@ -174,10 +174,13 @@ function listCronTables(plan: Plan, servers: readonly Host[], findScripts: FindS
     .filter(({ jobs }) => jobs.length > 0);
 }
 
-/** The operator decides before these. A warning at every script that only follows from them would single out nothing. */
+/**
+ * The runbook shows "Cannot be undone" only for these scripts, at which the operator makes a decision. If the scripts
+ * that merely follow had the warning too, these would not stand out.
+ */
 const pointsOfNoReturn: ReadonlySet<Role> = new Set(['prepare', 'start', 'remove']);
 
-/** Groups consecutive scripts on the same host. */
+/** Groups consecutive scripts that run on the same host, so that each group is one SSH session. */
 function groupByLogin(plan: Plan, summaries: ScriptSummaries) {
   const { scripts, cluster, recovery } = plan;
   const hosts = new Map(cluster.hosts.map((host) => [host.id, host]));
@@ -209,7 +212,7 @@ function describePreparation(state: Host['state']): string {
   return 'Power it on or reconnect it first. Skip this if it never returns. ';
 }
 
-/** Typical durations in the lab. */
+/** Returns how long a script typically takes, as measured in the test lab. */
 function estimateDuration(
   role: Role,
   { cluster, recovery: { tokenWindow, restart } }: Plan,

@@ -1,4 +1,5 @@
-// Reads the comment at the top of a script. An option is declared there, and nowhere else.
+// Parses the comment at the top of a script template. That comment is the only place where a script's options are
+// declared.
 
 /** `#   --flag VALUE   description`, where VALUE is optional. */
 const optionLine = /^# {3}(--[a-z-]+)(?: (\S+))? {2}/u;

@@ -1,4 +1,4 @@
-// Works out which library functions and constants a template needs, so that its script stands alone.
+// The linker: finds the library functions and constants that a template uses, so that its script needs no other file.
 
 import { findReferences, parseFunctions, selectFunctions } from '../../bash/functions.ts';
 import type { Plan } from '../../plan/ir.ts';
@@ -17,7 +17,7 @@ import { createViewBuilder } from './view.ts';
 interface Dependencies {
   /** The text of the library functions. */
   readonly functions: string;
-  /** The lines of the header that list their chapters. */
+  /** The table of contents of those functions, for the script's header. */
   readonly contents: string;
   readonly variables: ReadonlySet<string>;
   readonly changing: ChangingFunctions;
@@ -25,10 +25,16 @@ interface Dependencies {
 
 const parseLibrary = memoize(parseHeadedFunctions);
 
-/** Joins libraries into one cache key, while each is still parsed only once. Bash cannot contain it. */
+/**
+ * Separates several libraries within one cache key, so that each can be parsed and cached by itself. Bash source cannot
+ * contain NUL.
+ */
 const librarySeparator = '\0';
 
-/** By library and source. The thousands of scripts in a large bundle have only a few shapes. */
+/**
+ * Caches the result for each library and source. With their values masked, the thousands of scripts in a large bundle
+ * have only a few distinct sources.
+ */
 const resolverFor = memoize((librarySource) => {
   const library = librarySource.split(librarySeparator).flatMap(parseLibrary);
   return memoize((source): Dependencies => {
@@ -57,7 +63,10 @@ const resolverFor = memoize((librarySource) => {
   });
 });
 
-/** Replaces every text in a view, so that no inventory value can affect which functions a script gets. */
+/**
+ * Replaces every string in a view with a placeholder. Otherwise, an inventory value that equals the name of a function
+ * would link that function into the script.
+ */
 const maskValues: ProxyHandler<object> = {
   get(target, key) {
     const value: unknown = Reflect.get(target, key);
@@ -66,7 +75,10 @@ const maskValues: ProxyHandler<object> = {
   },
 };
 
-/** The dependencies of a template, in the branches that this view selects, and of any bash that follows it. */
+/**
+ * Returns the functions and constants that a template needs, in the Handlebars branches that this view selects.
+ * `suffix` is further bash that the script contains, such as the runtime.
+ */
 export function resolveDependencies(library: string, template: string, view: object, suffix = '') {
   return resolverFor(library)(render(template, new Proxy(view, maskValues)) + suffix);
 }

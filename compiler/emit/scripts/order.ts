@@ -9,8 +9,8 @@ import { followUsualPath, listExpectedConditions } from '../usual-path.ts';
 const baseSubject = 1;
 
 /**
- * Divides the library functions that a source reaches into chapters, and leaves out those that are empty.
- * Every function that leads to a change on the usual path is in the first.
+ * Divides the linked functions into the chapters Steps, Checks, Rarer paths and Helpers, and omits empty chapters.
+ * Every function that leads to a change on the usual path goes into Steps.
  */
 export function arrangeChapters(
   source: string,
@@ -57,7 +57,10 @@ export function arrangeChapters(
   ].filter((chapter) => chapter.functions.length > 0);
 }
 
-/** The functions of one source file stay together, because each file is written to be read from its top. */
+/**
+ * Sorts the source files by their first call. The functions of one file stay together and in order, because each file
+ * is written to be read from the top.
+ */
 function sortFilesByCall(
   functions: readonly ScriptFunction[],
   calls: ReadonlySet<string>,

@@ -1,4 +1,5 @@
-// Works out which variables a subject sets and which state it names, for its heading.
+// Lists the global variables that a subject's functions set, and the stored state that they refer to. The subject's
+// heading shows both lists.
 
 import type { BashFunction } from '../../bash/functions.ts';
 import { flatten, type Outline } from '../../bash/syntax.ts';

@@ -8,13 +8,16 @@ import { renderStandalone } from './link.ts';
 import type { EmittedFile } from './script.ts';
 import { createViewBuilder } from './view.ts';
 
-/** Options that recover.sh sets by itself, or describes in its own header. */
+/**
+ * The options that are not copied into the help of recover.sh, because it passes them by itself or describes them in
+ * its own header.
+ */
 const ownOptions =
   /^# +--(all|finish-only|no-verification|skip-rows|ask|quorum-intact|retire|reattach) /u;
 
 type OptionGroup = 'quorum' | 'hosts' | 'databases';
 
-/** The options of any other script are about hosts. */
+/** The section of the help that lists each role's options. The options of all other roles go under `hosts`. */
 const optionGroups: Partial<Record<Script['role'], OptionGroup>> = {
   prepare: 'quorum',
   remove: 'databases',
@@ -29,7 +32,8 @@ export function emitRecover(plan: Plan, templates: Templates): EmittedFile {
     ...script,
     text: render(templates.scripts[script.role], viewOf(script)),
   }));
-  // recover.sh runs the promote script whenever a node is held, so it has no place in the order.
+  // The promote script is not in the ordered list, because recover.sh runs it whenever a node is held. Its options
+  // still belong in the help.
   const promote = { role: 'promote', text: templates.scripts.promote } as const;
   const view = {
     name: plan.name,
@@ -42,7 +46,10 @@ export function emitRecover(plan: Plan, templates: Templates): EmittedFile {
   return toFile(renderStandalone(plan, templates, templates.recover, { view }));
 }
 
-/** The recover.sh at the top of a pre-incident bundle, which picks a recovery host. Any of its plans will do. */
+/**
+ * Emits the recover.sh at the top of a pre-incident bundle, which picks a recovery host. The result is the same for
+ * each of the bundle's plans.
+ */
 export function emitTopLevelRecover(plan: Plan, templates: Templates): EmittedFile {
   const { text } = emitRecover(plan, templates);
   const usage = text.slice(text.indexOf('# On a terminal'), text.indexOf('\n\n'));
@@ -50,7 +57,10 @@ export function emitTopLevelRecover(plan: Plan, templates: Templates): EmittedFi
   return toFile(renderStandalone(plan, templates, templates.recoverAny, { view }));
 }
 
-/** Sorts the options of the scripts under the headings of the help, by the first script that takes each. */
+/**
+ * Groups the scripts' options into the sections of the help. An option goes into the section of the first script that
+ * accepts it.
+ */
 function groupOptions(scripts: readonly { role: Script['role']; text: string }[]) {
   const groups: Record<OptionGroup, string[]> = { quorum: [], hosts: [], databases: [] };
   const seen = new Set<string | undefined>();
@@ -74,8 +84,9 @@ function toFile(text: string): EmittedFile {
 }
 
 /**
- * In order of execution. If the Swarm turns out to be new, client hosts enter it before they are started. The re-add
- * script of the recovery host does the work of all the others.
+ * Lists the scripts that recover.sh runs, in order. Two kinds of unnumbered script are inserted. Client hosts must join
+ * a new Swarm, if there is one, before they are started. The recovery host's re-add script runs before verification,
+ * and rebuilds the nodes of all hosts.
  */
 function listRecoveryScripts({ scripts }: Plan): readonly Script[] {
   const unnumbered = scripts.filter(({ order }) => order === null);

@@ -46,7 +46,8 @@ export function createScriptEmitter(
       OPTION_SYNTAX: new Map([...commonOptions, ...getOptionSyntax(rendered)]),
     };
     const changes = collectChanges({ main: parts.main, library: changing, constants });
-    // A template says in its own words what cannot be undone. One that does not is never silent about it.
+    // If the template has no "Cannot be undone:" line of its own, generate one from the declared changes, so that an
+    // irreversible change always gets a warning.
     const warning = parts.irreversible === '' ? describeIrreversible(changes) : '';
     const text = render(templates.script, {
       ...view,

@@ -12,7 +12,7 @@ type HostView = ReturnType<typeof buildHostView>;
 
 const systemPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/snap/bin';
 
-/** What all scripts of a plan share is computed once: a large cluster has thousands. */
+/** Computes the values that all scripts of a plan share only once, because a large cluster has thousands of scripts. */
 export function createViewBuilder(plan: Plan) {
   const hosts = new Map(plan.cluster.hosts.map((host) => [host.id, buildHostView(plan, host)]));
   const getHost = (id: string) => hosts.get(id) as HostView;
@@ -81,7 +81,8 @@ function buildPlanView(plan: Plan, hosts: readonly HostView[], recoveryHost: Hos
     revisionBump: recovery.revisionBump,
     rewrites: recovery.rewriteMembership === 'loopback',
     tokenWindow: totalLoss && !hosts.some(mayBeRunning) ? 0 : recovery.tokenWindow,
-    // Phase 1 can tell that no old auth token is left only if no client host may be running a database.
+    // Phase 3 can skip the wait for clients to log in again only if phase 1 has shown that no old auth token is still
+    // in use. Phase 1 cannot show that if a client host may be running a database.
     maySkipTokenWindow: swarm && !totalLoss && clients.length === 0 && recovery.tokenWindow > 0,
     quorum,
     hasTools: plan.tools !== undefined,
@@ -110,7 +111,7 @@ function buildHostView({ cluster: { api } }: Plan, host: Host) {
   };
 }
 
-/** For the path of each recovery script, that of the expected script before it. */
+/** Maps the path of each recovery script to that of the last mandatory script before it. */
 function findPredecessors({ scripts }: Plan): ReadonlyMap<string, string> {
   const predecessors = new Map<string, string>();
   let last = '';
