@@ -124,7 +124,7 @@ function inventoryFile(text: string): EmittedFile {
   return { path: 'inventory.json', mode: 0o644, text: lines.endsWith('\n') ? lines : `${lines}\n` };
 }
 
-/** A pre-incident bundle lists each file in two manifests. */
+/** Caches the last hash, because a pre-incident bundle lists each file in two manifests. */
 const hashText = memoizeLast(sha256);
 
 function* withManifest(files: Files, tools: readonly ManifestEntry[]): Generator<EmittedFile> {

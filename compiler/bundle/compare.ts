@@ -60,7 +60,7 @@ export function compareBundle(
   ];
 }
 
-/** Whether reformatting the inventory fully explains the difference in this file. */
+/** Whether this file differs only because the inventory has been reformatted. */
 function isOnlyLayout(path: string, text: string, found: Buffer): boolean {
   if (basename(path) === manifestName) {
     const others = (sums: string) =>

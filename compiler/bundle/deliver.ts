@@ -91,7 +91,7 @@ async function compareWithExisting(
   return { exit: 0, diagnostics: [], result, ...shown };
 }
 
-/** Every file differs between releases, so report the cause once. */
+/** Reports a bundle from another release with one diagnostic, because every one of its files would differ. */
 function checkRelease(directory: string): Diagnostic | null {
   const [plan] = findPlans(directory).values();
   if (plan === undefined) return null;

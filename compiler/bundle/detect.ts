@@ -27,7 +27,7 @@ export function findPlans(directory: string): ReadonlyMap<string, unknown> {
   );
 }
 
-/** SHA256SUMS alone is not enough, because unrelated directories have one too. */
+/** Whether a directory is a bundle. A SHA256SUMS file is not enough, because unrelated directories have one too. */
 export function isBundle(directory: string): boolean {
   return isFile(join(directory, manifestName)) && findPlans(directory).size > 0;
 }

@@ -4,23 +4,27 @@ import type { ScriptHosts } from './detect.ts';
 
 const reviewPage = /(?:^|\/)REVIEW\.html$/u;
 
-/** In a pre-incident bundle, the top level has its own version of each of these. */
+/**
+ * Matches the documents and utilities in one recovery host's folder of a pre-incident bundle. Client hosts do not need
+ * them, because the top level has its own version of each.
+ */
 const planDocument =
   /^([^/]+)\/(?:REVIEW\.md|RUNBOOK\.html|inventory\.json|review\.sh|before\/(?:watch\.sh|alerts\.yml))$/u;
 
 /** Who needs a file. */
 export type Holder =
   | { readonly kind: 'everyone' }
-  /** It is only in the complete archive. */
+  /** Only the complete archive contains the file. */
   | { readonly kind: 'reviewer' }
-  /** The host that runs a script, or the recovery host of a document. */
+  /** `host` is the host that runs the script, or the recovery host whose folder contains the document. */
   | { readonly kind: 'script' | 'document'; readonly host: string };
 
 export function mapHolders(
   paths: readonly string[],
   scripts: ScriptHosts,
 ): ReadonlyMap<string, Holder> {
-  // The review.sh of earlier releases, which had no such page, expects every document.
+  // Releases without REVIEW.html have a review.sh that expects every document on every host, so their documents are not
+  // divided.
   const isDivided = paths.includes('REVIEW.html');
   const getHolder = (path: string): Holder => {
     const host = scripts.get(path);
@@ -36,8 +40,9 @@ export function mapHolders(
 }
 
 /**
- * The files that a copy leaves out because it is for other hosts, each with such a host. A host is
- * left out only if all its scripts are missing and another host's are present.
+ * Finds the files that a per-host archive omits on purpose, and maps each to a host that it is meant for. A host counts
+ * as omitted only if all of its scripts are missing and another host's scripts are present. Any other missing file is
+ * an error.
  */
 export function findOmittedFiles(
   holders: ReadonlyMap<string, Holder>,

@@ -4,7 +4,7 @@ export function isExecutable(path: string): boolean {
   return path.endsWith('.sh') || /^tools\/[^/]+\/[^/]+$/u.test(path);
 }
 
-/** Root runs these scripts, so nobody else may change them. */
+/** The modes that are rejected. Root runs these scripts, so no other user may be able to change them. */
 const faults: readonly (readonly [string, (path: string, mode: number) => boolean])[] = [
   ['not executable', (path, mode) => isExecutable(path) && (mode & 0o111) === 0],
   ['unexpectedly executable', (path, mode) => !isExecutable(path) && (mode & 0o111) !== 0],
@@ -12,7 +12,7 @@ const faults: readonly (readonly [string, (path: string, mode: number) => boolea
   ['setuid or setgid', (_, mode) => (mode & 0o6000) !== 0],
 ];
 
-/** Groups by problem, because a copy that loses modes affects every file. */
+/** Reports each kind of problem once, because a copy that loses file modes affects every file. */
 export function findModeProblems(modes: ReadonlyMap<string, number>): readonly string[] {
   return faults.flatMap(([words, isFault]) => {
     const paths = [...modes].filter(([path, mode]) => isFault(path, mode)).map(([path]) => path);

@@ -92,7 +92,10 @@ export interface Replaced {
   readonly keptAs: string;
 }
 
-/** Renames a staged bundle to its target. A different one that is there is renamed first. */
+/**
+ * Renames a staged bundle to its target. If a different bundle is already there, that one is renamed out of the way
+ * first.
+ */
 export function publishBundle(fresh: string, target: string): Published {
   if (exists(target) && isSame(fresh, target)) return { state: 'unchanged', replaced: null };
   mkdirSync(dirname(target), { recursive: true });

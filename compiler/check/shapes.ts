@@ -1,4 +1,5 @@
-// A large cluster has thousands of scripts but only a few dozen shapes, so each shape is linted once.
+// Reduces scripts to their shape, which is their text without ordinary IDs, addresses and paths. A large cluster has
+// thousands of scripts but only a few dozen shapes, so only one script of each shape is linted.
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -5,7 +5,7 @@ import { retired } from '../cluster/hosts.ts';
 import type { Packed, PackedArchive } from '../pack/pack.ts';
 import { quoteShellWord } from '../text/shell-quote.ts';
 
-/** Not a home directory, so that whoever is on call finds the bundle. */
+/** Bundles are not unpacked into a home directory, so that whoever is on call can find them. */
 const bundlesDirectory = '/opt/plan';
 
 /** `user` is the SSH login, or null for the one that ssh chooses. */
@@ -19,7 +19,8 @@ export function formatDeliveryCommands(packed: Packed, user: string | null): rea
     return /^[\w.@:-]+$/u.test(destination) ? destination : quoteShellWord(destination);
   };
 
-  // sudo may ask for a password, which needs a terminal, so the archive travels in a session of its own.
+  // The archive is copied in an SSH session of its own, because the session that runs sudo needs a terminal for the
+  // password, and a terminal cannot carry binary data.
   const deliver = (archive: PackedArchive) => {
     const name = basename(archive.file);
     const steps = [

@@ -50,11 +50,13 @@ export function watchOutput(): void {
       `plan: error[RUN003]: standard output cannot be written: ${getErrorMessage(error)}\n`,
     );
   });
-  // There is nowhere left to report this.
+  // If standard error itself fails, there is nowhere to report that.
   process.stderr.on('error', () => {});
 }
 
-/** As the first process of a container, plan receives only the signals that it catches. */
+/**
+ * Exits on a signal even if plan is PID 1 in a container, where the kernel delivers only signals that have a handler.
+ */
 export function watchSignals(): void {
   if (process.pid === 1) cleanUpOnExit(() => {});
 }

@@ -58,8 +58,8 @@ async function listCodes(options: OutputOptions): Promise<void> {
 }
 
 /**
- * The result is always the first match, with all of them in `matches`. A later release may have more titles with
- * the same word, and that must not change its type.
+ * Explains the diagnostics whose titles contain a word. The JSON result is always the first match, with all matches in
+ * `matches`, so that its type stays the same if a later release has more such titles.
  */
 async function explainMatches(
   first: Code,

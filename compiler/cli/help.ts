@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 
-/** What a command's help and its part of the man page add to its commander definition. */
+/** The examples, exit statuses and remark that `--help` and the man page show for a command. */
 export interface Help {
   /** Descriptions keyed by command line. */
   readonly examples: Readonly<Record<string, string>>;

@@ -28,7 +28,7 @@ interface InitOptions extends OutputOptions {
   readonly input: boolean;
 }
 
-/** A host that is up answers in milliseconds. */
+/** The timeout of an API request, in milliseconds. It is generous, because a host that is up answers almost at once. */
 const limit = 10_000;
 
 /** `plan init` */
@@ -179,7 +179,7 @@ async function readPemFile(file: string, command: Command): Promise<string> {
 }
 
 function formatSummary({ file, schema, hosts, questions }: Written, isExample: boolean): string {
-  // Most questions are the same for every host.
+  // Most open questions recur for every host, so each piece of advice is printed once.
   const remedies = new Set(questions.map(({ remedy }) => remedy));
   const lines = [
     `${file}: written, ${pluralize(hosts, 'host')}, ${pluralize(questions.length, 'open question')}`,
@@ -194,6 +194,6 @@ function formatSummary({ file, schema, hosts, questions }: Written, isExample: b
   const next = `plan compile ${quoteShellWord(file)}`;
   const before = isExample ? 'Edit it' : questions.length > 0 ? 'Answer the questions' : null;
   lines.push(before === null ? `Next: ${next}` : `${before}, then: ${next}`);
-  // Parts of it come from the cluster.
+  // Escapes control characters, because parts of this text come from the cluster.
   return `${lines.map(escapeInvisible).join('\n')}\n`;
 }

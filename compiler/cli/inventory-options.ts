@@ -56,7 +56,10 @@ export function parseOutputPath(given: string, before?: string): string {
   throw new InvalidArgumentError(`The shell did not expand "~". Write: --out ${path}${home}`);
 }
 
-/** With an empty $DIR, `--out $DIR --strict` would write to a directory named --strict. */
+/**
+ * Rejects a value that looks like an option. If $DIR is empty, `--out $DIR --strict` would otherwise write to a
+ * directory named --strict.
+ */
 function requireValue(given: string): string {
   if (given === '') throw new InvalidArgumentError('It is empty.');
   if (/^-./u.test(given)) {

@@ -61,7 +61,8 @@ export function createProgram(): Command {
   plan.hook('preAction', (_, command) => {
     if (command.args.includes('')) exitWithUsage(command, 'an argument is empty');
   });
-  // Not a remark, because the man page must not depend on where plan is installed.
+  // The path is added with addHelpText, not as a `remark`, because remarks also go into the man page, which must not
+  // depend on where plan is installed.
   const manual = fileURLToPath(new URL('templates/manual/README.md', packageRoot));
   return setHelp(plan, {
     examples: {

@@ -18,7 +18,7 @@ export function progressLine(stream: Terminal = process.stderr): ProgressLine {
   const draw = () => {
     const seconds = Math.floor((performance.now() - began) / 1000);
     const text = `${current} (${seconds} s)`;
-    // A wrapped line cannot be erased.
+    // The text is truncated to the terminal's width, because a line that has wrapped cannot be erased.
     stream.write(`\r${text.slice(0, Math.max(1, (stream.columns || 80) - 1))}\u001b[K`);
   };
   const clear = () => {

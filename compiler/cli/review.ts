@@ -69,6 +69,6 @@ async function run(directory: string, options: ReviewOptions, command: Command):
   }
   if (!(await printReport(reviewed, options)) || result === null) return;
   if (!digests) print(formatReview(result, known, options));
-  // Digests of changed files must not count as reviewed.
+  // Print no digests if a checksum does not match, so that a modified file cannot be recorded as reviewed.
   else if (diagnostics.length === 0) print(formatDigests(result, options));
 }

@@ -23,7 +23,10 @@ const port = z.int().min(1).max(65535).meta({ description: 'A TCP port.', 'x-uni
 export const hostMode = z.enum(['server', 'client']);
 export type HostMode = ValueOf<typeof hostMode>;
 
-/** The state `retired`, as plans and JSON output spell it. A new spelling would change the digest of every such plan. */
+/**
+ * The state `retired` is spelled `gone` in plans and JSON output. Changing the spelling would change the digest of
+ * every plan with such a host.
+ */
 export const retired = 'gone';
 
 /** A host's state during an incident. `lost` means down, with the outcome still unknown. */
@@ -52,7 +55,10 @@ export const resolvedHost = z.strictObject({
   /** Null only in a pre-incident inventory, where no host has a state. */
   state: hostState.nullable(),
   notes: z.string().nullable(),
-  /** The hosts of a zone can fail together. Left out unless it is set, so that other plans keep their bytes. */
+  /**
+   * Hosts in the same zone can fail together. The key is omitted unless it is set, so that plans without zones keep
+   * their digests.
+   */
   zone: id.optional(),
 });
 export type Host = ValueOf<typeof resolvedHost>;

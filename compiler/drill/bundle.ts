@@ -20,11 +20,14 @@ import { resolveLoss } from './loss.ts';
 
 export interface DrillBundle {
   readonly files: readonly Entry[];
-  /** That of the first recovery host that survives. */
+  /** The plan of the first possible recovery host that survives the incident. */
   readonly plan: Plan;
   /** The ids of the hosts that `--lost` stands for. */
   readonly lost: readonly string[];
-  /** Whether this release has compiled it. The simulation knows only the commands of its own scripts. */
+  /**
+   * Whether this release has compiled the bundle. The simulation implements only the commands that this release's
+   * scripts use.
+   */
   readonly isCurrent: boolean;
 }
 

@@ -1,4 +1,4 @@
-// What befalls the simulated cluster.
+// Describes an incident, and applies it to the simulated cluster.
 
 import { changeWorld, writeWorld } from './world.ts';
 
@@ -16,7 +16,10 @@ export interface Host {
 export interface Replica {
   /** The hosts of its first primary and of its replica. */
   readonly hosts: readonly string[];
-  /** With `unsent`, the primary commits a row as it fails. With `diverged`, the replica then takes over without it. */
+  /**
+   * What has happened to the node. With `unsent`, the primary commits a row just as it fails, and never sends it. With
+   * `diverged`, the replica then takes over without that row.
+   */
   readonly history:
     | 'none'
     | 'failover before backup'

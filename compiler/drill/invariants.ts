@@ -8,8 +8,9 @@ import { drainLines, listWorld, type Result, readHost, readLines, readWorld } fr
 export class Finding extends Error {}
 
 /**
- * The world itself records split brain, data that is moved while in use, and a stop that costs the quorum.
- * No script can avoid the last if a fault takes another voter between its check and the stop.
+ * Throws if the simulation has recorded a safety violation: split brain, moving data that is in use, or stopping a
+ * voting member that quorum needs. The last one is excused if faults were injected, because another member can fail
+ * between a script's check and its stop.
  */
 export function checkViolations(wasDisturbed: boolean): void {
   const [violation] = ['unsupported', 'violations']
@@ -30,10 +31,13 @@ export function checkShellErrors(output: string): void {
   if (error !== undefined) throw new Finding(`a script has a bug: ${error}`);
 }
 
-/** A script that refuses may have worked on copies in plan-recovery/, but has changed nothing else. */
+/**
+ * Checks that a script which has refused to run has changed nothing, except for its working copies in plan-recovery/.
+ */
 export function checkRefusal({ status, calls }: Result): void {
   if (![64, 69, 77, 78].includes(status)) return;
-  // Every script, of the several that recover.sh runs, begins by taking the lock.
+  // recover.sh runs several scripts, and only the last one has refused. Each script begins by taking the lock, so look
+  // at the calls from there on.
   const start = calls.findLastIndex(({ command }) => command.startsWith('flock --timeout 10 '));
   const change = calls
     .slice(Math.max(start, 0))
@@ -100,7 +104,8 @@ export function listUnfinishedWork(
       problems.push(`the corrected inventory lacks the address of ${id}`);
     }
     if (mode === 'server' && !members.includes(id)) problems.push(`${id} does not vote`);
-    // Removing a Swarm hold restarts the server, which two voters cannot afford.
+    // On Swarm, removing a server's temporary settings restarts it. With two voting members that would lose quorum, so
+    // the settings may stay.
     if (orchestrator === 'systemd' || members.length !== 2) {
       if (hasLeftovers(id)) problems.push(`${id} still has temporary settings of the recovery`);
     }
@@ -138,7 +143,10 @@ function readWrites(): readonly Write[] {
   });
 }
 
-/** The acknowledged writes whose loss this run has truthfully announced, or the operator has accepted. */
+/**
+ * Lists the acknowledged etcd writes that may be lost, because this run has announced their loss or the operator has
+ * accepted it.
+ */
 export function findReportedLosses(commandLine: string, { output }: Result): readonly string[] {
   const revisionIn = (pattern: RegExp) => Number(pattern.exec(output)?.[1] ?? Infinity);
   const backup = revisionIn(/^Data loss: every .* after revision (\d+)/mu);
@@ -156,7 +164,7 @@ export function findReportedLosses(commandLine: string, { output }: Result): rea
     .map(({ id }) => id);
 }
 
-/** The acknowledged writes that a serving server lacks. */
+/** Lists the acknowledged etcd writes that are missing on a server that is serving. */
 export function listLostWrites({ hosts }: Incident): readonly Write[] {
   const copies = hosts
     .filter(({ id, mode }) => mode === 'server' && isServing(id))

@@ -8,7 +8,10 @@ import { markHostsLost } from '../inventory/rules/draft.ts';
 import type { Plan } from '../plan/ir.ts';
 import { reconstructInventory } from '../plan/source.ts';
 
-/** The bundle is not compiled for the loss, because the operator will not have such a bundle either. */
+/**
+ * Resolves `--lost` to hosts. The bundle is deliberately not compiled for this loss, because in a real incident the
+ * operator has only the pre-incident bundle.
+ */
 export function resolveLoss(
   plan: Plan,
   names: readonly string[],

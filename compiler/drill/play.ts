@@ -17,7 +17,7 @@ import { followPromotionAdvice } from './operator/promotion-advice.ts';
 import { backupFile, getBundleDirectory } from './stage.ts';
 import { changeWorld, type Result, readHost, runOnTerminal } from './world.ts';
 
-/** Throws if the advice does not lead to an end. */
+/** Follows the scripts' advice until the recovery ends. Throws if that advice does not lead to an end. */
 export async function playDrill(
   { files, plan, isCurrent }: DrillBundle,
   incident: Incident,

@@ -1,4 +1,4 @@
-// What must hold for the rows of the node that has a replica.
+// Checks that no row of the sample node with a replica is lost without the operator being told.
 
 import type { Incident } from './incident.ts';
 import { Finding } from './invariants.ts';
@@ -37,7 +37,10 @@ function readInstances(): ReadonlyMap<string, string> {
   );
 }
 
-/** Call it right after the incident. With `rejoin: guide`, the inventory gives up the disks of the other servers. */
+/**
+ * Records the state of the rows, and must be called right after the incident. With `rejoin: guide`, the other servers'
+ * disks count as destroyed, because that procedure discards them.
+ */
 export function openLedger({ hosts, firstHost, rejoin }: Incident): Ledger {
   const kept = hosts
     .filter(({ id, mode }) => id === firstHost || mode === 'client' || rejoin !== 'guide')
@@ -69,7 +72,10 @@ export function checkVerdict({ output }: Result): void {
     throw new Finding(`"ok", but the instances differ: ${[...copies].join(' and ')}`);
 }
 
-/** Every acknowledged row of a surviving disk is on the primary, or was given up by name and set aside. */
+/**
+ * Checks that every acknowledged row on a surviving disk is on the primary. A row may be missing only after an ordinary
+ * failover, or if a warning has named its host and that host's data has been set aside.
+ */
 export function checkRows(ledger: Ledger): void {
   if (readInstances().size === 0) return;
   const missing = listMissingRows();

@@ -1,4 +1,4 @@
-// Keeps a drill away from the computer that it runs on. See world/sandbox.bash.
+// Isolates a drill from the computer that it runs on, in Linux namespaces. See world/sandbox.bash.
 
 import { spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
@@ -15,7 +15,7 @@ const sources = fileURLToPath(new URL('compiler/drill/world/', packageRoot));
 
 const searchPath = ['/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];
 
-/** Those that a minimal installation may lack. */
+/** The programs that a drill needs, and that a minimal Linux installation may lack. */
 const programs =
   'awk bash cmp find gzip jq mount nsenter openssl pivot_root script setpriv tar unshare'.split(
     ' ',
@@ -33,7 +33,10 @@ const variables = [
 
 const namespaces = ['--user', '--mount', '--net', '--pid', '--ipc', '--uts'];
 
-/** Root would still own the computer's files. The capability only permits the user namespace, and ends with entering it. */
+/**
+ * Drops root before entering the namespaces, because root would still own the computer's files inside them.
+ * CAP_SYS_ADMIN is kept only to create the user namespace, and no longer applies to the computer after that.
+ */
 const becomeNobody = [
   'setpriv',
   '--reuid=65534',
@@ -43,7 +46,10 @@ const becomeNobody = [
   '--ambient-caps=+sys_admin',
 ];
 
-/** Connects an empty world. It ends with `close`, or with this process, however that ends. */
+/**
+ * Starts a sandbox with an empty simulation. The sandbox ends when `close` is called, or when this process ends for any
+ * reason.
+ */
 export async function openSandbox(): Promise<Result<{ close: () => void }, Reason>> {
   if (process.platform !== 'linux') return failBecause('this is not Linux');
   const missing = programs.filter(

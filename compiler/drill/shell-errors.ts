@@ -1,9 +1,12 @@
-// Inside a condition or a job, bash reports an error in a script and carries on, so only the output shows it.
+// Finds bash errors in a script's output. Inside a condition or a background job, bash prints such an error and
+// continues, so the exit status does not reveal it.
 
 import { readFileSync } from 'node:fs';
 import { packageRoot } from '../package/root.ts';
 
-/** The tests that are written in bash read this file too. It leaves out what a faulty machine causes. */
+/**
+ * The pattern is in a file because the bash tests use it too. It does not match errors that a faulty machine can cause.
+ */
 const file = new URL('compiler/drill/world/shell-error.regex', packageRoot);
 const pattern = new RegExp(readFileSync(file, 'utf8').trimEnd(), 'u');
 

@@ -16,7 +16,7 @@ Of Docker, systemd and Postgres, only what the scripts use is simulated. Type ea
   drill finish           end the drill, and get the verdict
 `;
 
-/** The functions of the world's model. */
+/** Maps each power command of the drill to the function of the simulation that implements it. */
 const switches = new Map([
   ['power-on', 'switched_on'],
   ['power-off', 'switched_off'],
@@ -67,7 +67,10 @@ export function runShells(
   }
 }
 
-/** Returns the words of the request with which the shell has ended. It gets a terminal of its own, not the user's. */
+/**
+ * Runs an interactive shell on a simulated host, and returns the request that ended it, such as `ssh host-2`. The shell
+ * gets a pseudo-terminal, so that it has no access to the user's own terminal.
+ */
 function runShell(host: string, directory: string): readonly string[] {
   const { TERM: terminal = 'dumb' } = process.env;
   const shell =

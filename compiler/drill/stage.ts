@@ -42,7 +42,8 @@ export function chooseIncident(
         : victims.includes(host.id)
           ? 'lost'
           : 'alive';
-    // Another survivor would make the backup needless.
+    // In the `backup` situation, all other servers are lost too, because the operator could otherwise recover from one
+    // of them without a backup.
     const isLost =
       state === 'lost' ||
       state === 'returning' ||
@@ -78,7 +79,8 @@ export function stageDrill({ files, plan }: DrillBundle, incident: Incident): vo
   const directory = getBundleDirectory(plan);
   installWorld();
   copyIn('/drill/bundle', files);
-  // The world has database nodes only on the client hosts that are said to be alive.
+  // The simulation puts database nodes only on client hosts whose state is `alive`, so a host without a state gets that
+  // one.
   const hosts = plan.cluster.hosts.map((host) => ({
     ...host,
     state: host.state ?? ('alive' as const),
@@ -96,7 +98,10 @@ export function stageDrill({ files, plan }: DrillBundle, incident: Incident): vo
   causeIncident(incident);
 }
 
-/** The archive is complete before it is encrypted or copied, which may fail here. */
+/**
+ * Takes a backup on a simulated host. The script's exit status is ignored, because encrypting or copying the archive
+ * may fail in the sandbox, after the archive is complete.
+ */
 function takeBackup(directory: string, host: string): void {
   const { output } = runOnHost(host, `bash ${directory}before/snapshot-on-${host}.sh --apply`);
   const snapshots = listWorld(`disk/${host}${readHost(host, 'data')}/plan-recovery/snapshots`);

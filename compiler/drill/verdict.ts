@@ -20,7 +20,7 @@ export function judgeDrill(incident: Incident): Verdict {
   const rows = replica === null ? [] : listMissingRows();
   const writes = listLostWrites(incident);
   const dropped = hosts.filter(({ id }) => readLines('dropped-hosts').includes(id));
-  // With `rejoin: guide`, the inventory asks for that.
+  // Dropping a host with an intact disk is a mistake, unless the inventory asks for it with `rejoin: guide`.
   const needless = dropped.filter(
     ({ fate }) => rejoin !== 'guide' && (fate === 'alive' || fate === 'returning'),
   );

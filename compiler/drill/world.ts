@@ -1,4 +1,5 @@
-// Access to the simulated cluster of world/, in the drill's sandbox or in the namespaces of the fault simulation.
+// Reads and drives the simulated cluster, called the world, whose code is in world/. It runs in the drill's sandbox, or
+// in the namespaces of the fault simulation.
 
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -8,13 +9,16 @@ import { join } from 'node:path';
 export interface Connection {
   /** The world's directory, as this process sees it. It is only read. */
   readonly root: string;
-  /** Runs the command that follows it beside the world, with the variables that world/enter needs. */
+  /**
+   * A command prefix that runs a program in the world's namespaces, but on none of its hosts, with the variables that
+   * world/enter needs.
+   */
   readonly command: readonly [string, ...string[]];
 }
 
 let connection: Connection | undefined;
 
-/** A process has one world. */
+/** Sets the world that all functions of this module use. */
 export function connectWorld(opened: Connection): void {
   connection = opened;
 }
@@ -24,20 +28,23 @@ function getConnection(): Connection {
   return connection;
 }
 
-/** The program and arguments that run bash code beside the world. */
+/** Returns the program and arguments that run bash code in the world's namespaces, outside any simulated host. */
 export function buildCommand(code: string, ...parameters: readonly string[]): [string, string[]] {
   const [program, ...prefix] = getConnection().command;
   return [program, [...prefix, 'bash', '--norc', '-euc', code, 'bash', ...parameters]];
 }
 
-/** Begins a command on the host in $1, with an empty journal and without what a killed script has left. */
+/**
+ * Bash code that prepares the host in $1 for a command: it empties the journal of calls, and cleans up after any killed
+ * script.
+ */
 export const beginCommand =
   'export WORLD_HOST="$1"; : >"$WORLD/journal"; rm -rf -- "$WORLD_MEMORY"/* "$WORLD"/processes/*';
 
 export interface Result {
   readonly status: number;
   readonly output: string;
-  /** The faked calls. */
+  /** The calls that the command has made to simulated programs, such as docker and etcdctl. */
   readonly calls: readonly { readonly isChange: boolean; readonly command: string }[];
 }
 
@@ -102,7 +109,7 @@ export function runOnHost(host: string, command: string): Result {
   return collectResult(host, status, stdout);
 }
 
-/** Is shown the output since the last answer, and returns what to type if it ends with a question. */
+/** Receives the output since the last answer. Returns the text to type if that output ends with a prompt. */
 export type Reply = (screen: string) => string | undefined;
 
 /** Like {@link runOnHost}, on a terminal. The output includes the answers, except for tokens. */
@@ -126,7 +133,8 @@ export async function runOnTerminal(host: string, command: string, reply: Reply)
       if (answer === undefined) continue;
       output += `${screen}${answer.replace(/SWMTKN.*/u, '').replace(controlC, '^C')}\n`;
       screen = '';
-      // Ctrl-C gets an Enter too: bash overlooks a signal in the instant between its prompt and its wait.
+      // Ctrl-C is followed by a newline too, because bash misses a signal that arrives between printing a prompt and
+      // reading the answer.
       child.stdin.write(`${answer}\n`);
     }
   } catch (error) {

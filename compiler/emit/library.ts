@@ -89,7 +89,9 @@ const converters: Readonly<Record<string, (path: string) => string>> = {
   },
 };
 
-/** The comment at the top of a file becomes that of its function. */
+/**
+ * Splits a jq or SQL file into its leading comment and its code. The comment goes above the generated bash definition.
+ */
 function splitProgram(path: string, marker: string) {
   const lines = read(path).trimEnd().split('\n');
   const start = lines.findIndex((line) => !line.startsWith(marker));
@@ -103,7 +105,7 @@ function splitProgram(path: string, marker: string) {
   };
 }
 
-/** Replaces each `include "NAME";` with the file NAME.jq of any subject, unless the program has it already. */
+/** Replaces each `include "NAME";` with the contents of NAME.jq, from any subject. Each module is inlined only once. */
 function inlineModules(code: string, inlined = new Set<string>()): string {
   return code.replace(/^include "([\w-]+)";\n/gmu, (_, name: string) => {
     if (inlined.has(name)) return '';

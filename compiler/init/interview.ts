@@ -70,7 +70,10 @@ function parseAnswer(answer: string, { path, isList }: Question): unknown {
   return isList ? [answer] : answer;
 }
 
-/** Only notes in a file, which has to keep passing --strict. A person can correct them at once. */
+/**
+ * In a file these diagnostics are only notes, because existing inventories must keep passing --strict. In an interview,
+ * the user can correct the answer at once.
+ */
 const likelyMistakes: readonly Code[] = ['INV059', 'INV065'];
 
 function listProblems(text: string): readonly Diagnostic[] {

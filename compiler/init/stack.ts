@@ -81,7 +81,10 @@ function intersectFacts(all: readonly ClusterFacts[]): ClusterFacts {
   return Object.fromEntries(agreed);
 }
 
-/** Other facts become a question if the services disagree. This one would silently get its default. */
+/**
+ * Combines the services' Docker sockets. If the services disagree about any other setting, the inventory gets a
+ * placeholder. This setting needs separate handling, because it would silently get its default.
+ */
 function mergeDockerSockets(services: readonly ReturnType<typeof readService>[]): ClusterFacts {
   const keyBySocket = new Map(
     services.flatMap(({ host, cluster: { dockerSocket } }) =>

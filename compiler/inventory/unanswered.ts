@@ -1,5 +1,6 @@
-// The questions of `plan init` that may stay open. A job that fills in an inventory knows only the questions of
-// the release that it was written for, so a question about an optional key must not fail it.
+// Handles the `??` placeholders that `plan init` has written for optional keys. An automated job fills in only the
+// placeholders of the release that it was written for, so an unanswered optional one must not make the inventory
+// invalid.
 
 import { createDiagnostic, type Diagnostic } from '../diagnostics/diagnostic.ts';
 import { asRecord } from '../io/json.ts';
@@ -31,7 +32,10 @@ export function skipOptionalQuestions(document: JsonDocument, file: string): rea
   });
 }
 
-/** A backup holds the cluster's CA key. It leaves the host unencrypted only if the owner has said so. */
+/**
+ * With an off-host target, the placeholder for the encryption key must be answered. A backup contains the cluster's CA
+ * key, so it may leave the host unencrypted only by the owner's explicit choice.
+ */
 function hasOffHostTarget({ rsync, rclone }: Readonly<Record<string, unknown>>): boolean {
   return [rsync, rclone].some(
     (target) => typeof target === 'string' && getPlaceholderHint(target) === null,

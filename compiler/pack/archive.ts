@@ -16,11 +16,16 @@ export interface Written {
 /** The tar blocks of one file, as gzip members. */
 export type CompressedEntry = readonly Uint8Array[];
 
-/** What the scripts of a bundle have in common: the host tables, and everything from the functions on. */
+/**
+ * Matches the text that many scripts have in common: the arrays of hosts, and everything from the functions section on.
+ */
 const sharedText =
   /^(?:(?:readonly|declare) -[aA] \w+=\((?:.*|\n(?: .*\n)*)\)\n)+|^# ---- functions\n[^\0]*/gmu;
 
-/** Below this, a member of its own costs more than it saves. */
+/**
+ * Shared text that is shorter than this many bytes gets no gzip member of its own, because the overhead would exceed
+ * the saving.
+ */
 const smallestShared = 2048;
 
 export function createCompressor(): (entry: Entry) => CompressedEntry {

@@ -4,14 +4,14 @@ import { extractFunctions, getGeneratedSection, splitScript } from '../emit/part
 import { runtimeName } from '../emit/review/reading-list.ts';
 import { sha256 } from '../io/sha256.ts';
 
-/** Scripts that end with the same functions and runtime. */
+/** A group of scripts that have identical functions and an identical runtime. */
 interface Variant {
   /** The whole text of the first one. */
   readonly script: string;
   readonly paths: string[];
 }
 
-/** By the text that follows the generated section. Thousands of scripts have only a few dozen. */
+/** The groups, keyed by the text of their functions and runtime. Thousands of scripts form only a few dozen groups. */
 export type SharedCodeIndex = Map<string, Variant>;
 
 export function indexSharedCode(index: SharedCodeIndex, path: string, script: string): void {

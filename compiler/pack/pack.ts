@@ -27,7 +27,7 @@ import { signManifest } from './sign.ts';
 import { findSupersededArchives, setAside } from './supersede.ts';
 
 export interface PackRequest {
-  /** Null: next to the bundle, with `-packed` after its name. */
+  /** The output directory. If null, it is next to the bundle, with `-packed` appended to the bundle's name. */
   readonly out: string | null;
   /** A private key for ssh-keygen, or null. */
   readonly key: string | null;
@@ -36,12 +36,12 @@ export interface PackRequest {
 
 export interface PackedArchive extends Written {
   readonly file: string;
-  /** Null: it is for all hosts. */
+  /** The host that the archive is for, or null for the complete archive. */
   readonly host: HostId | null;
   readonly address: string | null;
   /** As the inventory declares it. Null before an incident. */
   readonly hostState: string | null;
-  /** Whether its host has backups and monitoring to set up. That needs quorum. */
+  /** Whether the host should run set-up.sh after unpacking. Setting up backups and monitoring requires quorum. */
   readonly hasSetUp: boolean;
   readonly files: number;
   readonly state: 'written' | 'unchanged';
@@ -136,7 +136,8 @@ async function writeArchives(packing: Packing): Promise<Report<Packed>> {
       const name = `${cluster.name}-${host?.id ?? nameForAll(cluster)}.tar.gz`;
       progress(`Packing ${name}`);
       await nextTurn();
-      // A copy that lacks no host's scripts counts as the complete bundle.
+      // The archive of a cluster's only host has every script, so verification treats it as the complete bundle. It
+      // therefore needs every file.
       const files = selectFiles(cluster.hosts.length === 1 ? null : host);
       const [file, draft] = [join(out, name), join(work.fresh, name)];
       const written = writeArchive(
@@ -213,7 +214,8 @@ function indexByHost(files: readonly CompressedFile[]) {
     scripts.push(file);
   }
   const common = files.filter(({ holder }) => holder.kind === 'everyone');
-  // A server may follow, or set up monitoring from, the runbook of any recovery host.
+  // Servers get the documents of every possible recovery host, because a server may follow any of those runbooks, or
+  // set up monitoring from it.
   const documents = files.filter(({ holder }) => holder.kind === 'document');
   const select = ({ id, mode }: Host) => [
     ...common,
@@ -224,14 +226,17 @@ function indexByHost(files: readonly CompressedFile[]) {
     (host === null ? [...files] : select(host)).sort((a, b) => compareText(a.path, b.path));
 }
 
-/** `all`, unless a host has this name. */
+/** Returns the suffix of the complete archive, which is `all` unless a host has that name. */
 function nameForAll({ hosts }: Cluster): string {
   let name = 'all';
   while (hosts.some(({ id }) => id === name)) name += '-hosts';
   return name;
 }
 
-/** Describes an existing archive that holds the same files. Earlier releases compressed them differently. */
+/**
+ * Returns an existing archive if it contains the same files. The bytes may differ, because earlier releases compressed
+ * differently.
+ */
 async function findEquivalent(
   file: string,
   written: Written,

@@ -30,7 +30,10 @@ async function readClusterName(file: string): Promise<string | undefined> {
   return checked?.ok ? checked.bundle.cluster?.name : undefined;
 }
 
-/** Moves the files to a new subdirectory, and returns its path. A sibling could be on another file system. */
+/**
+ * Moves the files into a new subdirectory, and returns its path. A sibling directory is not used, because it could be
+ * on another file system.
+ */
 export function setAside(directory: string, files: readonly string[]): string {
   let number = 1;
   while (exists(join(directory, `replaced-${number}`))) number += 1;

@@ -118,7 +118,10 @@ function getDefaultDestination(file: string, { cluster }: Inventory): Destinatio
   return { directory: join(dirname(file), cluster), compareOnly: false };
 }
 
-/** Advice would distract during an incident, and a daily --check that finds nothing stays silent. */
+/**
+ * Whether to print advice on the cluster's design. It would distract during an incident, and a daily --check should
+ * print nothing if all is well.
+ */
 function isTimeForAdvice(plans: readonly Plan[], { compareOnly }: Destination): boolean {
   return !compareOnly && plans.every(({ quorum }) => quorum.verdict !== 'lost');
 }
@@ -169,7 +172,7 @@ export async function readPlanFile(file: string): Promise<FileResult<{ plan: Pla
   if (inside.length > 0) return { ok: false, report: reportCannotRun([notOnePlan(file, inside)]) };
   const input = await readInputText(file, planLimit);
   if (!input.ok) return { ok: false, report: reportCannotRun(input.diagnostics) };
-  // The schema of a plan is large, and compiling an inventory does not need it.
+  // Imported lazily, because the plan's schema is slow to load, and compiling an inventory does not need it.
   const { readPlan } = await import('../plan/read.ts');
   const read = readPlan(input.text, inputName(file));
   return read.ok ? read : { ok: false, report: reportProblems(read.diagnostics) };

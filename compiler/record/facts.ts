@@ -1,5 +1,5 @@
-// Finds what a post-mortem asks about in the messages of one run. Logs outlive releases, so a pattern may be added here,
-// but never removed.
+// Extracts the facts for a post-mortem from the log messages of one run. Logs of every release must stay readable, so a
+// pattern may be added here, but never removed.
 
 import type { Finding } from './entry.ts';
 
@@ -37,7 +37,10 @@ export function readMessage(text: string): readonly Finding[] {
   return readRemoval(match);
 }
 
-/** The title of a step says what is to be dropped. Only newer scripts also log that it has been. */
+/**
+ * Recognizes the messages about dropping nodes and databases. A step's title announces what will be dropped. Only newer
+ * scripts also log a "Dropped:" line afterwards.
+ */
 function readRemoval(
   match: (pattern: RegExp) => readonly string[] | undefined,
 ): readonly Finding[] {
@@ -61,7 +64,10 @@ function readRemoval(
   return [{ kind: 'removal', database, targets }];
 }
 
-/** In every release, phase 4 begins its next step as soon as the API answers. */
+/**
+ * Finds when the API came back. In every release, phase 4 logs its next step as soon as the API answers, so that line
+ * has the time.
+ */
 function findApiReturn(messages: readonly Message[]): readonly Timed[] {
   const steps = messages.filter(({ text }) => text.startsWith('== '));
   const waiting = steps.findIndex(({ text }) => /^== 4\.[12]\b.*\bAPI\b/u.test(text));

@@ -7,7 +7,10 @@ import { listFindings, type Message, readMessage } from './facts.ts';
 const logLine =
   /^(\d{4}-\d\d-\d\d) (\d\d:\d\d:\d\d[+-]\d{4}) {2}(\S+-on-\S+\.sh|recover\.sh) {2}(.*)$/gmu;
 
-/** A power cut can leave half a line, or zero bytes, to which the next run appends its first line. */
+/**
+ * Matches where a line break is missing. A power cut can leave half a line or NUL bytes at the end of the log, and the
+ * next run then appends its first line directly.
+ */
 const tornLine = /\0+|(?<=.)(?=\d{4}-\d\d-\d\d \d\d:\d\d:\d\d[+-]\d{4} {2}\S+\.sh {2})/gu;
 
 interface LoggedRun {
@@ -21,7 +24,7 @@ interface LoggedRun {
 
 export function parseLog(written: string): readonly Entry[] {
   const text = written.replace(tornLine, '\n');
-  // One log can span several incidents. A run that names none belongs to the one before it.
+  // One log can span several recoveries. A run that does not name its recovery belongs to that of the previous run.
   let recovery = findRecovery(text) ?? { plan: '', incident: 1 };
   const { runs, outside } = splitRuns(text);
   const entries = runs.flatMap((run, index) => {
@@ -67,7 +70,8 @@ function listEntries(
   const findings = [
     { kind: 'fenced', time, text: fenced } as const,
     { kind: 'failure', time, text: failure ?? '' } as const,
-    // A run that was cut off has no end to report its loss.
+    // Data loss is normally reported in a run's end entry. An interrupted run has no such entry, so its loss becomes a
+    // separate fact.
     { kind: 'loss', time: last, text: end === undefined ? loss : '' } as const,
   ].filter(({ text }) => text !== '');
   const begun: readonly Entry[] = [
@@ -132,8 +136,8 @@ const ownHost = new RegExp(
 );
 
 /**
- * Maps each script to the host that it ran on. An id may contain `-on-`, which makes `remove-A-on-B` ambiguous.
- * The scripts that name only one host decide it.
+ * Maps each script to the host that it ran on. A host ID may itself contain `-on-`, which makes a name such as
+ * `remove-A-on-B` ambiguous. The names of scripts that mention only one host resolve the ambiguity.
  */
 function mapHosts(scripts: readonly string[]): ReadonlyMap<string, string> {
   const known = scripts.flatMap((script) => ownHost.exec(script)?.[1] ?? []);

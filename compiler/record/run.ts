@@ -2,7 +2,10 @@
 
 /** One run with --apply. The result fields are null if it was interrupted. */
 export interface Run {
-  /** UTC, ISO 8601. Without an end it is the time of the first change, which comes after the checks. */
+  /**
+   * The start time in UTC, as ISO 8601. For an interrupted run, it is the time of the first change, which comes after
+   * the preflight checks.
+   */
   readonly began: string;
   readonly host: string;
   readonly plan: string;

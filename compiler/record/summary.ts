@@ -21,7 +21,7 @@ export interface Summary {
     /** Whether the last verification of the cluster passed. False if there was none. */
     readonly isVerified: boolean;
     readonly text: string;
-    /** The last that any verification has said about each. */
+    /** The most recent verification result of each database. */
     readonly databases: readonly {
       readonly database: string;
       readonly time: string;
@@ -31,10 +31,10 @@ export interface Summary {
   };
 }
 
-/** A fact whose time is in UTC. recover.sh logs decisions outside any run. */
+/** A fact with its time in UTC, and the run that logged it. There is no run for the decisions that recover.sh logs. */
 export type PlacedFact = Fact & { readonly origin: Run | undefined };
 
-/** Both lists are in the order of time. */
+/** Summarizes each recovery. The runs and the facts must both be sorted by time. */
 export function summarizeRecoveries(
   runs: readonly Run[],
   facts: readonly PlacedFact[],
@@ -76,7 +76,10 @@ function createMilestone(
   return { time, host, kind, text };
 }
 
-/** Only phase 1 begins a recovery. The other scripts do not always log which one they belong to. */
+/**
+ * Starts a new recovery at each run of phase 1, because the other scripts do not always log which recovery they belong
+ * to.
+ */
 function splitRecoveries(runs: readonly Run[]): readonly (readonly [Run, ...Run[]])[] {
   const groups: [Run, ...Run[]][] = [];
   for (const run of runs) {
@@ -103,7 +106,7 @@ function findQuorumReturn(
   return [createMilestone('quorum', at, `Quorum and the API were back${after}`)];
 }
 
-/** The options with which an operator takes responsibility, and what each one says. */
+/** The options that express a decision of the operator, each with the words that describe it in the summary. */
 const decidingOptions: Readonly<Record<string, string>> = {
   '--from': 'restore the backup',
   '--promote': 'promote',
@@ -120,7 +123,7 @@ const decidingOptions: Readonly<Record<string, string>> = {
 
 function listDecisions(runs: readonly Run[], facts: readonly PlacedFact[]): readonly Milestone[] {
   const fates = listFates(runs, facts);
-  // Older scripts log no decisions. Their options still say which hosts were given up.
+  // Older scripts do not log decisions, but their `--also` option shows which hosts the operator has given up.
   const options = fates.length > 0 ? decidingOptions : { ...decidingOptions, '--also': 'give up' };
   const chosen = runs.flatMap((run) => {
     const words = run.arguments.flatMap((word) => word.split(/(?<=^--[a-z-]+)=/u));
@@ -145,7 +148,10 @@ function listDecisions(runs: readonly Run[], facts: readonly PlacedFact[]): read
   return [...[...fenced, ...chosen].filter(isFirst), ...fates];
 }
 
-/** Each line of the log has all decisions that are still open, so only the differences are news. */
+/**
+ * Lists the operator's decisions about lost hosts. Each log line repeats all decisions that are in effect, so only the
+ * differences from the previous line are reported.
+ */
 function listFates(runs: readonly Run[], facts: readonly PlacedFact[]): readonly Milestone[] {
   const lines = facts.filter((fact) => fact.kind === 'decisions');
   return lines.flatMap((line, index) => {
@@ -186,7 +192,10 @@ function listDataChanges(facts: readonly PlacedFact[]): readonly Milestone[] {
   });
 }
 
-/** The Control Plane goes on with an update after its script has died, so a drop that was begun is never left out. */
+/**
+ * Lists the dropped nodes and databases. The Control Plane finishes an update even if the script that sent it has died,
+ * so a drop that was only begun is listed too.
+ */
 function listDrops(runs: readonly Run[], facts: readonly PlacedFact[]): readonly Milestone[] {
   const removals = facts.filter((fact) => fact.kind === 'removal');
   const logged = facts.filter((fact) => fact.kind === 'dropped');
@@ -204,7 +213,8 @@ function listDrops(runs: readonly Run[], facts: readonly PlacedFact[]): readonly
     const last = removals.filter((fact) => fact.targets.includes(target)).at(-1);
     if (last?.origin === undefined) return [];
     const { origin } = last;
-    // A later run that plans another removal from this database says nothing about this one.
+    // A retry of the same script normally finishes the drop. But if a later run has planned a different removal from
+    // this database, its success does not show that this drop has happened.
     const isReplaced = removals
       .slice(removals.indexOf(last) + 1)
       .some(({ database }) => database === last.database);

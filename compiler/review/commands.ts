@@ -27,7 +27,7 @@ const isChange = ([name]: Words) => name === 'run' || name === 'mutate';
 
 export function analyzeScript(text: string) {
   const functions = parseCommands(text);
-  // Any word can name a function, because steps and probes are passed as arguments.
+  // Follows the calls from the named functions. Any word can be a call, because functions are also passed as arguments.
   const expand = (names: readonly string[], visited = new Set<string>()): readonly Words[] =>
     names.flatMap((name) => {
       if (visited.has(name)) return [];
@@ -36,7 +36,7 @@ export function analyzeScript(text: string) {
     });
   const applied = expand(applyNames);
   const changes = applied.filter(isChange);
-  // An API request, or a program that runs in the background, does not go through `run`.
+  // API requests and background programs do not go through `run`, so they are recognized by their `# Change:` comments.
   const declaring = extractFunctions(text)
     .functions.filter(declaresChange)
     .map(({ name }) => name);
@@ -70,7 +70,7 @@ function getBodyLines(text: string, name: string): readonly string[] {
     .flatMap((line) => line.trim() || []);
 }
 
-/** The position of the description among the words of each release's wait command. */
+/** For the wait function of each release, the index of the argument that describes what it waits for. */
 const waitDescriptions = new Map([
   ['wait_for', 2],
   ['await', 3],

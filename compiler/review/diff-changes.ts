@@ -2,24 +2,25 @@
 
 import { type Change, readChangeList } from '../emit/changes/list.ts';
 
-/** A change that only one side has. */
+/** A declared change that only the old script or only the new script has. */
 export interface ListEdit {
-  /** The function of its step. */
+  /** The function of the step that makes the change. */
   readonly name: string;
   readonly before: string | null;
   readonly after: string | null;
 }
 
 /**
- * A script is null on the side that does not have it. Lines are ignored, because any edit moves them.
- * Returns null if the lists cannot be compared.
+ * Compares the declared changes of two versions of a script. Pass null for a version that does not exist. Line numbers
+ * are ignored, because any edit shifts them. Returns null if the lists cannot be compared.
  */
 export function diffChangeLists(
   old: string | null,
   now: string | null,
 ): readonly ListEdit[] | null {
   const [before, after] = [old, now].map((text) => (text === null ? [] : readChangeList(text)));
-  // The scripts of earlier releases list nothing, although they change just as much.
+  // Scripts of early releases have no list of changes. That does not mean that they change nothing, so no comparison is
+  // possible.
   if (before === undefined || after === undefined) return null;
   const [oldSteps, newSteps] = [indexByText(before), indexByText(after)];
   return [

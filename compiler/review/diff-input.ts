@@ -14,7 +14,7 @@ import { type OpenBundle, openBundle, readRecoveryScript } from './open.ts';
 
 /** One side of a comparison. Scripts are read one at a time. */
 export interface DiffInput {
-  /** Each plan as JSON, by its folder in the bundle, which is empty if there is one plan. */
+  /** The parsed plans, keyed by their folder in the bundle. The key is an empty string if there is only one plan. */
   readonly plans: ReadonlyMap<string, unknown>;
   /** The text of each script by its path; null if it cannot be read. */
   readonly scripts: ReadonlyMap<string, () => string | null>;
@@ -24,7 +24,7 @@ export interface DiffInput {
   readonly hosts: ScriptHosts;
   /** Hosts whose scripts are omitted from this per-host archive. */
   readonly absent: readonly string[];
-  /** The files that it leaves out. */
+  /** The files that a per-host archive leaves out. */
   readonly omitted: ReadonlySet<string>;
 }
 
@@ -50,7 +50,10 @@ export async function openDiffInput(path: string): Promise<Result<{ input: DiffI
   return { ok: true, input };
 }
 
-/** Compares the files as they are, listed or not, because an extra script could be run by mistake. */
+/**
+ * Reads every file in the directory, even one that SHA256SUMS does not list, because an operator could run an extra
+ * script by mistake.
+ */
 function readBundleInput(bundle: OpenBundle): Result<{ input: DiffInput }> {
   const { directory, scan, absent } = bundle;
   const plans = new Map<string, unknown>();

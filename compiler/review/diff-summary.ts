@@ -1,4 +1,5 @@
-// The lines with which `plan diff` begins: the change in the inventory's terms, and whether any code has changed.
+// Builds the summary at the top of `plan diff`: which inventory settings have changed, and whether any code has
+// changed.
 
 import { emitBundle } from '../bundle/bundle.ts';
 import { quorumSize } from '../cluster/quorum.ts';
@@ -17,7 +18,7 @@ import type { DiffInput } from './diff-input.ts';
 import { isDocument } from './digests.ts';
 
 export interface DiffSummary {
-  /** A line that is indented has the consequence of the one before it. */
+  /** One line for each changed setting, followed by indented lines with its consequences. */
   readonly inventory: readonly string[];
   /** The sides, `old` or `new`, whose code is not exactly what this release generates from their plans. */
   readonly foreign: readonly string[];
@@ -80,7 +81,10 @@ function describeChanges(old: InventoryText, now: InventoryText): readonly strin
 const formatConsequence = ({ text, isWarning }: Consequence) =>
   isWarning ? `Warning: ${text}` : text;
 
-/** One setting can weaken another, as when the only good target of the backups is removed. */
+/**
+ * Lists the warnings for the whole inventory, not only for the changed settings, because changing one setting can cause
+ * a warning about another. Removing the only off-host backup target is an example.
+ */
 function listWarnings(inventory: InventoryText): readonly string[] {
   const settings = listSettings(inventory).filter(({ isDefault }) => !isDefault);
   const all = [...settings.map((each) => describeSetting(inventory, each)), ...listGaps(inventory)];
@@ -113,7 +117,10 @@ function describeQuorumChange(old: InventoryText, now: InventoryText): readonly 
   ];
 }
 
-/** Compares how many zones are fatal, and not which, so that renaming a zone is neither better nor worse. */
+/**
+ * Says whether the placement in zones has become safer. It compares the number of zones whose loss would lose quorum,
+ * not their names, so that renaming a zone makes no difference.
+ */
 function describeZoneChange(old: InventoryText, now: InventoryText): readonly string[] {
   const [before, after] = [listFatalZones(old), listFatalZones(now)];
   const describe = (zones: readonly string[]) =>
@@ -160,7 +167,9 @@ function listTools({ files }: DiffInput): string {
     .join();
 }
 
-/** Whether the plans account for every file that could be run. Documents may differ. */
+/**
+ * Whether every executable file is exactly what this release generates from the bundle's plans. Documents may differ.
+ */
 function isAsGenerated({ plans, scripts, files }: DiffInput): boolean {
   if (files === null) return true; // a plan.json is shown with this release's scripts
   const read = [...plans.values()].map((plan) => readPlan(JSON.stringify(plan), 'plan.json'));

@@ -20,14 +20,14 @@ import { findNewChanges, type NewChange } from './new-changes.ts';
 import { isPlan3Script, listPlan3Steps } from './plan3.ts';
 import { changedValues, hostPresence, type ValueChange } from './values.ts';
 
-/** A changed plan value and the places where it appears. */
+/** A plan value that has changed, and the places in the scripts where it appears. */
 export interface ValueDifference extends ValueChange {
   readonly scripts: readonly string[];
-  /** Names of the values in the scripts that contain it. */
+  /** The names of the scripts' constants that contain the value. */
   readonly values: readonly string[];
-  /** The functions and programs that receive it. */
+  /** The functions and programs that receive the value as an argument. */
   readonly commands: readonly string[];
-  /** Other places: header, guards, last lines. */
+  /** The other places that contain the value: the header, the preflight checks or the last lines. */
   readonly also: readonly string[];
 }
 
@@ -45,9 +45,12 @@ export interface Difference {
   readonly same: boolean;
   /** The hosts whose scripts are not compared, because one side is an archive for another host. */
   readonly absent: readonly string[];
-  /** What the new bundle may change, and no script of the old one could. Empty if that cannot be told. */
+  /**
+   * The changes that the new bundle can make, but no script of the old bundle could. Empty if the old scripts do not
+   * list their changes.
+   */
   readonly newChanges: readonly NewChange[];
-  /** In the lists of what the scripts change. */
+  /** The differences between the scripts' lists of declared changes. */
   readonly changes: readonly Change[];
   /** Scripts that differ, but are missing from `changes` because an earlier release gave them no list. */
   readonly unlisted: readonly string[];
@@ -156,8 +159,9 @@ export function diffBundles(old: DiffInput, now: DiffInput): Difference {
 }
 
 /**
- * Returns a function that lists a text as it is, and with each combination of the plan's new values. One old value,
- * such as a port, may have changed for some hosts only.
+ * Returns a function that lists every form that an old text could have under the new plan: unchanged, and with each
+ * combination of old values replaced by new ones. All combinations are needed because a value, such as a port, may have
+ * changed on some hosts but not on others.
  */
 function createValueUpdater(values: readonly ValueChange[]) {
   return (text: string): readonly string[] => {
@@ -176,10 +180,16 @@ interface ScriptPair {
   readonly path: string;
 }
 
-/** A file name is the role and the hosts. Its number and `if-needed/` depend on the other hosts. */
+/**
+ * Matches the number and the `if-needed/` folder in a script's path. Both can change when another host is added, so
+ * they are ignored when old and new scripts are paired.
+ */
 const scriptPosition = /(?<=^|\/)(?:if-needed\/)?\d+-(?=[^/]+$)/u;
 
-/** A script that only one side has is paired with its own path. */
+/**
+ * Pairs each new script with the old script of the same role and hosts. A script without a partner gets its own path
+ * for both.
+ */
 function pairScripts(old: DiffInput, now: DiffInput): readonly ScriptPair[] {
   const getIdentity = (path: string) => path.replace(scriptPosition, '');
   const moved = [...old.scripts.keys()].filter((path) => !now.scripts.has(path));
@@ -197,7 +207,10 @@ function pairScripts(old: DiffInput, now: DiffInput): readonly ScriptPair[] {
   return [...pairs, ...removed].sort((a, b) => compareText(a.path, b.path));
 }
 
-/** Returns a function that gives the scripts that an old script mentions their new paths. */
+/**
+ * Returns a function that replaces the paths of renumbered scripts in an old script's text, so that a renumbering is
+ * not reported as an edit.
+ */
 function createRenumberer(renamed: readonly ScriptPair[]) {
   const newPaths = new Map(renamed.map(({ oldPath, path }) => [oldPath, path]));
   return (script: string, ownPath: string) => {
@@ -224,7 +237,7 @@ function planChanges(old: DiffInput, now: DiffInput): readonly ValueChange[] {
       ? [{ name: `plan ${folder}plan.json`, before: there(before), after: there(after) }]
       : changedValues(before, after);
   });
-  // Before an incident, each plan has the same change.
+  // A pre-incident bundle has one plan for each server, and they all have the same changes, so duplicates are dropped.
   return [...new Map(changes.map((each) => [JSON.stringify(each), each])).values()];
 }
 
@@ -248,7 +261,7 @@ function union(a: ReadonlyMap<string, unknown>, b: ReadonlyMap<string, unknown>)
 /** Whether the changed plan value accounts for this edit. */
 function explains({ name, before, after }: ValueChange, edit: ScriptEdit): boolean {
   if (edit.before === null || edit.after === null) return false;
-  // A host that is added or removed accounts for its own entry in a table.
+  // Adding or removing a host explains an edit that only adds or removes that host's entry in an array.
   if (before === null || after === null) {
     const [shorter, longer] =
       before === null ? [edit.before, edit.after] : [edit.after, edit.before];
@@ -258,7 +271,8 @@ function explains({ name, before, after }: ValueChange, edit: ScriptEdit): boole
       lacksOnlyEntryOf(name, shorter, longer)
     );
   }
-  // Short values occur by coincidence, so they must be the only difference.
+  // A short value, such as 5 or true, can occur in a line by coincidence. It explains the edit only if nothing else in
+  // the line has changed.
   if (/^(\d{1,5}|true|false|none)$/u.test(before)) {
     return edit.before.replace(valuePattern(before), () => after) === edit.after;
   }
@@ -304,7 +318,7 @@ function diffCode(path: string, old: string | null, now: string | null): readonl
       ? []
       : [{ part: 'functions', name, before: a ? sha256(a) : null, after: b ? sha256(b) : null }];
   });
-  // Between script formats every line differs, and listing them all would not help.
+  // If the two scripts have different formats, every line differs, so report that once instead of listing the lines.
   const [oldMarker, newMarker] = [before, after].map(({ runtime }) => /\w+/u.exec(runtime)?.[0]);
   if (oldMarker !== newMarker) {
     return [
@@ -325,7 +339,7 @@ function diffCode(path: string, old: string | null, now: string | null): readonl
   ];
 }
 
-/** Includes the runtime as a whole, and each of its functions by name. */
+/** Maps function names to their text. The runtime appears both as a whole and as its individual functions. */
 function indexFunctions({ functions, runtime }: ScriptParts): ReadonlyMap<string, string> {
   const byName = new Map([[runtimeName, runtime]]);
   for (const { name, text } of [...functions, ...extractFunctions(runtime).functions]) {
@@ -389,7 +403,7 @@ function diffLines(
       ? []
       : [{ part, name: 'order', before: old.join('; '), after: now.join('; ') }];
   }
-  // Lines can be paired by position only if their number is unchanged.
+  // Removed and added lines can be paired by position only if there are equally many of each.
   return removed.length === added.length
     ? removed.map((line, at) => edit(line, added[at] ?? null))
     : [...removed.map((line) => edit(line, null)), ...added.map((line) => edit(null, line))];

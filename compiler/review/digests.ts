@@ -19,14 +19,17 @@ import type { StandIns } from './stand-ins.ts';
 
 export interface NamedDigest {
   readonly sha256: string;
-  /** Computed without what an unrelated edit changes: the inventory digest, line numbers and client hosts. */
+  /**
+   * A digest that an unrelated edit of the inventory does not change. It ignores the inventory's digest, line numbers
+   * and the individual client hosts.
+   */
   readonly comparable: string;
   readonly name: string;
-  /** That of a function, such as `promotion`, and `scripts` for everything else. */
+  /** For a function, its module, such as `promotion`. For anything else, `scripts`. */
   readonly subject: string;
   readonly lines: number;
   readonly scripts: readonly string[];
-  /** Only for a client host. */
+  /** The host's settings, if this item is a client host. */
   readonly values?: Omit<Host, 'id' | 'notes' | 'zone'>;
 }
 
@@ -92,11 +95,11 @@ export function listDigests(
   return [...files.sort(byName), ...functions.sort(byName), ...hosts];
 }
 
-/** What is left of a script without the functions that have digests of their own. */
+/** Returns a script without its shared functions, which have digests of their own. */
 function getOwnCode(text: string): string {
   const { main, functions } = splitScript(text);
   if (isRecoveryScript(text)) return main;
-  // The utilities of earlier releases have no subjects, and their digests are those of the whole file.
+  // In earlier releases, a utility such as triage.sh had no subject headings, and was digested as a whole file.
   const shared = functions.filter(({ subject }) => subject !== '');
   return shared.length === 0 ? text : removeFunctions(text, shared);
 }
@@ -117,7 +120,8 @@ export function selectUnreviewed(
     (item) => !covered.has(item.sha256) && !covered.has(item.comparable),
   );
   if (standIns === null || standIns.comparisons.size === 0) return fresh;
-  // Files that are known as they are contain the values of the client hosts.
+  // If only the client hosts are unknown, every file has matched exactly. Those files contain the client hosts' values,
+  // so the values have been reviewed too.
   if (fresh.every(({ values }) => values !== undefined)) return [];
   const earlier = digestEarlierCounterparts(bundle, standIns);
   return fresh.filter(
@@ -125,7 +129,10 @@ export function selectUnreviewed(
   );
 }
 
-/** By path, what the release that compiled the bundle printed for each file. */
+/**
+ * For each file, reconstructs the digest that the earlier release which compiled the bundle would have printed. See
+ * earlier-stand-ins.ts.
+ */
 function digestEarlierCounterparts(
   bundle: OpenBundle,
   { comparisons, inventory }: StandIns,
@@ -134,7 +141,8 @@ function digestEarlierCounterparts(
   const normalize = (text: string) => removeChangeLines(maskDigests(getOwnCode(text), digests));
   const files = [...comparisons].flatMap(([path, comparison]) => {
     const old = readExecutable(bundle, path);
-    // A file that names a stand-in itself could pass for its own counterpart.
+    // Skip a file that already contains the name of a stand-in. It could have been edited to look like the reviewed
+    // counterpart.
     if (!old || old.includes('stand-in-')) return [];
     return {
       path,
@@ -152,7 +160,10 @@ function digestEarlierCounterparts(
   );
 }
 
-/** Returns the digests of those parts of plan/3 scripts whose finer-grained pieces were all reviewed. */
+/**
+ * Releases with format plan/3 recorded digests of smaller pieces than we do. Returns the current digests of each main
+ * section and runtime whose pieces have all been reviewed.
+ */
 function translatePlan3Digests(
   bundle: OpenBundle,
   reviewed: ReadonlySet<string>,
@@ -175,15 +186,15 @@ function translatePlan3Digests(
   });
 }
 
-/** All plans in a bundle share them. */
+/** Reads the inventory's digests from the first plan.json. All plans in a bundle have the same ones. */
 function getInventoryDigests({ scan }: OpenBundle): readonly string[] {
   const [, plan = ''] = [...scan.texts].find(([path]) => path.endsWith('plan.json')) ?? [];
   return plan.match(/(?<=^ {2}"(?:inventory|runDigest)": ")[0-9a-f]{64}(?=",$)/gmu) ?? [];
 }
 
 /**
- * Masks the digests of the inventory with zeros. Text that already contains the mask is left alone,
- * so that no other edit can produce the same result.
+ * Replaces the inventory's digests with zeros. A text that already contains such zeros is returned unchanged, because
+ * somebody could otherwise edit a digest to zeros without changing the result.
  */
 function maskDigests(text: string, digests: readonly string[]): string {
   const zeros = '0'.repeat(12);

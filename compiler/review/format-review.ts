@@ -7,13 +7,13 @@ import { pluralize } from '../text/pluralize.ts';
 import { type NamedDigest, scriptsSubject } from './digests.ts';
 import type { ReviewResult } from './review.ts';
 
-/** What a reviewer has read. Without a field, that is everything. */
+/** Limits the output to one subject, or to the usual recovery. An empty selection means everything. */
 export interface Selection {
   readonly subject?: string;
   readonly usual?: true;
 }
 
-/** Subjects of earlier releases that have since been divided. */
+/** Maps the name of a subject in earlier releases to the subjects into which it has been split. */
 const formerSubjects = new Map([
   ['replacement', ['hosts', 'database updates', 'removal', 'addition', 'restoration']],
 ]);
@@ -31,7 +31,8 @@ export function formatDigests(
   const [functions, scripts] = [new Set(parts.usual.functions), new Set(parts.usual.scripts)];
   const isUsual = ({ name, sha256, scripts: paths }: NamedDigest) =>
     name.startsWith('function ') ? functions.has(sha256) : paths.every((path) => scripts.has(path));
-  // With client hosts, only this release can compute `comparable`. A later one goes by the exact digest.
+  // With client hosts, `comparable` depends on this release's templates, so a later release could not compute it. The
+  // exact digest is printed too, for that release to use.
   const hasClients = digests.some(({ values }) => values !== undefined);
   return digests
     .filter(
@@ -47,7 +48,7 @@ export function formatDigests(
     .join('');
 }
 
-/** In reading order, and starting with `scripts`. */
+/** Lists the names of the bundle's subjects in reading order, starting with `scripts`. */
 export function listSubjects({ digests, parts }: ReviewResult): readonly string[] {
   const ordered = [...parts.usual.subjects, ...parts.other.subjects].sort(
     (a, b) => a.number - b.number,

@@ -4,7 +4,7 @@ import { type Change, readChangeList } from '../emit/changes/list.ts';
 import { describeChange, describeCommand } from './diff-changes.ts';
 
 export interface NewChange {
-  /** Without conditions, so that a command appears once, however many paths lead to it. */
+  /** The change without its conditions, so that a command is listed once, however many paths lead to it. */
   readonly text: string;
   readonly scripts: readonly string[];
 }
@@ -53,14 +53,14 @@ function readChanges(script: string): readonly Change[] {
   return readChangeList(script.slice(0, script.indexOf('\n\n') + 2)) ?? [];
 }
 
-/** The name of a value that is known only at run time may differ between releases. */
+/** Removes the names of run-time values from a command, because they may differ between releases. */
 function hideVariables(command: string): string {
   return command.replace(/\$\w+|<[\w -]+>/gu, '<>');
 }
 
 /**
- * The same command is new if it can no longer be undone, or no longer needs an option. Other conditions are prose,
- * and differ between two scripts that make the same change.
+ * Whether an old change covers a new one. The same command counts as new if it has become irreversible, or no longer
+ * requires an option. Other conditions are ignored, because they are free text that varies between scripts.
  */
 function covers(old: Change, now: Change): boolean {
   const needed = listRequiredOptions(now);

@@ -10,7 +10,7 @@ import { readBundleText } from '../io/read.ts';
 import { type CheckedBundle, checkIntegrity, describeFinding } from '../pack/integrity.ts';
 import { type BundleScan, scanDirectory } from '../pack/scan.ts';
 
-/** Its files are read one at a time: all of them may not fit in memory. */
+/** A verified bundle. Its files are read on demand, because all of them together may not fit in memory. */
 export interface OpenBundle extends CheckedBundle {
   readonly directory: string;
   readonly scan: BundleScan;
@@ -42,7 +42,10 @@ export function readRecoveryScript(bundle: OpenBundle, path: string): string | n
   return text !== null && isRecoveryScript(text) ? text : null;
 }
 
-/** The findings of `plan verify`, with this command's codes. File modes do not matter for reading. */
+/**
+ * Reports the same problems as `plan verify`, under the diagnostic codes of `plan review`. Wrong file modes are
+ * ignored, because these commands only read the files.
+ */
 export function describeFindings({ findings }: OpenBundle): readonly Diagnostic[] {
   return findings.flatMap((finding) => {
     const { kind, path, what } = finding;

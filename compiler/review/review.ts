@@ -40,7 +40,7 @@ export interface ReviewResult {
   readonly scripts: number;
   /** Hosts whose scripts are omitted from this per-host archive. */
   readonly absent: readonly string[];
-  /** Those of the first plan. The scripts of earlier releases list none. */
+  /** The changes of the first plan. Empty for early releases, whose scripts do not list their changes. */
   readonly changes: ChangeSummary;
   readonly pageLines: number;
   /** The digests of the runtimes: one, unless a script was changed. */
@@ -49,7 +49,9 @@ export interface ReviewResult {
   readonly kinds: readonly Omit<ReturnType<typeof describeKind>, 'mutating'>[];
   /** All scripts, including utilities such as triage.sh. Those of the usual recovery come first. */
   readonly readingList: readonly { readonly paths: readonly string[]; readonly lines: number }[];
-  /** The code by subject: that of the usual recovery, and the rest. The scripts of earlier releases have no subjects. */
+  /**
+   * The code of the usual recovery and the remaining code, each by subject. Scripts of early releases have no subjects.
+   */
   readonly parts: Readonly<Record<keyof CodeParts, ReturnType<typeof describePart>>>;
   readonly engine: readonly ReviewedPiece[];
   readonly functions: readonly ReviewedPiece[];
@@ -60,7 +62,10 @@ export interface ReviewResult {
 
 type ReviewedPiece = ReturnType<typeof describeSharedCode>;
 
-/** `known` is a file of digests that were reviewed before. The exit status is 1 if anything else is there. */
+/**
+ * `known` is the path of a file with the digests that have been reviewed. The exit status is 1 if the bundle has any
+ * other code.
+ */
 export async function reviewBundle(
   directory: string,
   known: string | null,
@@ -127,7 +132,9 @@ function readPlans(bundle: OpenBundle): ReadonlyMap<string, Plan> {
   );
 }
 
-/** Shows the first plan whose recovery host has its scripts here. */
+/**
+ * Summarizes the first plan whose recovery host's scripts are present. A per-host archive lacks those of other hosts.
+ */
 function summarizeBundleChanges(bundle: OpenBundle, plans: ReadonlyMap<string, Plan>) {
   const candidates = [...plans];
   const [folder = '', plan] =

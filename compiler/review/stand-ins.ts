@@ -1,6 +1,10 @@
-// A client host appears in tables throughout a bundle, and has scripts of its own. So that a new one does not make
-// all of that new, code is compared as it would be compiled with one stand-in for each state of client host. That is
-// only done for a file that is exactly what this compiler makes of the bundle's plan.
+// Keeps a review valid when client hosts are added or removed. A client host appears in arrays throughout a bundle, and
+// has scripts of its own, so adding one would make nearly every file look new. To avoid that, the bundle is compiled
+// again with one placeholder host, a "stand-in", for each state of client host. A file's "counterpart" is its version
+// in that bundle, and the review records the digest of the counterpart.
+//
+// This is done only for a file that is exactly what this compiler generates from the bundle's plan. Otherwise an edit
+// of the file would go unnoticed.
 
 import { emitBundle } from '../bundle/bundle.ts';
 import type { Host } from '../cluster/hosts.ts';
@@ -14,15 +18,18 @@ import type { OpenBundle } from './open.ts';
 export interface StandIns {
   /** For the path of a file, the text of its counterpart. */
   readonly texts: ReadonlyMap<string, string>;
-  /** Instead of those, for a bundle of another release: how this release's own files differ from their counterparts. */
+  /**
+   * Used instead of `texts` if another release has compiled the bundle: this release's version of each file, and its
+   * counterpart.
+   */
   readonly comparisons: ReadonlyMap<string, Comparison>;
-  /** The digests of the inventory that those texts contain. */
+  /** The inventory digests that the counterparts contain. */
   readonly inventory: readonly string[];
-  /** Their values are all that the counterparts leave out. */
+  /** The real client hosts. Their settings are all that the counterparts omit, so they are reviewed separately. */
   readonly clients: readonly Host[];
 }
 
-/** `plans` are by folder. Returns null if there is no client host. */
+/** `plans` is keyed by each plan's folder in the bundle. Returns null if there is no client host. */
 export function compileStandIns(
   bundle: OpenBundle,
   plans: ReadonlyMap<string, Plan>,
@@ -57,7 +64,10 @@ export function compileStandIns(
     : { texts: new Map(), comparisons, inventory, clients };
 }
 
-/** The names that differ in a file's counterpart: those of all scripts, and those of the host that it is about. */
+/**
+ * Maps the names in a file to those in its counterpart: the paths of all scripts, and the values of the host that the
+ * file acts on.
+ */
 function mapNames(
   path: string,
   plans: ReadonlyMap<string, Plan>,
@@ -96,7 +106,8 @@ function replaceClients(plan: Plan): readonly Plan[] {
   const standIns = new Map(
     hosts.map((host) => [getStandInId(host), host.mode === 'client' ? toStandIn(host) : host]),
   );
-  // A plan that names no compiler is rebuilt from its values.
+  // Without these two fields, readPlan does not check the edited plan against its digest, and rebuilds it from its
+  // values.
   const { digest: _, compiler: __, ...values } = plan;
   const cluster = { ...plan.cluster, hosts: [...standIns.values()] };
   const rebuilt = readPlan(JSON.stringify({ ...values, cluster }), 'plan.json');

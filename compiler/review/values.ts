@@ -10,10 +10,13 @@ export interface ValueChange {
   readonly after: string | null;
 }
 
-/** The value that stands for a host itself. */
+/** The pseudo-value that each host has, so that an added or removed host shows up as a changed value. */
 export const hostPresence = 'in the cluster';
 
-/** The values that differ between two plans. Scripts and steps are compared in the scripts. */
+/**
+ * Lists the values that differ between two plans. The lists of scripts are skipped, because diff.ts compares the
+ * scripts themselves.
+ */
 export function changedValues(before: unknown, after: unknown): readonly ValueChange[] {
   const [old, now] = [flattenPlan(before), flattenPlan(after)];
   const names = [...new Set([...old.keys(), ...now.keys()])];
@@ -34,7 +37,7 @@ export function changedValues(before: unknown, after: unknown): readonly ValueCh
   });
 }
 
-/** The scalars of a plan by name. A list of scalars is one name with several values. */
+/** Maps a readable name to each scalar of a plan. A list of scalars has one name, and several values. */
 function flattenPlan(plan: unknown): ReadonlyMap<string, readonly string[]> {
   const values = new Map<string, readonly string[]>();
   const { cluster, recovery, quorum, ...rest } = asRecord(plan);

@@ -25,7 +25,10 @@ const mustMatch = (what: string) =>
 const noEffect = always(note('No script depends on it.'));
 const usual = recoveryObject.parse({});
 
-/** For a value other than the default. A test requires an entry for every key of the schema, or for its object. */
+/**
+ * Describes the effect of each setting when it differs from its default. A test requires an entry for every key of the
+ * schema, or for the object that contains the key.
+ */
 export const consequences: Readonly<Record<string, Describe>> = {
   $schema: noEffect,
   notes: noEffect,
@@ -133,7 +136,7 @@ export function describeSetting(inventory: InventoryText, setting: Setting): Con
   return describe(inventory, setting);
 }
 
-/** Damage can go unnoticed over a weekend. */
+/** Warns if backups expire so soon that damage which goes unnoticed over a weekend could outlast them all. */
 function describeRetention({ before: { schedule, keep } }: InventoryText): Consequence {
   const isHourly = schedule === 'hourly';
   const text = `A server's backups go back ${pluralize(keep, isHourly ? 'hour' : 'day')}.`;

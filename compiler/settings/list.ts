@@ -31,12 +31,15 @@ export function getSetting<Key extends keyof Omitted>(
   return recovery[key] ?? omittedDefaults[key];
 }
 
-/** Reads a plan of any release. Returns null if its values are no inventory. */
+/** Reconstructs the inventory from a plan of any release. Returns null if the result is not a valid inventory. */
 export function readInventory(plan: unknown): InventoryText | null {
   return inventoryObject.safeParse(JSON.parse(reconstructInventory(plan))).data ?? null;
 }
 
-/** A key that is required counts as a default. */
+/**
+ * Lists every setting with its default. A required key has no default, and is reported as if its value were the
+ * default.
+ */
 export function listSettings(inventory: InventoryText): readonly Setting[] {
   const { hosts, ...shared } = inventory;
   const { hosts: hostDefaults, ...defaults } = buildDefaults(inventory);

@@ -95,7 +95,8 @@ export function getScriptConstants({ cluster }: Plan, script: Script, view: Scri
     UNDO_SCRIPT: view.undo,
     PROMOTE_SCRIPT: locate(view.promote),
     REPAIR_SCRIPT: locate(view.repair),
-    // The plan's own text is part of its digest, and dates from when writes had to be paused.
+    // plan.json still says "resume writes", because changing its text would change its digest. Writes no longer have to
+    // be paused, so those words are dropped.
     NEXT: script.next.replace(/^resume writes, and /u, ''),
     REJOIN_ADVICE:
       subject.id === recovery.id || script.role === 'remove'
@@ -113,8 +114,8 @@ export function declareConstants(constants: Constants, used: ReadonlySet<string>
 }
 
 /**
- * move_host rewrites the addresses of a host that has moved, adopt_related_plan changes PLAN, and an option can change
- * what cannot be undone.
+ * Chooses `readonly`, except for the values that a script can change: move_host rewrites the addresses of a host that
+ * has moved, adopt_related_plan changes PLAN, and an option can change the text of IRREVERSIBLE.
  */
 function getKeyword(name: string): string {
   return /^(?:ADDRESS(?:ES_OF)?|PLAN|NEXT|IRREVERSIBLE|\w+_URL(?:_OF)?|RECOVERY_(?:API|ETCD|MANAGER))$/u.test(
@@ -131,7 +132,7 @@ function declareConstant(name: string, value: Value): string {
   return declaration;
 }
 
-/** The host tables are shared by every script of a plan, and grow with the cluster. */
+/** Caches the declarations of arrays, because the tables of hosts are large and recur in every script of a plan. */
 const arrayDeclarations = new WeakMap<object, Readonly<Record<string, string>>>();
 
 function declareArray(name: string, value: Exclude<Value, string>): string {

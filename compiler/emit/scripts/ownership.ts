@@ -34,7 +34,10 @@ function listAssignedGlobals({ outline }: BashFunction): readonly string[] {
     .filter((name) => !name.startsWith('SQL_')); // a constant, and not state
 }
 
-/** An assignment in front of a command lasts only for that command. */
+/**
+ * Lists the variables that a command sets. An assignment in front of a command does not count, because it lasts only
+ * for that command.
+ */
 function listAssignedNames({ words, assignments }: Command): readonly string[] {
   const [program, ...operands] = words.map(({ text }) => text);
   const assigned = assignments.map(({ name }) => name);
