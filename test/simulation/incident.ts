@@ -113,11 +113,13 @@ export function stageIncident(scenario: Scenario): void {
 /** Takes a backup if the incident will call for one, and installs the start guard. */
 function takePrecautions(scenario: Scenario): void {
   const { firstHost, condition, hosts } = scenario;
-  const apply = (host: string, name: string) => {
+  const apply = (host: string, command: string) => {
+    const [name, ...options] = command.split(' ');
     const script = locateScript(scenario, firstHost, `before/${name}-on-${host}.sh`);
-    const { status, output } = runOnHost(host, `bash ${script} --apply`);
+    const { status, output } = runOnHost(host, `bash ${script} --apply ${options.join(' ')}`);
     if (status !== 0) throw new Error(`${name} failed on ${host}:\n${output}`);
   };
+  for (const command of scenario.precautions ?? []) apply(firstHost, command);
   if (condition === 'damaged' || condition === 'new machine') {
     apply(firstHost, 'snapshot');
     changeWorld(

@@ -30,6 +30,10 @@ export interface Scenario extends Incident {
   readonly hasDatabase: boolean;
   /** Whether the old servers are powered on together once quorum is restored, with nothing to hold them back. */
   readonly formsOldQuorum: boolean;
+  /** The backup settings of the inventory. */
+  readonly before?: object;
+  /** The scripts in before/ that run on the first host before the incident, each with its options. */
+  readonly precautions?: readonly string[];
   /** State files of the world that describe the site. */
   readonly site: Readonly<Record<string, string>>;
   readonly faults: readonly Fault[];
@@ -246,6 +250,7 @@ export function createInventory(scenario: Scenario, recoveryHost: string): objec
   return {
     cluster: 'acme',
     orchestrator,
+    before: scenario.before,
     ...(orchestrator === 'swarm' &&
       (hasMoves || chance('stack file', 50)) && { swarm: { stackFile: '/root/stack.yaml' } }),
     ...(chance('https', 25) && { api: { scheme: 'https', ...tls } }),

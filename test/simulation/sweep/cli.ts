@@ -4,6 +4,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { Finding } from '../../../compiler/drill/invariants.ts';
 import { createRandom } from '../../tools/random.ts';
+import { noteReached, reportCoverage } from './coverage.ts';
 import {
   checkAdmission,
   checkRerun,
@@ -97,21 +98,27 @@ async function strike(
 }
 
 async function sweepStart(world: World, start: Start): Promise<void> {
-  const done = start.expected === undefined ? struckSites : fatalSites;
+  const done = start.isBadNews ? fatalSites : struckSites;
   const isDue = (site: string) => isChosen(site) && !done.has(site);
+  noteReached(start.sites ?? []);
   if (start.sites?.some(isDue) === false) return;
   restoreWorld(start);
   const usual = describeOutcome(worldDirectory, [await runStart(world, start)]);
   if (start.expected?.test(usual.output) === false)
     throw new Error(`${start.title} does not print ${start.expected}:\n${usual.output}`);
+  noteReached(readReachedSites());
   const sites = readReachedSites().filter(isDue);
   const reruns = new Set<string>();
   const began = Date.now();
   for (const site of sites) {
-    const struck = await strike(world, start, usual, { site, mode: 'killed' }, reruns);
-    if (struck === undefined) continue;
-    if (wasStoppedAtOnce(struck)) fatalSites.add(site);
-    else await strike(world, start, usual, { site, mode: 'silent' }, reruns);
+    const attempt = (mode: Fault['mode']) => strike(world, start, usual, { site, mode }, reruns);
+    const failed = await attempt('message');
+    if (failed === undefined) continue;
+    const killed = await attempt('killed');
+    if (wasStoppedAtOnce(failed) && killed !== undefined && wasStoppedAtOnce(killed))
+      fatalSites.add(site);
+    // A script that has not stopped at the status alone may have read the message.
+    else if (!site.includes('-subshell')) await attempt('silent');
   }
   console.log(
     `# ${start.title}: ${sites.length} sites, ${Math.round((Date.now() - began) / 1000)} s`,
@@ -122,6 +129,7 @@ mkdirSync(transcripts, { recursive: true });
 for (const world of worlds.filter(({ name }) => new RegExp(options.worlds, 'u').test(name))) {
   for (const start of await playRecovery(world)) await sweepStart(world, start);
 }
+if (lane === 1) reportCoverage(`${transcripts}/unreached.txt`);
 const failed = failedSites.size;
 console.log(`lane: ${struckSites.size - failedSites.size} passed, ${failed} failed, ${runs} runs`);
 process.exitCode = failed > 0 ? 1 : 0;

@@ -33,6 +33,8 @@ export interface Start {
   readonly sites?: readonly string[];
   readonly change?: string;
   readonly expected?: RegExp;
+  /** Whether its right answer is a refusal, a hold or a bad verdict. */
+  readonly isBadNews?: boolean;
   /** Whether it runs on a terminal, where the operator answers every question but declines the step. */
   readonly isAttended?: boolean;
   /** Whether it runs as the step of another script, which has found work for it. */
@@ -41,7 +43,7 @@ export interface Start {
 
 export interface Fault {
   readonly site: string;
-  readonly mode: 'killed' | 'silent';
+  readonly mode: 'message' | 'killed' | 'silent';
 }
 
 const readLines = (file: string) =>
@@ -58,7 +60,7 @@ export async function playRecovery({
 }: World): Promise<readonly Start[]> {
   runBesideWorld('rm -rf -- "$1"; mkdir -p "$1/starts"; echo 100 >"$1/playing"', [directory]);
   cpSync(new URL('strike.bash', import.meta.url), join(directory, 'strike.bash'));
-  const isUsed = (path: string) => /^(host-1\/(?!undo|before)|recover\.sh)/u.test(path);
+  const isUsed = (path: string) => /^(host-1\/(?!before\/watch)|recover\.sh)/u.test(path);
   editScripts((script, path) => (isUsed(path) ? instrument(script, directory) : script));
   const transcript: string[] = [];
   await simulate(scenario, (text) => transcript.push(text)).catch((cause: unknown) => {
@@ -84,10 +86,11 @@ export async function playRecovery({
     .filter((start) => !isGuided(start))
     .sort((a, b) => Number(isStep(b)) - Number(isStep(a)) || countSites(a) - countSites(b));
   const guided = played.filter(isGuided);
-  const varied = variations.map(({ name: variation, script, change, expected }): Start => {
-    const start = played.find(({ title }) => script.test(title));
+  const varied = variations.map(({ name: variation, script, editWords, ...rest }): Start => {
+    const start = played.find(({ words }) => script.test(words.join(' ')));
     if (start === undefined) throw new Error(`${name} runs no script for "${variation}"`);
-    return { ...omitSites(start), title: `${start.title}, ${variation}`, change, expected };
+    const words = editWords?.(start.words) ?? start.words;
+    return { ...omitSites(start), title: `${start.title}, ${variation}`, words, ...rest };
   });
   const first = guided.filter(({ words }) => words[0]?.endsWith('host-1/recover.sh')).slice(0, 2);
   return [...scripts, ...varied, ...first.flatMap(listLooks), ...guided.reverse()];

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# shellcheck disable=SC2154 # instrument.ts defines SWEEP and its tables
+# shellcheck disable=SC2154 # instrument.ts defines SWEEP
 # Loaded by an instrumented script just before its `main`. It notes each call site that the script reaches, and makes the
 # one in SWEEP/armed fail, once.
 
@@ -30,6 +30,11 @@ sweep_reach() {
   [[ "${site}" == "${SWEEP_ARMED}" ]] && (set -C && : >"${SWEEP}/struck") 2>/dev/null
 }
 
+# Real programs usually say why they fail. These words are no answer of any program, and name no cause that a script knows.
+sweep_complain() {
+  if [[ "${SWEEP_MODE}" == 'message' ]]; then echo "$1: internal error 4711" >&2 || true; fi
+}
+
 sweep_print_half() {
   local size
   size=$(command wc -c <"${SWEEP}/output")
@@ -42,28 +47,27 @@ sweep_subshell() {
   # What a missing answer does depends on the question.
   if [[ "${FUNCNAME[1]}" == 'ask_each' ]]; then site+=" ${ask[0]}"; fi
   if ! sweep_reach "${site}"; then return 0; fi
-  if [[ "${SWEEP_MODE}" == 'silent' ]]; then exit 1; fi
+  if [[ "${SWEEP_MODE}" != 'killed' ]]; then sweep_complain bash && exit 1; fi
   if [[ -z "${has_output}" ]]; then kill -KILL "${BASHPID}"; fi
   exec {SWEEP_OUTPUT}>&1 >"${SWEEP}/output"
   trap 'sweep_print_half >&"${SWEEP_OUTPUT}"; kill -KILL "${BASHPID}"' EXIT
 }
 
-# Stands in for every program. Its site is the nearest caller that is more than a wrapper.
+# Stands in for every program. A site that calls a wrapper can start several programs, and each is struck.
 sweep_program() {
-  local program="$1" depth=2 caller
-  while [[ -n "${SWEEP_WRAPPERS["${FUNCNAME[depth]}"]:-}" ]]; do depth=$((depth + 1)); done
-  caller="${FUNCNAME[depth]}"
+  local program="$1"
   if [[ "${program}" == 'timeout' && "$*" =~ \ (docker|curl|etcdctl|etcdutl|systemctl|psql|bash)\  ]]; then
     program="${BASH_REMATCH[1]/bash/connect}"
   fi
-  if ! sweep_reach "${SWEEP_NAMES["${caller}"]:-${caller}}+$((BASH_LINENO[depth - 1] - ${SWEEP_LINES["${caller}"]:-0})) ${program}"; then
+  if ! sweep_reach "${SWEEP_SITE:-${FUNCNAME[2]}} ${program}"; then
     # These start a program in the background, and need its process ID.
     if [[ "${FUNCNAME[2]} $1" == @('with_timeout timeout'|'start_temporary_etcd etcd'|'run_child_script bash') ]]; then exec "$@"; fi
     command "$@" || return
   elif [[ "${program}" == @(bash|etcd) ]]; then
     return 137
-  elif [[ "${SWEEP_MODE}" == 'silent' ]]; then
-    if [[ "${program}" == @(grep|cmp) ]]; then return 2; else return 1; fi # for those, 1 is an answer
+  elif [[ "${SWEEP_MODE}" != 'killed' ]]; then
+    sweep_complain "${program}"
+    if [[ "${program}" == @(grep|cmp|tar) ]]; then return 2; else return 1; fi # for those, 1 is an answer
   else
     command "$@" >"${SWEEP}/output" 2>/dev/null || true
     sweep_print_half

@@ -1,15 +1,22 @@
-// The recoveries that the sweep plays, and the variations in which the right answer is a refusal, a hold or a bad verdict.
+// The recoveries that the sweep plays, and their variations.
 
+import { execFileSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import type { Fate } from '../../../compiler/drill/incident.ts';
+import { offsiteBackup, sharedDirectory } from '../incident.ts';
 import type { Scenario } from '../scenario.ts';
 
-/** Runs the first script whose name matches, in its world after a change. */
+/** Runs the first script whose command line matches, in its world after a change. */
 interface Variation {
   readonly name: string;
   readonly script: RegExp;
   readonly change: string;
   /** What it must print without a fault, or else the variation would prove nothing. */
   readonly expected: RegExp;
+  readonly editWords?: (words: readonly string[]) => readonly string[];
+  /** Whether the right answer is a refusal, a hold or a bad verdict, which a failed read could turn into good news. */
+  readonly isBadNews: boolean;
 }
 
 export interface World {
@@ -50,6 +57,7 @@ const quorumIsBack: Variation = {
   script: /01-prepare/u,
   change: 'switched_on host-2; switched_on host-3; tick 60',
   expected: /has a leader|can elect a leader/u,
+  isBadNews: true,
 };
 
 const slotsAreLost: Variation = {
@@ -57,6 +65,7 @@ const slotsAreLost: Variation = {
   script: /verify-on/u,
   change: 'put host/host-3/no-slots yes',
   expected: /^app +BROKEN/mu,
+  isBadNews: true,
 };
 
 const hostIsRunning: Variation = {
@@ -64,6 +73,42 @@ const hostIsRunning: Variation = {
   script: /remove-host-2/u,
   change: 'put host/host-2/power on; put host/host-2/mute yes; put host/host-2/cp serving',
   expected: /host-2 is (still listening|running)/u,
+  isBadNews: true,
+};
+
+const key = execFileSync('age-keygen', { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] });
+const [recipient = ''] = /age1\w+/u.exec(key) ?? [];
+const keyFile = join(sharedDirectory, 'backup.key');
+writeFileSync(keyFile, key);
+
+const archiveIsEncoded: Variation = {
+  name: 'the archive is compressed and encrypted',
+  script: /01-prepare(?=.*--from)(?=.*--fenced)(?=.*--apply)/u,
+  change: `gzip <${offsiteBackup} | age -r ${recipient} >"$WORLD/disk/host-1/root/backup"`,
+  editWords: (words) =>
+    words.flatMap((word) =>
+      word === offsiteBackup ? ['/root/backup', '--identity', keyFile] : word,
+    ),
+  expected: /^Done\./mu,
+  isBadNews: false,
+};
+
+/** Every host gets a new address. */
+function moveHosts(scenario: Scenario): Scenario {
+  const hosts = scenario.hosts.map((host, index) => ({
+    ...host,
+    newAddress: `10.0.7.${index + 1}`,
+  }));
+  return { ...scenario, hosts, seed: 2 }; // that seed gives the hosts IPv4 addresses instead of names
+}
+
+/** The operator kills phase 4, rolls back, and starts over. */
+const rollback = { kind: 'undo', change: 48, target: 'host-1', seconds: 0 } as const;
+
+/** Backups are scheduled, encrypted and rehearsed before the incident. */
+const routine: Partial<Scenario> = {
+  before: { recipients: [recipient], rsync: 'backup@192.0.2.9:acme/', keep: 1 },
+  precautions: ['snapshot', 'snapshot', `rehearse --identity ${keyFile}`],
 };
 
 export const worlds: readonly World[] = [
@@ -104,7 +149,40 @@ export const worlds: readonly World[] = [
         script: /promote-on-host-1/u,
         change: ':',
         expected: /app:n1 stays read-only/u,
+        isBadNews: true,
       },
+      archiveIsEncoded,
     ],
+  },
+  {
+    name: 'swarm-rollback',
+    scenario: createScenario('returning', { ...routine, faults: [rollback] }),
+    variations: [],
+  },
+  {
+    name: 'systemd-rollback',
+    scenario: createScenario('returning', {
+      ...routine,
+      orchestrator: 'systemd',
+      hasStartGuard: true,
+      faults: [rollback],
+    }),
+    variations: [],
+  },
+  {
+    name: 'swarm-moved',
+    scenario: moveHosts(createScenario('returning', {})),
+    variations: [],
+  },
+  {
+    name: 'systemd-moved',
+    scenario: moveHosts(createScenario('returning', { orchestrator: 'systemd' })),
+    variations: [],
+  },
+  {
+    // Every disk is lost: a new machine creates a Swarm, and the database is restored from its repository.
+    name: 'site',
+    scenario: createScenario('replaced', { condition: 'new machine', replica: null }),
+    variations: [],
   },
 ];
