@@ -1,7 +1,7 @@
 # The backups that triage.sh offers as restore sources.
 
-# Starts a check of each candidate backup: those named by --from and the inventory, the newest local ones, and the
-# snapshots of earlier recoveries. Only the check of the first candidate may delay the report.
+# Starts verifying each backup that could be restored: those named by --from and the inventory, the newest local ones,
+# and the snapshots of earlier recoveries. The report waits for the first backup, but not for the others.
 start_backup_checks() {
   local listing file count=0
   local -a newest=()
@@ -62,7 +62,7 @@ check_backup_file() {
   wait "$!" || status="$?"
   if ((status == 78)) && [[ "${kind}" == 'saved' ]] && ! has_valid_trailer "${file}"; then
     echo 'checksum bad'
-  elif ((status == 78)) && [[ "${kind}" != 'encrypted' ]]; then # an encrypted one may just have the wrong key
+  elif ((status == 78)) && [[ "${kind}" != 'encrypted' ]]; then # else the key may just be wrong
     echo 'kind broken'
   fi
   if ((status != 0)); then exit "${status}"; fi

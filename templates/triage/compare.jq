@@ -1,7 +1,8 @@
 # Ranks the server hosts and their backups by etcd revision, and recommends a recovery host.
 # Input: [{file, evidence}], or {file, problem} for a file that could not be parsed.
 # Arguments: $now (epoch seconds), $without (hosts to exclude), $preferred (the host that wins a tie).
-# If the evidence has any problem, no host is recommended (null), because a wrong choice loses committed writes.
+# If the reports are inconsistent, outdated or incomplete, no host is recommended (null), because a wrong choice loses
+# committed writes.
 
 def comma_list: join(", ");
 def plural($noun): "\(.) \($noun)\(if . == 1 then "" else "s" end)";
@@ -35,8 +36,8 @@ def latest: sort_by(.at, .etcd == "leader") | last;
 def server_ids:
   reduce (.[].hosts | to_entries[] | select(.value.mode == "server") | .key) as $id ([]; . + ([$id] - .));
 
-# Picks the observation to trust for a host: the latest from the host itself, or else one from a peer. A
-# revision that --deep has read from a copy of the data stays valid until the data is written again.
+# Chooses which triage report to trust about a host: the latest from the host itself, or else one from a peer. A
+# revision that --deep has read from a copy of the etcd data stays valid until that data is written again.
 def summarize_host($id; $reports):
   ([$reports[] | own_observation | select(.host == $id)] | sort_by(.at)) as $own
   | ([$reports[] | peer_observations | select(.host == $id)] | sort_by(.at)) as $remote
@@ -58,7 +59,8 @@ def rank_hosts:
 def is_verified: .revision != null and .ca != null and (.kind == "raw" or .checksum == "good");
 def is_damaged: .checksum == "bad" or .kind == "broken";
 
-# Describes what is lost by restoring this source instead of the best one.
+# Describes what would be lost by restoring this host's data, or this backup, instead of $best, which has the newest
+# data.
 def loss($best):
   ($best.revision - .revision) as $gap
   | (if .lastWrite and $best.lastWrite then ($best.lastWrite | epoch) - (.lastWrite | epoch) else null end) as $seconds
@@ -70,7 +72,8 @@ def loss($best):
       "same revision, raft index \($best.raftIndex - .raftIndex) lower"
     else "no loss" end;
 
-# Revisions are comparable only within one cluster.
+# Reports an error if the triage reports come from different clusters, because etcd revisions are comparable only within
+# one.
 def identity_problems($reports; $hosts):
   ([$reports[].cluster] | unique | select(length > 1)
     | "the files come from different clusters (\(comma_list)). Compare the files of one cluster"),
@@ -85,7 +88,7 @@ def leader_problem:
   | "\(.host) has a leader: either quorum is intact or a recovery has started. Run bash recover.sh --status, "
     + "or run triage.sh again";
 
-# Reports evidence that is out of date, or that another observation contradicts.
+# Reports an error if a host's triage report is out of date, or if another report contradicts it.
 def stale_problems($newest):
   . as $host | (.observations | latest) as $latest
   | (select(.state != "seen" and .at != null and .at < $newest - 12 * 3600)
@@ -134,7 +137,7 @@ def collection_notes($reports):
         | "the newest evidence is \(duration) old. Collect it again if any host has run since")),
   ([$reports[].inventory] | unique | select(length > 1) | "the files come from bundles of different inventories");
 
-# An unverified backup is never recommended, but the operator must know if it could be the best source.
+# Points out a backup that could not be verified, if it might have the newest data. Such a backup is never recommended.
 def unverified_backup_note($best):
   select((is_verified or is_damaged | not) and (.revision == null or $best.revision == null or .revision > $best.revision))
   | "backup \(.path) on \(.host) (revision \(.revision // "unknown")) is not verified and was not compared. Run triage.sh "

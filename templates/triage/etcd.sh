@@ -1,4 +1,4 @@
-# What triage.sh reports beyond quorum: etcd's alarms, and the promotion holds of a recovery.
+# What triage.sh reports besides quorum: etcd's alarms, and the database nodes on which a recovery blocks promotion.
 
 get_client_urls() {
   local row mode client_url
@@ -8,8 +8,8 @@ get_client_urls() {
   done | paste -sd ,
 }
 
-# Prints "DATABASE:NODE held" for each promotion hold. Reads both the local hold files and etcd, because etcd has the
-# complete list but answers only while it has a leader.
+# Prints "DATABASE:NODE held" for each database node on which a recovery blocks promotion. Reads both the files in
+# plan-recovery/holds and etcd, because etcd has the complete list but answers only while it has a leader.
 collect_holds() {
   local endpoints
   list_hold_files | sed 's/$/ held/'

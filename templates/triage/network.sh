@@ -1,4 +1,4 @@
-# The network probes of triage.sh. Each is named after its row in ENDPOINTS.
+# The network probes of triage.sh. A probe's name, such as api.2, ends with the index of its address in ENDPOINTS.
 
 start_network_probes() {
   local row mode api_url client_url peer_url
@@ -9,7 +9,7 @@ start_network_probes() {
       start_probe "metrics.${row}" collect_metrics "${client_url}"
       start_probe "peer.${row}" collect_membership "${peer_url}" "${SCRATCH}/probes/metrics.${row}"
     elif ((row >= 100)); then
-      continue # clients do not affect the verdict, and too many probes would starve the others
+      continue # client hosts do not count towards quorum, and too many probes would starve the others
     fi
     start_probe "api.${row}" collect_api_status "${api_url}"
   done

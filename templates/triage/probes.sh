@@ -17,8 +17,8 @@ start_probe() {
 # required probe is still running.
 make_probe_optional() { unset 'AWAITED_PROBES[-1]'; }
 
-# Starts a probe whose result becomes a finding. The report shows the claim (such as "the backup is intact") if the
-# probe succeeds, and otherwise the probe's error.
+# Runs a check in the background, for one line of the triage report. If the check succeeds, that line is `claim`, such
+# as "the backup is intact". Otherwise it is the check's error.
 start_check() {
   local name="$1" claim="$2"
   printf '%s\n' "${claim}" >"${SCRATCH}/probes/${name}.claim"

@@ -1,4 +1,5 @@
-# Formats evidence for the terminal: the verdict, the findings from worst to best, and the next command.
+# Formats triage's JSON report for the terminal: the state of quorum, the findings from worst to best, and the next
+# command.
 
 # Warns about other servers that are up while their etcd is not listening. Phase 1 stops the Control Plane, so a
 # recovery may already have begun on such a server.

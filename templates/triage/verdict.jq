@@ -3,8 +3,8 @@
 def servers_in(states): [.hosts[] | select(.etcd | IN(states)).id];
 def servers: [.hosts[] | select(.mode == "server").id];
 
-# Translates the facts into the input of the quorum rule. A learner that responds counts as running even if it
-# reports a leader, because a learner keeps reporting a leader that is gone.
+# Converts the probe results into the list of servers that quorum-rule.jq takes. A learner that responds counts as
+# merely running even if it reports a leader, because a learner keeps reporting a leader that is gone.
 def survey:
   (.data.state | IN("stopped", "copy")) as $has_data
   | [.hosts[].voters[]?] as $voters

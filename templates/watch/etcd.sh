@@ -137,7 +137,7 @@ check_quorum() {
 }
 
 check_membership() {
-  if ((${#VOTERS[@]} == 0)); then return 0; fi # check_quorum has reported it
+  if ((${#VOTERS[@]} == 0)); then return 0; fi # check_quorum has already reported the failure
   add_metric etcd_unknown_members "${#UNKNOWN_MEMBERS[@]}" 'Number of members that are not servers in this bundle.'
   if ((${#UNKNOWN_MEMBERS[@]} > 0)); then
     add_result "${WARNING}" "etcd members unknown to this bundle (${UNKNOWN_MEMBERS[*]}): update the inventory and recompile"
@@ -148,7 +148,7 @@ check_membership() {
 # writes.
 check_storage() {
   local response alarm_help='Whether etcd has raised an alarm.' size quota percent
-  if [[ -z "${HEALTHY_URL}" ]]; then return 0; fi # check_quorum has reported it
+  if [[ -z "${HEALTHY_URL}" ]]; then return 0; fi # check_quorum has already reported the failure
   response=$(fetch_from_member "${HEALTHY_URL}/health?serializable=true")
   if [[ "${response}" =~ \"reason\":\"ALARM\ ([A-Z]+) ]]; then
     add_result "${CRITICAL}" "etcd has raised the ${BASH_REMATCH[1]} alarm and rejects writes"

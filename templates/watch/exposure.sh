@@ -1,9 +1,9 @@
-# Reports what the last rehearsal has calculated: how many host failures would cost quorum, stop a database's writes or
-# destroy its last copy.
+# Reports how many host failures would cost quorum, stop a database's writes or destroy its last copy. The numbers come
+# from a file that the last rehearsal (the scheduled test restore) has written.
 
 check_exposure() {
   local kind name read_only last_copy off_host age
-  if [[ ! -r plan-recovery/exposure ]]; then return 0; fi # check_rehearsal reports it
+  if [[ ! -r plan-recovery/exposure ]]; then return 0; fi # check_rehearsal warns if no rehearsal has run
   while read -r kind name read_only last_copy off_host age; do
     if [[ "${kind}" == 'database' ]]; then
       check_database_exposure "${name}" "${read_only}" "${last_copy}" "${off_host}" "${age}"

@@ -15,7 +15,7 @@ enter_own_data_dir() {
   exit_unknown "cannot read a data directory of cluster ${CLUSTER}. Run this as root on one of its servers"
 }
 
-# Prints the row of ENDPOINTS for this host's first address.
+# Prints the entry of ENDPOINTS (host, mode, service, address, URLs and data directory) for this host's first address.
 get_local_endpoint() {
   local row
   for row in "${ENDPOINTS[@]}"; do
@@ -84,7 +84,7 @@ check_api_certificates() {
   fi
 }
 
-# Prints a field of a status file that a backup or a rehearsal has written.
+# Prints a field of a status file in plan-recovery/, where backups and test restores record their last result.
 get_status_field() {
   local file="plan-recovery/$1" field="$2" key value
   if [[ ! -r "${file}" ]]; then return 1; fi
@@ -157,7 +157,7 @@ check_off_host_copy() {
   fi
 }
 
-# Prints DATABASE:NODE for each promotion hold that a recovery on this host has not lifted.
+# Prints DATABASE:NODE for each database node on which a recovery on this host still blocks the promotion of a primary.
 list_hold_files() {
   local file
   for file in plan-recovery/holds/*:*; do
@@ -176,8 +176,8 @@ check_holds() {
   fi
 }
 
-# Warns about an unfinished recovery. Until it is finished, servers may be missing, or may be kept from starting with
-# their old data only by their gates.
+# Warns about an unfinished recovery. Until it is finished, servers may be missing from the cluster, or may still have
+# old etcd data and only be blocked from starting.
 check_recovery() {
   local directory state='none' unfinished=0
   directory=$(get_current_run plan-recovery)

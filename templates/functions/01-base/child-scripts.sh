@@ -1,7 +1,8 @@
 # Promotion and row repair are scripts of their own, which other scripts start as one of their steps.
 
-# Runs a script that shares this script's lock, and returns its exit status. The child runs in the background, because
-# bash handles a signal immediately only during `wait`. The name distinguishes the children of parallel jobs.
+# Runs another recovery script under this script's lock, and returns its exit status. The child runs in the background,
+# because bash handles a signal immediately only during `wait`. `name` makes the child's PID file unique, because
+# parallel jobs may each start a child.
 run_child_script() {
   local name="$1" script="$2" arguments=("${@:3}")
   local pid_file="${SHARED_SCRATCH}/child-script.${name}" status=0

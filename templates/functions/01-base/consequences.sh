@@ -1,8 +1,10 @@
-# On a terminal, recover.sh shows the consequences that a dry run has announced, instead of its commands. With --apply the
-# script observes and announces them again, and stops at the first one that the operator has not confirmed.
+# A consequence is an effect of a script, such as "Swarm is revived". An interactive recover.sh asks the operator to
+# confirm the consequences that a dry run has listed. With --apply, the script works out its consequences again, and
+# stops if it finds one that the operator has not confirmed.
 
-# Announces a consequence in a dry run, or checks that the operator has confirmed it. The subject is a host, a database
-# or DATABASE:NODE. Subjects with the same outcome share a line in the confirmation prompt.
+# In a dry run, adds one effect of this script to the confirmation prompt of recover.sh. With --apply, exits if the
+# operator was shown that prompt and it lacked this effect. `subject` is what is affected: a host, a database or
+# DATABASE:NODE. Subjects with the same `outcome` share a line in the prompt.
 announce_consequence() {
   local subject="$1" outcome="$2"
   if is_dry_run; then
@@ -18,7 +20,7 @@ announce_consequence() {
   fi
 }
 
-# Announces several consequences, given as one line of SUBJECT OUTCOME each.
+# Calls announce_consequence for each line of a text. A line has the affected host or database, then the effect on it.
 announce_consequences() {
   local consequences="$1"
   local subject outcome
@@ -27,8 +29,9 @@ announce_consequences() {
   done <<<"${consequences}"
 }
 
-# Succeeds if the operator has confirmed the consequences of this very script. Phases 2 to 4 are covered by the
-# confirmation of phase 1 instead, and a child script by that of the script that starts it.
+# Succeeds if recover.sh has shown the operator the effects of this script, and the operator has confirmed them. Fails
+# in phases 2 to 4, which the confirmation of phase 1 covers, and in a child script, which its parent's confirmation
+# covers.
 is_held_to_confirmation() {
   is_interviewing && ! is_step_of_another_script && has_match -xF -- "Confirmed script: ${SELF##*/}" /dev/fd/8
 }

@@ -4,7 +4,7 @@ get_existing_parent() {
   printf '%s\n' "${path:-/}"
 }
 
-# Succeeds if one of the paths exists. They may come from patterns that have matched nothing.
+# Succeeds if any of the paths exists. An argument may be a glob pattern that has matched no file.
 has_any_file() {
   local path
   for path in "$@"; do
@@ -14,7 +14,7 @@ has_any_file() {
 }
 
 # Requires that the data is writable, and has no symlink or mount point in it.
-# Data is set aside by renaming, which is atomic only within one writable file system.
+# A recovery moves the old data out of the way by renaming it, which is atomic only within one writable file system.
 require_renamable_data() {
   local path obstacles
   local -a renamed=(etcd certificates generated.config.json)
@@ -86,8 +86,8 @@ rewrite_file() {
   run sync -f -- "${path}"
 }
 
-# Succeeds if a Control Plane has written its generated.config.json into a data directory. A host that has been cleared for
-# a join has only the placeholder {}.
+# Succeeds if a Control Plane has written its generated.config.json into a data directory. The placeholder {} does not
+# count: the scripts write it when they reset a host so that the host can join the cluster again.
 has_generated_config() {
   local directory="$1"
   local file="${directory}/generated.config.json"

@@ -1,4 +1,5 @@
-# File checks that rely on a program's exit status. Each function tells the program's "no" from its other failures.
+# File checks that rely on a program's exit status. Each function distinguishes a file that fails the check from a
+# program that could not perform the check.
 
 is_certificate() {
   local file="$1"
@@ -22,7 +23,7 @@ check_files() (
   cd -- "${directory}" && sha256sum --check --strict --quiet "${@:2}"
 )
 
-# The exit status for "no" is 32 since util-linux 2.37, and was 1 before.
+# For a directory that is not a mount point, mountpoint exits with 32 since util-linux 2.37, and with 1 before that.
 is_mount_point() {
   local directory="$1"
   is_successful '^(1|32) .*(is not a mountpoint|no such file or directory)' mountpoint -- "${directory}"

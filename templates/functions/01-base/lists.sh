@@ -35,8 +35,8 @@ has_same_items() {
   done
 }
 
-# Calls a function for each item of a list, all at once as the stages of a pipeline, and prints the answers in order.
-# Fails unless it has succeeded for every item.
+# Calls a function for each item of a list, in parallel, and prints the outputs in the order of the list. The calls run
+# as the stages of one pipeline. Fails if any call fails.
 ask_each() {
   local list="$1" ask=("${@:2}")
   local item others answer status=0

@@ -48,7 +48,7 @@ get_route() {
   fi
 }
 
-# Prints a URL with another address in it.
+# Prints a URL with its host replaced by the given address. The scheme and port stay the same.
 get_url_at() {
   local url="$1" address="$2"
   if [[ "${address}" == *:* ]]; then address="[${address}]"; fi
@@ -94,14 +94,16 @@ name_if_listening() {
   if is_listening "${endpoint}" "${seconds}"; then printf '%s\n' "${endpoint}"; fi
 }
 
-# Calls curl without a proxy or configuration file. The outer limit covers a name lookup that hangs.
+# Calls curl without a proxy or configuration file. with_timeout backs up curl's own timeout, in case a DNS lookup
+# hangs.
 http_request() {
   local seconds="$1"
   with_timeout "$((seconds + 3))" \
     curl -q -s --globoff --noproxy '*' --connect-timeout 3 --max-time "$((seconds * ${WAIT_FACTOR:-1}))" "${@:2}"
 }
 
-# Succeeds if the last request has failed because of the other side, and not because curl could not run or was killed.
+# Succeeds if the last curl command failed because of the server or the network, not because curl could not run or was
+# killed.
 is_peer_failure() {
   local status="$?"
   ((status > 2 && status <= 124)) || return "${status}"

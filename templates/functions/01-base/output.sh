@@ -24,7 +24,8 @@ debug() {
   log "${text}"
 }
 
-# Prints a message. Under recover.sh, the message appears only once, even if several dry runs and scripts report it.
+# Prints a message. When recover.sh runs several dry runs and scripts that report the same message, it appears only
+# once.
 inform_once() {
   local text="$1"
   if is_guided && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
@@ -40,7 +41,8 @@ warn() {
   inform_once "WARNING: ${text}"
 }
 
-# Warns about something that the operator has to do later. Under recover.sh, it is deferred to the final summary.
+# Warns about a task that the operator has to do later. If recover.sh runs this script, the warning appears in the
+# summary that recover.sh prints at the end.
 remind() {
   local text="$1"
   if is_guided; then add_to_summary "Reminder: ${text}"; else warn "${text}"; fi
@@ -63,7 +65,8 @@ request_option() {
   add_to_summary "Request: ${flag} ${suggestion}"
 }
 
-# Exits without an error message if recover.sh can ask for the option that solves a problem.
+# If recover.sh is running interactively and the given flag is missing, prints the problem and exits, so that recover.sh
+# prompts the operator for the flag's value. Otherwise returns, and the caller reports the error.
 exit_to_ask() {
   local problem="$1" flag="$2" suggestion="$3"
   if ! is_interviewing || [[ -n "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi
@@ -72,14 +75,15 @@ exit_to_ask() {
   exit 78
 }
 
-# Prints advice, except under recover.sh, whose final summary gives the advice instead.
+# Prints advice for the operator. If recover.sh runs this script, only logs it, because recover.sh ends with its own
+# advice.
 advise() {
   local text="$1"
   if is_guided; then debug "${text}"; else info "${text}"; fi
 }
 
-# Reports an error with its fix, and exits. Status 1 is replaced by 70 until the script itself exits, so that a parent
-# shell can tell an error that has been reported from a command that failed silently.
+# Prints an error and how to fix it, then exits. In place of status 1 this exits with 70, which the script's exit trap
+# turns back into 1. That lets a parent shell tell a subshell that has printed its error from one that failed silently.
 die() {
   local status="$1" problem="$2" fix="$3"
   report_error "${problem}" "${fix}"

@@ -23,7 +23,8 @@ is_refusal() {
   is_one_of "${typed,,}" n no
 }
 
-# Prints the first pasted line that contains the marker, or nothing if the operator refuses.
+# Prompts for a secret without echoing it. Prints the first pasted line that contains `marker` (such as SWMTKN-), or
+# nothing if the operator types no.
 ask_for_secret() {
   local request="$1" marker="$2"
   local line

@@ -1,7 +1,7 @@
 # Writes a copy of the inventory with the new addresses.
 
-# Prints the bundle's inventory with the new addresses. Prints nothing if no host has moved, or if this script was
-# copied without the rest of its bundle.
+# Prints the bundle's inventory, updated for hosts whose IP address has changed. Prints nothing if no address has
+# changed, or if this script was copied without the rest of its bundle.
 get_corrected_inventory() {
   local file
   if ! has_moves; then return 0; fi

@@ -1,4 +1,4 @@
-# Finds what still uses the address that a host had before it moved.
+# Finds etcd members and certificates that still use a host's old IP address after that address has changed.
 
 # Requires that no etcd listens at the former address of a server that has moved.
 # Every other check probes a server at its new address, and so would miss the old machine if that were still running in

@@ -4,8 +4,9 @@
 # A script learns of moves from --address and --moved, from the API's list of hosts, and from plan-recovery/addresses.
 # Each script saves the moves that it knows of in that file, as lines of HOST FORMER_ADDRESS NEW_ADDRESS.
 
-# Updates the address variables: first with the moves that an earlier script has saved, and then with those in the
-# options. The arguments are data directories, and the first one that has a file of saved moves is used.
+# Updates the address variables for hosts whose IP address has changed. Applies the changes that an earlier script has
+# saved in plan-recovery/addresses, and then those from --moved and --address. The arguments are the data directories in
+# which to look for that file; the first file found is used.
 load_new_addresses() {
   local directory host former address move
   local moves="${OPTIONS[--moved]:-}"
@@ -13,7 +14,7 @@ load_new_addresses() {
   for directory in "$@"; do
     if [[ ! -f "${directory}/plan-recovery/addresses" ]]; then continue; fi
     while read -r host former address; do
-      # A bundle that was compiled after the move already has the new address.
+      # Skip an address change that this bundle already includes, because it was compiled afterwards.
       if is_listed "${former}" "${ADDRESSES_OF["${host:-none}"]:-}"; then move_host "${host}" "${address}"; fi
     done <"${directory}/plan-recovery/addresses"
     break
@@ -69,8 +70,8 @@ move_host() {
   if [[ "${FORMER_ADDRESS_OF["${host}"]}" == "${address}" ]]; then unset "FORMER_ADDRESS_OF[${host}]"; fi
 }
 
-# Detects other servers that have moved, from the addresses in the API's list of hosts. If a server is already known to
-# have moved and is not healthy, its entry is ignored, because the entry may still have the former address.
+# Detects other servers whose IP address has changed, by reading the API's list of hosts. The entry of an unhealthy
+# server is ignored if a new address is already known for that server, because the entry may still have the old one.
 learn_new_addresses() {
   local host_states="$1"
   local host state addresses known
@@ -82,9 +83,9 @@ learn_new_addresses() {
   done <<<"${host_states}"
 }
 
-# Detects client hosts that have moved. A different address in the API's list of hosts is not enough, because a client
-# may always have reported another address than the inventory has. Its API must also be unreachable at the known
-# address, and listening at the reported one.
+# Detects client hosts (those without an etcd member) whose IP address has changed. A different address in the API's
+# list of hosts is not enough, because a host may always have reported an address other than the inventory's. The host's
+# API must also be unreachable at the known address, and listening at the reported one.
 learn_client_addresses() {
   local host_states="$1"
   local host addresses known url
@@ -96,8 +97,8 @@ learn_client_addresses() {
   done
 }
 
-# Succeeds if the reported addresses are IP addresses that all differ from the known ones. A host that uses a host name
-# never counts as moved, because name resolution takes care of its new address.
+# Succeeds if a host reports only IP addresses, and none of them is among its known addresses. Fails for a host that
+# uses a DNS name, because the scripts find such a host by name even if its IP address changes.
 are_new_addresses() {
   local addresses="$1" known="$2"
   local address
@@ -121,11 +122,11 @@ has_moved() {
   [[ -n "${FORMER_ADDRESS_OF["${host}"]:-}" ]]
 }
 
-# Succeeds if this host's certificates and configuration may contain an outdated address. That includes the case where
-# --address gives the address that is in the inventory, which may be newer than those files.
+# Succeeds if this host's IP address has changed, so that its certificates and configuration may contain the old one.
+# Also succeeds if --address repeats the inventory's address, because the inventory may be newer than those files.
 is_relocating() { has_moved "${HOST}" || [[ -n "${OPTIONS[--address]:-}" ]]; }
 
-# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host that has moved.
+# Prints HOST FORMER_ADDRESS NEW_ADDRESS for each host whose IP address differs from the one in the inventory.
 list_moves() {
   local moved_host
   for moved_host in "${!FORMER_ADDRESS_OF[@]}"; do

@@ -64,7 +64,7 @@ load_host_entries() {
   debug "Registered hosts: ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
-# Prints the Swarm node that the cluster has on record for a host, or nothing.
+# Prints the Swarm node ID in the Control Plane's entry for a host, or nothing.
 get_recorded_node() {
   local host="$1"
   awk -v host="${host}" '$1 == host "" && $3 != "null" { print $3 }' <<<"${HOST_STATES}"
@@ -115,7 +115,7 @@ probe_host_health() {
   fi
 }
 
-# Reads states, and prints the first that is not `healthy`, or else that word.
+# Reads one health status per line, and prints the first that is not `healthy`. Prints `healthy` if they all are.
 find_unhealthy() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
 
 # Requires that this host's clock is within 15 s of the recovery host's.

@@ -21,14 +21,14 @@ get_members() {
 
 get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 
-# Prints the lines of get_members that belong to a server.
+# Prints the etcd members that have a server's name or peer URL, in the format of get_members.
 get_members_of() {
   local host="$1"
   get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
     '$4 == name "" || index("," $2 ",", "," url ",")'
 }
 
-# Prints voter, learner or absent.
+# Prints a server's role in the etcd cluster: voter, learner or absent.
 probe_membership() {
   local host="$1"
   local entry role
@@ -91,8 +91,8 @@ report_fault_tolerance() {
   state+="; the cluster tolerates the loss of $(((count - 1) / 2))"
   advise "${state}"
   add_to_summary "Cluster: ${state}"
-  # Two voting members are a normal intermediate state under recover.sh, which goes on to the remaining servers. So
-  # under recover.sh, only the final verification warns about it.
+  # recover.sh adds the servers one at a time, so the cluster normally has two voting members for a while. When
+  # recover.sh runs the scripts, only the final verification therefore warns about having two.
   if ((count == 2)) && { ! is_guided || [[ "${SELF##*/}" == *-verify-on-* ]]; }; then
     warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
   fi

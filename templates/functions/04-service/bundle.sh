@@ -19,7 +19,7 @@ start_in_bundle() {
   if [[ -f SHA256SUMS ]]; then report_missing_scripts; fi
 }
 
-# Warns about missing scripts of this host, but does not refuse: the scripts that this incident needs may all be here.
+# Warns if the bundle lacks some of this host's scripts. That is not an error, because this recovery may not need them.
 report_missing_scripts() {
   local missing
   load_bundle_contents
@@ -30,8 +30,9 @@ report_missing_scripts() {
 # Prints the files that do not match SHA256SUMS, and fails if there are any.
 list_changed_files() { sha256sum --check --quiet --strict --ignore-missing SHA256SUMS 2>/dev/null; }
 
-# Sets LISTED_FILES, HOST_OF_SCRIPT and INCLUDED_HOSTS. Each script's host comes from the plan, because a file name is
-# ambiguous if a host ID contains "-on-".
+# Reads what the bundle should contain. Sets LISTED_FILES (the files in SHA256SUMS), HOST_OF_SCRIPT, and INCLUDED_HOSTS
+# (the hosts that have a script in this copy). Each script's host comes from plan.json, because a file name is ambiguous
+# if a host ID contains "-on-".
 load_bundle_contents() {
   local plan scripts host path
   declare -gA HOST_OF_SCRIPT=() INCLUDED_HOSTS=()
@@ -55,8 +56,9 @@ list_planned_scripts() {
   awk -F '"' '/^      "path": / { path = $4 } /^      "host": / && path != "" { print $4, path; path = "" }' "${plan}"
 }
 
-# Succeeds if this copy has no script of the given host, but has scripts of another. That is normal for a per-host
-# archive. If only some of a host's scripts are missing, or those of every host, the copy is incomplete.
+# Succeeds if this copy of the bundle has no script for the given host, but has scripts for another host. That is normal
+# in the per-host archives that `plan pack` writes. In contrast, a copy is incomplete if it has only some of a host's
+# scripts, or no scripts at all.
 is_host_left_out() {
   local host="$1"
   ((${#INCLUDED_HOSTS[@]} > 0)) && [[ -z "${INCLUDED_HOSTS["${host}"]:-}" ]]
@@ -70,7 +72,8 @@ is_per_host_archive() {
   return 1
 }
 
-# Prints the listed files that this copy should have, but does not.
+# Prints the files in SHA256SUMS that are missing from this copy of the bundle, except those that a per-host archive
+# omits.
 list_missing_files() {
   local path
   local document='^([^/]+)/(REVIEW\.md|RUNBOOK\.html|inventory\.json|review\.sh|before/(watch\.sh|alerts\.yml))$'

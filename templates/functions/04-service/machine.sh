@@ -44,7 +44,8 @@ require_own_address() {
   fi
 }
 
-# Sets HOST to the host that this machine is, by machine ID or else by address. --host chooses among several.
+# Works out which of the inventory's hosts this machine is, by machine ID or else by IP address, and sets HOST. If
+# several hosts run on this machine, --host chooses one.
 find_host() {
   local matches translation
   matches=$(get_hosts_by_machine_id)
@@ -72,7 +73,7 @@ get_hosts_by_machine_id() {
   echo "${found[*]}"
 }
 
-# Names are resolved in parallel, because the name server may be down too.
+# Prints the hosts whose address belongs to this machine. Names are resolved in parallel, because DNS may be down too.
 get_hosts_by_address() {
   local own
   # Debian resolves a machine's own name to 127.0.1.1.
@@ -90,14 +91,15 @@ name_if_at() {
   if has_match -xF "${addresses}" <<<"${ip_addresses}"; then echo "${host}"; fi
 }
 
-# Prints advice on removing a host, unless its old machine is known to be up.
+# Prints the given advice to remove a host, unless the host's original machine is known to be still running.
 offer_removal() {
   local host="$1" advice="$2"
   if ! is_old_machine_up "${host}"; then printf '%s\n' "${advice}"; fi
 }
 
-# Succeeds if a host's original machine is known to be up. An answer at its address is not enough, because a replacement
-# may have that address. But a replacement has no etcd or credentials yet, and the orchestrator sees it as another node.
+# Succeeds if a host's original machine, rather than a replacement, is known to be up. A response from the host's
+# address is not enough, because a replacement may reuse that address. So this looks for something that a replacement
+# would lack: the original Swarm node, a listening etcd, or an initialized API.
 is_old_machine_up() {
   local host="$1"
   local api_url="${API_URL_OF["${host}"]:-}" state
@@ -108,7 +110,7 @@ is_old_machine_up() {
   [[ "${state}" != 'uninitialized' ]]
 }
 
-# Prints those of the hosts that neither accept a connection nor refuse it.
+# Prints each given host whose machine does not respond at all: it neither accepts nor refuses a connection.
 list_silent_machines() {
   local hosts="$1"
   ask_each "${hosts}" name_if_silent

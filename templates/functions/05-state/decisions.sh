@@ -9,8 +9,9 @@
 # of a removal.
 # The map is saved in the etcd key plan-recovery/incident, or in RUN_DIR/fates while this host is still restoring etcd.
 
-# Sets FATE_OF to the recorded decisions about lost hosts. The argument is the incident record from etcd. The caller
-# must stop if it cannot read that record, because an empty argument means that there are no decisions.
+# Loads the operator's decisions to replace or retire lost hosts into FATE_OF. The argument is the value of the etcd key
+# plan-recovery/incident. The caller must stop if it cannot read that key, because an empty argument means that there
+# are no decisions.
 load_decisions() {
   local record="$1"
   local entry entries=''
@@ -36,7 +37,7 @@ publish_decisions() {
   record_incident "open${entries:+ ${entries}}"
 }
 
-# Prints HOST=FATE for each entry, in the order of the inventory.
+# Prints HOST=replace or HOST=retire for each host that the operator has declared permanently lost, in inventory order.
 format_decisions() {
   local host entries=''
   for host in "${HOSTS[@]}"; do
@@ -45,8 +46,9 @@ format_decisions() {
   echo "${entries}"
 }
 
-# Adds the hosts that --also and --retire name to the decisions. --also says only that a host is lost, not whether it
-# will be replaced, so it does not overwrite an earlier `retire`.
+# Records the hosts that --also and --retire name as permanently lost, in FATE_OF. --also says only that a host is lost,
+# not whether it will be replaced, so it does not overwrite an earlier decision to retire the host (remove it without a
+# replacement).
 add_decisions_from_options() {
   local host lost="${OPTIONS[--also]:-}" retired="${OPTIONS[--retire]:-}"
   for host in ${lost//,/ }; do FATE_OF["${host}"]="${FATE_OF["${host}"]:-replace}"; done
@@ -54,8 +56,8 @@ add_decisions_from_options() {
   unset 'FATE_OF[${HOST}]'
 }
 
-# Deletes the recorded decision to replace or retire a host. The decision must not apply to a host that has come back
-# after all, or to its replacement, which has the same name.
+# Forgets that the operator has declared a host permanently lost. That decision must no longer apply once the host has
+# come back after all, or once a replacement with the same name has joined.
 end_decision() {
   local host="$1"
   local record
@@ -67,5 +69,5 @@ end_decision() {
   publish_decisions
 }
 
-# Succeeds on the recovery host, between the first change of the recovery in RUN_DIR and the end of phase 4.
+# Succeeds if this is the recovery host and it is still restoring etcd: phase 1 has begun, and phase 4 has not finished.
 is_restoring() { [[ "${HOST}" == "${RECOVERY_HOST}" ]] && is_in_state begun restored started && ! has_finished_start; }

@@ -19,7 +19,8 @@ is_verified() {
   has_same_items "${record%% repair:*}" "verified ${REGISTERED_HOSTS//$'\n'/ }"
 }
 
-# Prints the databases for which the last verification has asked for a decision, separated by commas.
+# Prints the databases in which the last verification found a problem that needs the operator's decision, separated by
+# commas. The argument is the value of the etcd key plan-recovery/incident.
 get_undecided_databases() {
   local record="$1"
   if [[ "${record}" == *' repair:'* ]]; then

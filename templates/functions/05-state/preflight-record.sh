@@ -28,7 +28,7 @@ get_surviving_servers() {
 }
 
 # Requires that phase 1 has finished here with this bundle, and has not been rolled back or superseded.
-# Reads the preflight record into PREFLIGHT, and sets RUN_DIR and RECOVERY_ID from it.
+# Reads the file in which phase 1 has saved the results of its checks into PREFLIGHT, and sets RUN_DIR and RECOVERY_ID.
 load_preflight_record() {
   local key value
   declare -gA PREFLIGHT=()
@@ -40,7 +40,7 @@ load_preflight_record() {
     fi
     RUN_DIR="plan-recovery/${PREFLIGHT[run]}"
   else
-    select_current_run # once the service has been started, the preflight record is no longer needed
+    select_current_run # phase 1's saved checks are not needed once phase 4 has started the Control Plane
     if ! has_started; then die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"; fi
   fi
   if is_abandoned || ! has_marker id; then

@@ -46,8 +46,9 @@ get_recovery_stage() {
   fi
 }
 
-# Succeeds if this is the recovery host and the gate of the recovery is open, which shows that phase 4 has started the
-# Control Plane. The recovery host is recognized by the file `source`, which no other host has.
+# Succeeds if phase 4 has allowed the Control Plane to start on this host. It does that by creating the recovery's gate
+# directory, joined/RECOVERY_ID. Other hosts create that directory too, so this also looks for the file `source`, which
+# only the recovery host has.
 has_opened_own_gate() {
   local directory="$1"
   [[ -e "${directory}/source" && -s "${directory}/id" && -d "${directory%/*}/joined/$(<"${directory}/id")" ]]
@@ -58,7 +59,7 @@ has_opened_own_gate() {
 get_current_run() {
   local parent="$1"
   local directory current=''
-  for directory in "${parent}"/*-[0-9]*; do # skips snapshots/, which may be a hung mount
+  for directory in "${parent}"/*-[0-9]*; do # the pattern skips snapshots/, which may be a hung mount
     if [[ ! -e "${directory}/id" || -e "${directory}/superseded" ]]; then continue; fi
     if [[ -z "${current}" || "${directory}/id" -nt "${current}/id" ]]; then current="${directory}"; fi
   done
@@ -74,7 +75,7 @@ is_in_state() {
 
 is_abandoned() { is_in_state rolling-back rolled-back superseded quorum-intact; }
 
-# Succeeds if the furthest stage of the recovery in RUN_DIR is one of these.
+# Succeeds if the furthest stage that the current recovery has reached, such as `restored`, is one of the arguments.
 has_stage() {
   local stage
   stage=$(get_recovery_stage "${RUN_DIR}") || abort

@@ -22,8 +22,9 @@ exit_if_done() {
   if has_marker "${SELF##*/}.done"; then exit_already_done; fi
 }
 
-# Succeeds if this bundle may continue the recovery with this ID: either this bundle began it, or one that differs only
-# in its timeouts. Such bundles have different values of PLAN but share PLAN_FAMILY, which is part of each new ID.
+# Succeeds if this bundle may continue the recovery with the given ID. That is so if this bundle began the recovery, or
+# if a bundle that differs only in its timeouts did. Such bundles have different plan IDs (PLAN) but the same
+# PLAN_FAMILY, a digest that each new recovery ID contains.
 is_own_recovery() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
@@ -37,8 +38,8 @@ generate_recovery_id() {
   echo "${RUN_DIR##*/}.${PLAN_FAMILY}${random}"
 }
 
-# If the current recovery on this host was begun by a bundle that differs only in its timeouts, sets PLAN to that
-# bundle's value, so that this bundle continues the same recovery.
+# Lets a bundle that was recompiled with other timeouts continue a recovery in progress. The recovery's directory is
+# named after the ID of the plan that began it, so this sets PLAN to that ID.
 adopt_related_plan() {
   local directory
   directory=$(get_current_run plan-recovery)
@@ -48,7 +49,7 @@ adopt_related_plan() {
   fi
 }
 
-# Sets RUN_DIR to this plan's highest-numbered recovery on this host, or to number 1 if there is none yet.
+# Sets RUN_DIR, the recovery's state directory, to plan-recovery/PLAN-N with the highest existing N, or else with N = 1.
 select_latest_run() {
   local directory latest=1
   adopt_related_plan
@@ -60,8 +61,8 @@ select_latest_run() {
   RUN_DIR="plan-recovery/${PLAN}-${latest}"
 }
 
-# Sets RUN_DIR to the most recently begun recovery on this host. If that belongs to another plan, or there is none, uses
-# this plan's highest-numbered recovery instead.
+# Sets RUN_DIR to the state directory of the most recently begun recovery on this host. If another bundle began that
+# recovery, or there is none, uses this bundle's highest-numbered recovery instead.
 select_current_run() {
   adopt_related_plan
   RUN_DIR=$(get_current_run plan-recovery)
@@ -121,8 +122,9 @@ find_server_of_recovery() {
   done
 }
 
-# Succeeds if phase 4 was interrupted before it opened this host's gate. No other server can have joined by then, so
-# running phase 4 again is enough, and no new recovery is needed.
+# Succeeds if phase 4 was interrupted before it allowed this host's Control Plane to start (by creating the gate
+# directory). No other server can have joined by then, so running phase 4 again is enough, and no new recovery is
+# needed.
 is_start_interrupted() {
   if ! is_in_state started || ! has_marker id || has_finished_start; then return 1; fi
   [[ ! -d "plan-recovery/joined/$(<"${RUN_DIR}/id")" ]]
@@ -141,7 +143,7 @@ require_no_partial_rollback() {
 # The etcd data that an unfinished recovery has moved aside may be the only complete copy.
 require_no_unfinished_recovery() {
   local directory host command='bash recover.sh'
-  for directory in plan-recovery/*-*; do # skips snapshots/, which may be a hung mount
+  for directory in plan-recovery/*-*; do # the pattern skips snapshots/, which may be a hung mount
     if [[ "${directory}" == "${RUN_DIR}" ]] || ! is_unfinished_run "${directory}"; then continue; fi
     host=$(get_host_of_recovery "${directory##*/}")
     if is_one_of "${host}" "${OTHER_SERVERS[@]}"; then command+=" --recovery-host ${host}"; fi
@@ -189,7 +191,7 @@ begin_run() {
     suffix=$(openssl rand -hex 4)
     run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
   fi
-  for directory in plan-recovery/*-*; do # skips snapshots/, which may be a hung mount
+  for directory in plan-recovery/*-*; do # the pattern skips snapshots/, which may be a hung mount
     if [[ "${directory}" != "${RUN_DIR}" && (-e "${directory}/id" || -d "${directory}/before") ]]; then
       run touch -- "${directory}/superseded"
     fi

@@ -17,7 +17,7 @@ set_aside() {
   done
 }
 
-# Like set_aside, but leaves the entries in place.
+# Copies files or directories from the data directory into RUN_DIR/before, for a rollback. An existing copy is kept.
 keep_copies() {
   local name
   run mkdir -p -- "${RUN_DIR}/before"

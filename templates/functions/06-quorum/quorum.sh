@@ -8,8 +8,8 @@
 # Reason: no probe can tell a powered-off server from a partitioned one, and the restore discards every other server's
 # etcd data.
 
-# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT, QUORUM_HOSTS (the servers
-# that cause the verdict) and TALLY (the count of voting members, for messages).
+# Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT (such as `lost` or `kept`),
+# QUORUM_HOSTS (the servers that cause that result) and TALLY (a phrase that says how many voting members can run).
 assess_survey() {
   local host result
   result=$(
@@ -141,7 +141,7 @@ require_known_server() {
 
 # Requires that --fenced names only other servers.
 # The voting members listed in a backup are accepted too, because the backup may name servers that the inventory lacks.
-# So is a host that has moved, for the machine at its former address.
+# A host whose IP address has changed is also accepted, because its old machine has to be fenced.
 require_valid_fenced_option() {
   local backup_voters="$1"
   local host fenced="${OPTIONS[--fenced]:-}"
@@ -197,9 +197,10 @@ confirm_fencing() {
   done
 }
 
-# Prints the servers that the operator must confirm as fenced: the unreachable ones, and those that have just moved,
-# because the old machine may still be running at the former address. A server whose Control Plane an earlier attempt
-# has stopped is left out: it is known to be stopped, and powering it off would take its databases down.
+# Prints the servers that the operator must confirm as powered off or isolated. These are the unreachable servers, and
+# those whose IP address has just changed, because the old machine may still be running at the old address. A server is
+# left out if an earlier attempt at this recovery has stopped its Control Plane: it is known to be stopped, and powering
+# it off would take its databases down.
 get_servers_to_fence() {
   local host service_state='silent'
   for host in "${SERVERS[@]}"; do

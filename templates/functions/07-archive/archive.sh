@@ -245,13 +245,14 @@ open_backup() {
   fi
 }
 
-# Writes the verified etcd snapshot of a backup that has been opened in a directory.
+# Writes the etcd snapshot of a backup to `target`. open_backup must have verified the backup into `directory` first. A
+# snapshot from an archive is checked against the manifest.
 extract_snapshot() {
   local file="$1" directory="$2" target="$3"
   local extraction checksum
   if [[ ! -e "${directory}/decoders" ]]; then # a bare snapshot
     cp -T --reflink=auto -- "${file}" "${target}"
-  elif is_plain_archive "${directory}"; then # two readers at once are faster, unless each has to decode
+  elif is_plain_archive "${directory}"; then # no decoding is needed, so extract and verify in parallel
     stream_snapshot "${file}" "${directory}" >"${target}" &
     extraction="$!"
     verify_archived_snapshot "${file}" "${directory}" || return

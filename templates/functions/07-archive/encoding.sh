@@ -1,7 +1,8 @@
 # An archive may be encrypted, compressed, or both in either order. The format is detected from the content rather than
 # the file name, because files get renamed in transit.
 
-# Prints archive, snapshot, or the program that decodes the file.
+# Detects a backup's format from its first bytes. Prints `archive`, `snapshot`, or the program that decrypts or
+# decompresses the file.
 get_backup_format() {
   local file="$1" magic
   magic=$(head -c 13 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || return
@@ -64,7 +65,8 @@ decode_backup() {
   fi
 }
 
-# Succeeds if a decoder has succeeded, or has rejected its input or the key. Fails for any other error.
+# Succeeds if age or a decompressor has either worked, or reported a damaged file or a wrong key. Fails for an error
+# that says nothing about the backup, such as a lack of memory.
 has_decoder_answered() {
   local status="$1" error="$2"
   local cut_off='unexpected (end of|eof)|premature end|ends unexpectedly'
@@ -74,8 +76,8 @@ has_decoder_answered() {
   has_answered "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
 }
 
-# Succeeds if an opened archive can be decoded to its end. The decoders are added one at a time, because the failure of
-# one looks like a truncated file to the next.
+# Succeeds if a backup archive can be decrypted and decompressed to its end. The pipeline is tested with one more
+# program each time, because the failure of one program looks like a truncated file to the next.
 is_decodable() {
   local file="$1" directory="$2"
   local count error status=0
@@ -108,7 +110,7 @@ read_archive_head() {
     status=0
     error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || status=$?
     size=$(stat -c %s -- "${directory}/head.tar")
-    # A decoder also fails when head has read enough.
+    # Ignore an error if head has read its full 16 MiB, because head then closes the pipe, which makes the decoder fail.
     if ((size < 16 * 1024 * 1024)) && ! has_decoder_answered "${status}" "${error}"; then
       report_program_failure "${format}" "${status}" "${error}" || abort
     fi
@@ -120,7 +122,8 @@ read_archive_head() {
   echo "${decoders[*]}" >"${directory}/decoders"
 }
 
-# Writes the etcd snapshot to standard output, from an archive that has been opened in a directory.
+# Writes the etcd snapshot in a backup archive to standard output. `directory` is where open_backup has unpacked the
+# archive's other files.
 stream_snapshot() {
   local file="$1" directory="$2"
   local -a decoders

@@ -1,7 +1,7 @@
 # The files that the Control Plane needs outside its data directory. They come from this machine, or else from this
 # host's archive.
 
-# Selects the opened archive in a directory as the source of the files that this machine lacks.
+# Sets the directory of the extracted backup from which the scripts take any file that this machine lacks.
 use_archive_files() { ARCHIVE_DIR="$1"; }
 
 has_archive_files() { [[ -n "${ARCHIVE_DIR:-}" ]]; }
@@ -11,7 +11,8 @@ assume_new_machine() { NEW_MACHINE='yes'; }
 
 is_new_machine_view() { [[ -n "${NEW_MACHINE:-}" ]]; }
 
-# Prints where a file can be read before anything is installed, or fails.
+# Prints the path at which a file can be read now: on this machine, or else in the extracted backup. Fails if neither
+# has it.
 locate_file() {
   local path="$1"
   local archived="${ARCHIVE_DIR:-/nonexistent}/files${path}"
@@ -34,8 +35,8 @@ require_file() {
   die 78 "${path}, which ${user} needs, is missing" 'copy it to this machine, then run this script again'
 }
 
-# Prints values that the opened backup has recorded about the running Control Plane, given as a jq filter. Bare
-# snapshots and archives of earlier releases have none.
+# Applies a jq filter to the backup's running.json, which describes the Control Plane that was running when the backup
+# was taken. Prints nothing for a plain etcd snapshot or an archive from an earlier release, which lack that file.
 get_recorded() {
   local filter="$1"
   local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
@@ -75,7 +76,8 @@ has_expired_certificate() {
   ! is_successful '^1 .*certificate will expire' openssl x509 -noout -checkend 0 -in "${file}"
 }
 
-# Installs the opened archive's files and mounted directories, except for those that this machine has.
+# Installs the files from the extracted backup that this machine lacks, and creates any missing directory that the
+# Control Plane mounts.
 install_archived_files() {
   local paths='' path
   if ! has_archive_files; then return; fi

@@ -24,7 +24,8 @@ get_address_in() {
   if [[ "${location}" =~ ^\[(.*)\] ]]; then echo "${BASH_REMATCH[1]}"; else echo "${location%%:*}"; fi
 }
 
-# Prints why a target of rsync or rclone is not off this host, or nothing.
+# Checks that a backup destination for rsync or rclone is on another machine. Prints the problem if not, or else
+# nothing.
 get_target_problem() {
   local program="$1" target="$2" proxy="$3"
   local directory='' address=''
@@ -33,7 +34,7 @@ get_target_problem() {
   elif [[ "${program}" == 'rclone' ]]; then # a remote can be a local directory too
     directory=$(call_rclone 60 "${proxy}" backend features "${target}" 2>/dev/null \
       | jq -r 'select(.Features.IsLocal) | .Root') || directory=''
-  elif [[ "${target}" != rsync://* ]]; then # a daemon's port on this host may be a tunnel
+  elif [[ "${target}" != rsync://* ]]; then # an rsync:// URL on this host may be a tunnel to another
     address=$(get_address_in "${target}") || return
   fi
   if [[ -n "${address}" ]] && is_own_address "${address}"; then

@@ -1,10 +1,12 @@
-# Keeps a revival from cutting this host's databases off from the surviving ones for up to 90 s.
+# Works around a side effect of reviving the Swarm (docker swarm init --force-new-cluster), which can cut this host's
+# databases off from those on other hosts for up to 90 s.
 #
 # A revival restarts Docker's network agent, which announces by gossip that it is leaving. The other Swarm nodes try to
 # reconnect to a node that has left only once a minute, but to a silent node every second. So a routing rule drops the
 # announcement.
 
-# Drops Docker's outgoing gossip. This only saves time, so a failure is ignored. A reboot removes the rule.
+# Adds a routing rule that drops Docker's outgoing gossip, so that other Swarm nodes never hear this node leave, and
+# reconnect to it sooner. This only saves time, so a failure is ignored. A reboot removes the rule.
 mute_gossip() {
   if ! has_port_rules; then return 0; fi
   EXIT_HOOKS+=(unmute_gossip)
@@ -13,7 +15,8 @@ mute_gossip() {
   if run ip rule add pref 1 ipproto udp sport 7946 blackhole; then HAS_MUTED_GOSSIP='yes'; fi
 }
 
-# Before 4.17, Linux ignores the protocol and port of a rule, and would drop every packet.
+# Succeeds if the kernel supports routing rules that match a port. Before 4.17, Linux ignores a rule's protocol and
+# port, and would drop every packet.
 has_port_rules() {
   local release
   release=$(uname -r) || abort
@@ -28,7 +31,8 @@ unmute_gossip() {
   HAS_MUTED_GOSSIP='no'
 }
 
-# Also asks the kernel, because a script that was killed may have left the rule behind.
+# Succeeds if the routing rule that drops Docker's gossip is in place. This also lists the kernel's rules, because an
+# earlier script that was killed may have left the rule behind.
 is_gossip_muted() {
   local rules
   if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi

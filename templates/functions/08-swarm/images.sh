@@ -13,9 +13,9 @@ probe_own_image() {
   if [[ -n "${id}" ]]; then docker_once inspect --format '{{.Config.Image}}' "${id}"; fi
 }
 
-# Gives the Control Plane's image its tag. Swarm pulls NAME:TAG@DIGEST, and Docker then knows the image only by its
-# digest. A service that is deployed without a registry asks for NAME:TAG, and would not start here. A failure is only a
-# warning, because most hosts have a registry.
+# Tags the Control Plane's image on this machine. Swarm pulls NAME:TAG@DIGEST, and Docker then knows the image only by
+# its digest. A service that is deployed without a registry asks for NAME:TAG, and would not start here. A failure is
+# only a warning, because most hosts have a registry.
 tag_own_image() {
   local image
   if image=$(retry_once probe_own_image); then
@@ -25,7 +25,8 @@ tag_own_image() {
   fi
 }
 
-# A tag that names another image is left alone, because the operator may have pulled it for an upgrade.
+# Tags the local image NAME:TAG@DIGEST as NAME:TAG. If that tag already points to another image, this only warns,
+# because the operator may have pulled that image for an upgrade.
 tag_image() {
   local image="$1" tag="${1%@*}"
   local pinned_id tagged_id
@@ -47,8 +48,8 @@ tag_image() {
   fi
 }
 
-# Prints the name under which this machine has an image that a stack file names, or nothing. The name may include a
-# digest: that of the Control Plane's last container, or the one recorded in the backup.
+# Looks on this machine for the image that a stack file names, and prints a reference to it, or nothing. If the tag is
+# missing, this tries the digest of the Control Plane's last container, and the digest recorded in the backup.
 find_local_image() {
   local image="$1"
   local own recorded candidate

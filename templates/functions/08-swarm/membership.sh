@@ -24,7 +24,7 @@ assess_swarm_membership() {
 probe_swarm_membership() {
   local fields node_state node manager known_managers
   DOCKER_INFO=$(docker_once info --format '{{json .}}' 2>/dev/null) || return
-  printf '%s\n' "${DOCKER_INFO}" >"${SCRATCH}/docker-info" # for join_swarm, because asking can take 20 s
+  printf '%s\n' "${DOCKER_INFO}" >"${SCRATCH}/docker-info" # for join_swarm: "docker info" can take 20 s
   fields=$(get_docker_info '.Swarm | [.LocalNodeState, .NodeID, .RemoteManagers[]?.NodeID] | join(",")') || return
   IFS=, read -r node_state node known_managers <<<"${fields}"
   manager=$(get_recorded_node "${RECOVERY_HOST}") || return
@@ -41,8 +41,9 @@ probe_swarm_membership() {
   fi
 }
 
-# Succeeds if this machine is the only manager of its Swarm. That detects a second revival on this machine, which splits
-# off a separate Swarm with the same certificates. Docker reports the number of managers only if it has a leader.
+# Succeeds if this machine is the only manager of its Swarm. That happens if someone has also run "docker swarm init
+# --force-new-cluster" here, which splits off a separate Swarm with the same certificates. Docker reports the number of
+# managers only if it has a leader.
 is_only_manager() {
   is_true '.Swarm | .ControlAvailable and .Managers == 1 and [.RemoteManagers[]?.NodeID] == [.NodeID]' \
     <<<"${DOCKER_INFO}"
@@ -98,11 +99,12 @@ announce_node_replacement() {
   add_irreversible "removing the former node of ${host} from the Swarm"
 }
 
-# Announces whether start_client_service will move a client host's service to a new Swarm node.
+# If a client host's service will be moved to a new Swarm node, adds that to the effects that the operator has to
+# confirm.
 announce_client_node() {
   local host="$1"
   local state
-  state=$(probe_service_node "${SERVICE_OF["${host}"]}") || state='' # a new Swarm does not know its node
+  state=$(probe_service_node "${SERVICE_OF["${host}"]}") || state='' # fails if the node was in an earlier Swarm
   if [[ "${state}" == 'ready' ]]; then return 0; fi
   state=$(probe_client_node "${host}") || state=''
   if [[ "${state}" == 'ready as '* ]]; then announce_node_replacement "${host}"; fi
@@ -159,7 +161,7 @@ resign_as_manager() {
   load_docker_info
   node=$(get_docker_info .Swarm.NodeID)
   state=$(probe_manager_role)
-  if [[ "${state}" == 'manager' ]]; then state=$(probe_recovery_node) || return 0; fi # it has no leader
+  if [[ "${state}" == 'manager' ]]; then state=$(probe_recovery_node) || return 0; fi # the Swarm has no leader
   if [[ "${state}" != 'ready' ]]; then return 0; fi
   # Change: docker node demote <this node>
   run docker_retry node demote "${node}"

@@ -20,10 +20,11 @@ restart_stale_clients() {
   done
 }
 
-# Sets RESTARTS to the hosts that the verify script still has to restart under the given policy, with this host last. A
-# gated server is restarted under any policy, because Swarm cannot remove the gate's mount without a restart. A server
-# that joined as a new host has never seen the old cluster, so a rolling restart skips it. If all other servers are new,
-# a rolling restart skips this host too.
+# Sets RESTARTS to the hosts whose Control Plane still has to be restarted under the given restart policy, with this
+# host last. A server whose service still has a gate (the bind mount that kept it from starting with old data) is
+# restarted under any policy, because Swarm cannot remove a mount without a restart. A rolling restart skips a server
+# that joined as a new host, because that server has never seen the old cluster. If all other servers are new, it skips
+# this host too.
 select_restarts() {
   local policy="$1"
   local host saved_delay
@@ -69,7 +70,7 @@ restart_hosts() {
     wait_for_service "${SERVICE_OF["${host}"]}" "${DEADLINE_API}" "${host} to restart" \
       running probe_new_task "${SERVICE_OF["${host}"]}" "${old_task_of["${host}"]}"
     wait_for_healthy_hosts "${host}"
-    run touch -- "${RUN_DIR}/restarting.${host}" # verification counts from this time
+    run touch -- "${RUN_DIR}/restarting.${host}" # verification reads this file's time as the restart time
     run mv -T -- "${RUN_DIR}/restarting.${host}" "${RUN_DIR}/restarted.${host}"
   done
 }

@@ -1,7 +1,8 @@
 # Requires that this machine manages a Swarm that has a leader or can be revived, and that no other recovery has marked,
 # or else has a stack file to create one.
-# Sets SWARM_ACTION to the way in which this machine gets a Swarm with a leader: keep, revive, create, or replace (leave
-# the Swarm and create a new one, because this machine's address has changed).
+# Sets SWARM_ACTION to how this machine gets a Swarm with a leader: keep, revive (docker swarm init
+# --force-new-cluster), create, or replace (leave the Swarm and create a new one, because this machine's address has
+# changed).
 assess_swarm() {
   local node_state
   load_docker_info
@@ -25,7 +26,7 @@ assess_swarm() {
   SWARM_ACTION=$(get_swarm_action)
   if [[ "${SWARM_ACTION}" == 'revive' ]]; then
     require_safe_revival
-    if is_interviewing; then return; fi # the operator's screen says so
+    if is_interviewing; then return; fi # the confirmation prompt already warns of the restart
     if is_guided; then inform_once "Reviving the Swarm restarts this host's containers" && return; fi
     warn "reviving the Swarm restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
   else
@@ -183,15 +184,16 @@ require_no_foreign_mark() {
   fi
 }
 
-# Prints which of the given servers has become the recovery host, or nothing. A recovery marks its host with a node
-# label. For a minute after a revival, however, the other managers are demoted and cannot read labels. During that
-# minute, the recovery host is the only one that listens on the manager port.
+# Prints which of the given servers is being used as the recovery host, or nothing. A recovery sets the label
+# plan.recovery on its host's Swarm node. But for a minute after "docker swarm init --force-new-cluster", the other
+# managers are demoted and cannot read labels. During that minute, the recovery host is recognized as the only server
+# that listens on the manager port.
 find_reviving_host() {
   local stopped="$1"
   local state host address
   state=$(with_timeout 2 'docker' info --format '{{json .}}' 2>/dev/null \
     | jq -r '.Swarm | "\(.LocalNodeState) \(.ControlAvailable)"') || return 0 # phase 1 reports what is wrong with Docker
-  if ! is_one_of "${HOST}" "${SERVERS[@]}"; then return 0; fi # a client host is a worker with or without a revival
+  if ! is_one_of "${HOST}" "${SERVERS[@]}"; then return 0; fi # a client host is always a Swarm worker
   for host in ${stopped}; do
     address=$(get_url_at tcp://:2377 "${ADDRESSES_OF["${host}"]%% *}")
     if ! is_listening "${address}" 0.3; then continue; fi
@@ -231,7 +233,7 @@ revive_swarm() {
   listing=$(
     jq_revival_addresses -r --arg address "${address}" --arg interface "${interface}" \
       "${docker_root}/swarm/docker-state.json"
-    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # Raft keeps the others
+    get_swarm_setting '{dataPathPort, addressPools, subnetSize}' | jq_swarm_init_options -r # other settings survive
   )
   mapfile -t settings <<<"${listing}"
   # When: the Swarm has other nodes that may have survived
@@ -251,8 +253,8 @@ systemctl restart docker, then run this script again. The last resort is a new S
   load_docker_info
   # When: the Swarm has other nodes that may have survived
   unmute_gossip
-  # If this revival failed, the leader may be a host on which another operator is recovering. This script would go on to
-  # stop that host's Control Plane, so check for the other recovery's mark.
+  # If --force-new-cluster failed here, the Swarm's leader may be a host on which another operator is running a
+  # recovery. This script would go on to stop that host's Control Plane, so check for that recovery's node label.
   if [[ "${is_revived}" == 'no' ]]; then require_no_foreign_mark; fi
 }
 
@@ -317,7 +319,7 @@ stop_database_container() {
   run with_timeout 5 'docker' exec --env PGDATA=/opt/pgedge/data/pgdata "${id}" \
     sh -c "${stop}; pg_ctl status" || status=$?
   # Change: docker kill <container> (once its Postgres has stopped)
-  if ((status == not_running)); then run docker_once kill "${id}" || true; fi # it may have just exited
+  if ((status == not_running)); then run docker_once kill "${id}" || true; fi # the container may have just exited
 }
 
 # Prints the IP address for Docker to advertise, because Docker accepts no host name. Debian resolves a machine's own

@@ -1,6 +1,6 @@
 # A Swarm's own ports, address pool and other settings. Firewalls and routes depend on them, so a new Swarm keeps them.
 
-# Prints the settings that Docker knows now, as JSON.
+# Prints the Swarm's current settings, such as its ports and address pool, as JSON.
 get_swarm_settings() {
   local docker_root state=''
   docker_root=$(get_docker_info .DockerRootDir) || return
@@ -10,8 +10,9 @@ get_swarm_settings() {
   jq_swarm_settings -nc <<<"${DOCKER_INFO} ${state}"
 }
 
-# Sets SWARM_SETTINGS by merging four sources, of which a later one overrides an earlier one: this host's newest
-# archive, the backup that is being restored, the Swarm that this recovery has left, and Docker.
+# Sets SWARM_SETTINGS to the Swarm's ports, address pool and other settings. They are merged from four sources, from
+# lowest to highest priority: this host's newest backup, the backup that is being restored, the settings that this
+# recovery saved before it left the old Swarm, and the running Docker.
 load_swarm_settings() {
   SWARM_SETTINGS=$(
     {

@@ -1,5 +1,5 @@
-# Checks that a new Swarm could run this host's Control Plane from a stack file. Phase 1 and the rehearsal both use
-# these checks.
+# Checks that a new Swarm could run this host's Control Plane from a stack file. Phase 1 uses these checks, and so does
+# the rehearsal (the scheduled test restore of a backup).
 
 require_deployable_stack() {
   local file="$1"
@@ -57,7 +57,8 @@ require_external_objects() {
   done <<<"${objects}"
 }
 
-# Swarm rejects a task whose bind mount has no source.
+# Checks that the source of each bind mount in the stack file exists here or in the backup. Swarm rejects a task
+# otherwise.
 require_mount_sources() {
   local stack="$1"
   local paths path directories
@@ -80,13 +81,13 @@ require_planned_environment() {
   local environment="$1" fix="$2"
   local host_id running changed
   host_id=$(sed -n 's/^PGEDGE_HOST_ID=//p' <<<"${environment}" | tail -n 1)
-  if [[ "${host_id:-${HOST}}" != "${HOST}" && "${host_id}" != *'{{'* ]]; then # Swarm fills in templates
+  if [[ "${host_id:-${HOST}}" != "${HOST}" && "${host_id}" != *'{{'* ]]; then # skip a Swarm template
     die 78 "the stack file starts ${HOST} as ${host_id}" "${fix}"
   fi
   require_planned_ports 'the stack file' "${environment}" ''
 
-  # Compares the stack file with the environment that the backup recorded. The etcd mode is ignored, because gating a
-  # service sets it. The warning omits the values, which may be passwords.
+  # Compares the stack file with the environment that the backup recorded. PGEDGE_ETCD_MODE is ignored, because a
+  # recovery sets that variable itself (see gate_service). The warning omits the values, which may be passwords.
   running=$(get_recorded '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
   if ! has_archive_files || [[ -z "${running}" ]]; then return; fi
   changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}") || has_status 1 || abort
@@ -125,9 +126,10 @@ require_stack_image() {
 }
 
 # Requires that the Control Plane's service is not placed by a host name that this machine no longer has.
-# Without a leader the service cannot be read, but the check cannot wait for the revival, which takes the databases
-# down. So this refuses if the last container had another host name and the stack file also requires that name. Neither
-# is proof alone: the stack file may be outdated, and a container's host name may come from "hostname:".
+# Without a Swarm leader, the service's constraints cannot be read. The check cannot wait until the Swarm has been
+# revived, because that takes the databases down. So this exits if the last container had another host name and the
+# stack file also requires that name. Neither is proof alone: the stack file may be outdated, and a container's host
+# name may come from "hostname:".
 require_unchanged_host_name() {
   local service former current stack constraints
   if ! is_one_of "${SWARM_ACTION}" keep revive; then return 0; fi # a new Swarm pins the service to this node

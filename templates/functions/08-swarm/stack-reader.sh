@@ -80,7 +80,8 @@ has_stack_variables() {
 
 # The functions below take the output of read_stack_file.
 
-# Prints the values at the paths that match an extended regular expression.
+# Prints the values in a parsed stack file whose paths, such as /services/host-1/image, match an extended regular
+# expression.
 get_stack_values() {
   local stack="$1" pattern="$2"
   awk -F '\t' -v pattern="^${pattern}\$" '$1 ~ pattern { print $2 }' <<<"${stack}"

@@ -7,8 +7,8 @@ require_stack_source() {
   require_deployable_stack "${STACK_SOURCE}"
 }
 
-# Sets STACK_SOURCE to the stack file on this machine, or else the one in the restored backup, or else the one in the
-# latest archive that has any.
+# Sets STACK_SOURCE to the path of a Docker stack file. Prefers the file on this machine, then the copy in the backup
+# that is being restored, then the copy in the newest local backup that has one.
 find_stack_source() {
   local file="$1"
   local backups backup
@@ -110,7 +110,8 @@ record_pins() {
   run write_file "${RUN_DIR}/pins" <<<"${pins}"
 }
 
-# Prints a stack file with each node.id constraint set to the current node of the service above it.
+# Prints a stack file in which each node.id constraint names the Swarm node to which its service is pinned now. `pins`
+# has a line of SERVICE NODE_ID for each service.
 get_corrected_stack() {
   local file="$1" pins="$2"
   PINS="${pins}" awk '
@@ -191,7 +192,8 @@ report_deploy_command() {
   remind "to deploy the stack, keep the option that leaves each host its image. Run ${place}: ${command}"
 }
 
-# A deploy keeps a service's image only if the file names the same image as at the last deploy, which a label records.
+# Warns about each service whose image would change at the next "docker stack deploy". A deploy keeps a service's image
+# only if the stack file names the same image as at the last deploy, which the label com.docker.stack.image records.
 report_image_changes() {
   local file="$1"
   local stack deployed host images running previous next
@@ -199,7 +201,7 @@ report_image_changes() {
   deployed=$(get_deployed_hosts "${HOSTS[@]}")
   for host in ${deployed}; do
     next=$(get_stack_image "${stack}" "${SERVICE_OF["${host}"]}")
-    if [[ -z "${next}" || "${next}" == *'$'* ]]; then continue; fi # only the operator's shell has the variable
+    if [[ -z "${next}" || "${next}" == *'$'* ]]; then continue; fi # the image depends on a shell variable
     images=$(get_service_spec "${SERVICE_OF["${host}"]}" \
       '"\(.TaskTemplate.ContainerSpec.Image) \(.Labels["com.docker.stack.image"])"')
     read -r running previous <<<"${images}"

@@ -14,8 +14,8 @@ assess_data_currency() {
   if [[ "${source}:${has_leader}" == 'local:no' ]] || was_data_current; then IS_DATA_CURRENT='yes'; fi
 }
 
-# Succeeds if an earlier attempt found the data current, and the revision has not grown since. Once phase 2 has set the
-# data aside, the earlier result stands.
+# Succeeds if an earlier attempt at phase 1 found that this host's etcd data has missed no Patroni failover, and the
+# etcd revision has not grown since. Once phase 2 has moved that data aside, the revision is no longer checked.
 was_data_current() {
   local revision
   has_marker current || return 1
@@ -28,8 +28,8 @@ record_data_currency() {
   if [[ "${IS_DATA_CURRENT}" == 'yes' ]]; then
     run write_file "${RUN_DIR}/current" <"${RUN_DIR}/revision"
   elif has_marker current; then
-    # The data no longer counts as current. Phase 3 may already have trusted the recorded primaries, so it has to run
-    # again to hold their nodes.
+    # An earlier attempt found the etcd data up to date, but now it may have missed a failover. Phase 3 may already have
+    # trusted the primaries that etcd records, so make it run again, to block promotion on their nodes.
     run rm -f -- "${RUN_DIR}"/*-rewrite-on-*.done "${RUN_DIR}/current"
   fi
 }

@@ -103,7 +103,7 @@ require_known_stored_servers() {
 require_no_own_corruption() {
   local alarms member
   if ! alarms=$(retry_once etcdctl_timed alarm list); then
-    shut_down_temporary_etcd # which reports it if etcd has died
+    shut_down_temporary_etcd # this reports the error if etcd has crashed
     die 75 'could not list the alarms of the temporary etcd' 'run this script again'
   fi
   if [[ "${alarms}" != *CORRUPT* ]]; then return 0; fi
@@ -127,7 +127,8 @@ report_salvage_loss() {
   fi
 }
 
-# If the cluster briefly regained quorum between the copy and the stop, the snapshot is out of date.
+# Saves the etcd snapshot again if etcd/ has advanced since it was copied. That happens if the cluster briefly regains
+# quorum before the Control Plane is stopped.
 refresh_stale_snapshot() {
   local digest revision
   digest=$(get_data_digest etcd)

@@ -72,7 +72,7 @@ has_been_restored() {
   local directory stage
   for directory in "plan-recovery/${PLAN}"-*; do
     if has_any_file "${directory}"/{undone,undo-on-*.done,quorum-intact}; then continue; fi
-    stage=$(get_recovery_stage "${directory}") || abort # a later attempt may have superseded it
+    stage=$(get_recovery_stage "${directory}") || abort # the stage, unlike the state, ignores later recoveries
     if is_one_of "${stage}" started finished; then return 0; fi
   done
   return 1
@@ -216,8 +216,8 @@ get_own_revision() {
   fi
 }
 
-# Announces which data will be restored, and sets RESTORED_FILE to the database file, snapshot or backup that contains
-# that data.
+# Adds the source and revision of the etcd data to the effects that the operator has to confirm. Sets RESTORED_FILE to
+# the database file, snapshot or backup that will be restored.
 announce_source() {
   local own_revision
   if [[ "${SOURCE}" == 'restored' ]]; then
@@ -244,7 +244,7 @@ announce_source() {
   fi
 }
 
-# Exits because this host's data cannot be used, and lists the other sources.
+# Exits because this host's etcd data cannot be used, and lists the backups that could be restored instead.
 # Rarely: this host's data cannot be used
 die_with_backups() {
   local problem="$1"
@@ -290,7 +290,8 @@ is_in_use() {
   has_status 3 || abort
 }
 
-# Writes RUN_DIR/snapshot.db, with its revision and its source next to it.
+# Writes the etcd snapshot that phase 2 will restore to RUN_DIR/snapshot.db, from this host's data or from a backup. The
+# files `revision` and `source` next to it record its revision and where it came from.
 prepare_snapshot() {
   local candidate="${RUN_DIR}/saving.db" origin="${DATA_DIR}/etcd" revision='' report
   unset IS_SNAPSHOT_VERIFIED
@@ -309,14 +310,14 @@ prepare_snapshot() {
     run extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${candidate}"
     origin="${BACKUP_FILE}" revision="${BACKUP_REVISION}"
   fi
-  # A snapshot that was salvaged or extracted from an archive has just been hashed, so a restore in the same script need
-  # not verify the checksum again.
+  # A snapshot that was made from this host's data, or extracted from an archive, has just been hashed. So a restore in
+  # the same script need not verify the checksum again.
   # shellcheck disable=SC2034  # not every script restores
   if [[ "${origin}" == "${DATA_DIR}/etcd" || -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
   require_highest_revision "${revision}"
   if [[ "${SOURCE}" == 'local' ]]; then report_salvage_loss "${revision}"; fi
 
-  # Whatever an earlier attempt derived from its snapshot is now out of date.
+  # The snapshot is about to be replaced, so delete the check results and restored data of any earlier attempt.
   if has_marker id; then run rm -f -- plan-recovery/seal; fi
   run rm -rf -- "${RUN_DIR:?}/new" "${RUN_DIR:?}"/*.done
   run mv -T -- "${candidate}" "${RUN_DIR}/snapshot.db"

@@ -1,5 +1,5 @@
 # Converts the output of "docker service inspect" to the fields that "docker inspect" would print for its container.
-# The source of a volume is a name, and its files are taken to be in Docker's default place.
+# A service refers to a volume only by name, so this assumes that the volume is under /var/lib/docker/volumes.
 .[0].Spec.TaskTemplate.ContainerSpec
 | {
     Args: (.Command[1:] + .Args),

@@ -33,7 +33,7 @@ docker_retry() {
 # Runs a Docker command without retries, for probes. The limit exceeds the 20 s for which Docker looks for a leader.
 docker_once() { with_timeout 30 'docker' "$@"; }
 
-# Sets DOCKER_INFO. Asking can take 20 s while the Swarm has no leader, so the answer is kept.
+# Caches the output of "docker info" in DOCKER_INFO, because that command can take 20 s while the Swarm has no leader.
 load_docker_info() { DOCKER_INFO=$(docker_retry info --format '{{json .}}'); }
 
 get_docker_info() {
@@ -46,7 +46,7 @@ get_containers() { docker_retry ps --quiet --filter "label=com.docker.swarm.serv
 # Prints the newest container of this host's service as JSON, or nothing if there is none.
 get_latest_container() {
   local id container
-  for _ in 1 2 3 4 5; do # Swarm may replace it between the two commands
+  for _ in 1 2 3 4 5; do # Swarm may replace the container between "ps" and "inspect"
     id=$(docker_retry ps --all --latest --quiet --filter "label=com.docker.swarm.service.name=${SERVICE}")
     if [[ -z "${id}" ]]; then return; fi
     if container=$(docker_once inspect "${id}" 2>&1); then
@@ -87,7 +87,7 @@ get_nodes() {
   docker_retry node inspect "${ids[@]}"
 }
 
-# Like get_nodes, without waiting for a leader.
+# Prints all Swarm nodes as a JSON array. Unlike get_nodes, this does not retry while the Swarm has no leader.
 probe_nodes() {
   local listing
   local -a ids
@@ -96,7 +96,7 @@ probe_nodes() {
   docker_once node inspect "${ids[@]}"
 } 2>/dev/null
 
-# Prints elected or none. Without a leader, Docker says so or hangs.
+# Prints `elected` if the Swarm has a leader, and otherwise `none`. Without a leader, "docker node ls" fails or hangs.
 probe_swarm_leader() {
   local error status=0
   local leaderless='does not have a leader|no elected cluster leader|deadline ?exceeded|code = (unavailable|canceled)'

@@ -1,6 +1,7 @@
-# Gates the service of a lost server, so that it cannot start with its old data. The gate is a bind mount whose source
-# exists only once the recovery script on that server has created it. Swarm retries the task until then, and so starts
-# the server as soon as the gate is open. Labels save the original settings for ungate_service.
+# Keeps a lost server's Control Plane from starting with its old etcd data, by adding a gate to its Swarm service. The
+# gate is a bind mount of a directory that exists only after the recovery script on that server has created it. Until
+# then the task fails and Swarm retries it, so it starts as soon as the directory exists. The service's original
+# settings are saved in labels, from which ungate_service restores them.
 gate_service() {
   local service="$1" data_dir="$2" recovery_id="$3"
   local gate="${data_dir}/plan-recovery/joined/${recovery_id}"
@@ -26,7 +27,8 @@ get_saved_restart_delay() {
   get_service_spec "${service}" '.Labels["plan.recovery.env"]'
 }
 
-# Updates a service with the given options, and removes its gate if it has one.
+# Updates a Swarm service with the given options. If the service has a gate (the bind mount that keeps it from starting
+# with old data), also removes the gate and restores the original settings.
 ungate_service() {
   local service="$1"
   local saved_delay saved_mode limits limit

@@ -1,6 +1,6 @@
 # How the Control Plane is installed on this host: its version and the files that it reads.
 
-# Reads paths inside a container, and prints where its mounts put them on this host.
+# Translates paths inside a container, read from standard input, to paths on this host, using the container's mounts.
 map_container_paths() {
   local mounts="$1"
   jq -Rr --argjson mounts "${mounts}" '. as $path

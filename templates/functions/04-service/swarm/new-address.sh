@@ -1,6 +1,7 @@
 apply_new_address() { set_service_address "${HOST}" "${SERVICE}"; }
 
-# The Control Plane advertises the addresses in its environment to etcd, and puts them into its certificate.
+# Puts a host's new IP address into the environment of its Swarm service. The Control Plane advertises the addresses in
+# its environment to etcd, and puts them into its certificate.
 set_service_address() {
   local host="$1" service="$2"
   local settings setting
@@ -13,9 +14,9 @@ set_service_address() {
   run docker_retry service update --detach "${changes[@]}" "${service}"
 }
 
-# Succeeds if this host is moving, and its Swarm node has an address that the machine no longer has. A node keeps the
-# address with which it joined, even through a revival. That address stays valid if the Swarm uses a network that has
-# not changed.
+# Succeeds if this host's IP address has changed, and its Swarm node still advertises an address that the machine no
+# longer has. A node keeps the address with which it joined, even after "docker swarm init --force-new-cluster". The
+# node's address is still valid if the Swarm runs on a separate network that has not changed.
 has_stale_swarm_address() {
   local address docker_root
   is_relocating || return 1
@@ -41,12 +42,13 @@ restart_running_instance() {
   local containers id
   containers=$(docker_retry ps --quiet --filter "label=pgedge.instance.id=${instance}")
   # Change: docker stop <container> (of that instance, if it is running)
-  for id in ${containers}; do run docker_once stop "${id}" || true; done # it may have just exited
+  for id in ${containers}; do run docker_once stop "${id}" || true; done # the container may have just exited
 }
 
-# Copies the configuration unchanged: on Swarm, instances connect over their database's own network, whose addresses do
-# not change when a host moves.
+# Passes a patroni.yaml through unchanged. Only on systemd does pg_hba need editing when a host's IP address changes: on
+# Swarm, Postgres instances connect over their database's own network, whose addresses stay the same.
 admit_moved_hosts() { cat; }
 
-# On Swarm there is nothing to renew, because an instance's certificate has only its name on the database's network.
+# Does nothing on Swarm. A Postgres instance's certificate needs no renewal when its host's IP address changes, because
+# it contains only the instance's name on the database's network.
 renew_instance_certificate() { :; }

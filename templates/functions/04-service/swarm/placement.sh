@@ -10,7 +10,7 @@ probe_service_node() {
   local node task
   node=$(docker_once service inspect "${service}" | jq -r '[.[0].Spec.TaskTemplate.Placement.Constraints[]?
     | capture("^ *node.(id|hostname) *== *(?<node>[^ ]+)").node] | last // empty') || return
-  if [[ -z "${node}" ]]; then # placed by a label
+  if [[ -z "${node}" ]]; then # the service is placed by a node label, so use its latest task's node
     task=$(docker_once service ps -q "${service}" | sed -n 1p) || return
     node=$(docker_once inspect "${task}" | jq -r '.[0].NodeID // empty') || return
   fi
@@ -22,7 +22,7 @@ probe_node() {
   docker_once node inspect --format '{{.Status.State}}' "${node:-none}" | grep .
 } 2>/dev/null
 
-# Pins a service to the node of a replacement machine, and drops the node that it replaces.
+# Constrains a service to run on the Swarm node of a replacement machine, and removes the old node from the Swarm.
 pin_service() {
   local service="$1" node="$2"
   local old_node constraints constraint
@@ -55,7 +55,8 @@ is_unknown_node() {
   [[ "${error,,}" == *'no such node'* || "${error}" == *"node ${node} not found"* ]]
 }
 
-# Starts a client host's Control Plane, which a Swarm worker cannot do for itself.
+# Starts the Control Plane of a client host (a host without an etcd member). This runs on a Swarm manager, because a
+# client host is a worker and cannot scale its own service.
 start_client_service() {
   local host="$1"
   local service="${SERVICE_OF["${host}"]}"
@@ -77,10 +78,11 @@ start_client_service() {
   run docker_retry service scale --detach "${service}=1"
 }
 
-# Moves a client host's service to a new Swarm node. A manager cannot see which images that node has, so without a
-# registry this has to infer it. A host that is still registered has its old disk, and so has the image with its digest.
-# A new machine can get the digest only from a registry, so its service uses the version tag alone.
-# The service is pinned last, because a rerun treats a pinned service as completely moved.
+# Moves a client host's Control Plane service to a new Swarm node. If no registry serves the service's image, the node
+# must already have that image, but a manager cannot check this. A host that is still registered has its old disk, and
+# so has the image under its digest. A new machine can get a digest only from a registry, so its service is changed to
+# use the version tag alone. The placement constraint is changed last, because a rerun takes it as proof that the move
+# is complete.
 move_client_service() {
   local service="$1" node="$2" host="${3:-}"
   local image advice
@@ -97,7 +99,8 @@ move_client_service() {
   pin_service "${service}" "${node}"
 }
 
-# Prints `ready as NODE_ID` for a ready node at one of the host's addresses, or else the state of its service's node.
+# Looks for a ready Swarm node at one of a host's addresses, and prints `ready as NODE_ID`. If there is none, prints the
+# state of the node on which the host's service is placed.
 probe_client_node() {
   local host="$1"
   local address ip_addresses node
@@ -118,10 +121,11 @@ has_new_node() {
   [[ -n "${pinned}" && "${state}" == 'ready as '* && "${state##* }" != "${pinned}" ]]
 }
 
-# Prints evidence that a host's old machine is up, or fails unless the Swarm node of its service is ready.
+# If the Swarm node of a host's service is ready, prints a phrase that says so, as evidence that the host's original
+# machine is up. Otherwise fails.
 describe_ready_node() {
   local host="$1"
   local state
-  state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # only a manager with a leader can ask
+  state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # needs a Swarm manager with quorum
   [[ "${state}" == 'ready' ]] && echo 'its old node is ready in the Swarm'
 }

@@ -1,6 +1,7 @@
 # Requires that Docker can write its state, and that the clock fits its Swarm certificate.
-# Docker is not asked where its state is, because it may not have started, and takes 20 s to answer without a leader.
-# The argument is `revival` in the script that can revive the Swarm.
+# Docker's data directory is read from daemon.json rather than "docker info", because Docker may not have started, and
+# takes 20 s to answer without a Swarm leader. The argument is `revival` if the calling script can run "docker swarm
+# init --force-new-cluster", which renews an expired certificate.
 require_sound_machine() {
   local purpose="${1:-}"
   local docker_root='' certificate
@@ -32,7 +33,8 @@ can_renew_by_revival() {
   is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"
 }
 
-# Swarm does not start a service that is placed by a former host name. Takes the output of "docker service inspect".
+# Exits if a service has a node.hostname constraint that this machine does not match, for example after being renamed.
+# Swarm would not start the service here. Takes the output of "docker service inspect".
 require_placement_here() {
   local service="$1"
   local constraints
@@ -41,7 +43,7 @@ require_placement_here() {
   require_host_name_in "${constraints}"
 }
 
-# Refuses if one of these placement constraints asks for another host name. Swarm ignores the case of both.
+# Exits if a node.hostname placement constraint does not match this machine's host name. Like Swarm, this ignores case.
 require_host_name_in() {
   local constraints="$1"
   local constraint wanted current node DOCKER_INFO="${DOCKER_INFO:-}"
@@ -60,6 +62,6 @@ require_host_name_in() {
 # Requires that the service of a returning host is not placed by a former host name, if the Swarm can be asked.
 require_returning_placement() {
   local service
-  service=$(probe_own_service) || return 0 # only a manager with a leader can ask
+  service=$(probe_own_service) || return 0 # needs a Swarm manager with quorum
   require_placement_here "${service}"
 }

@@ -36,7 +36,8 @@ has_version_tag() {
   [[ "${name##*/}" == *:*[0-9]* ]]
 }
 
-# `docker stack deploy` pins a service to a digest, but `docker load` restores only tags. The image must have a version tag.
+# Makes a service refer to its image by tag alone. `docker stack deploy` pins a service to a digest, but an image from
+# `docker load` has only its tags. The caller must check that the tag names a version.
 drop_digest() {
   local service="$1" image="$2"
   info "No registry serves ${image}, so ${service} now uses the tag alone"
@@ -44,7 +45,8 @@ drop_digest() {
   run docker_retry service update --detach --no-resolve-image --image "${image%@*}" "${service}"
 }
 
-# Prints how to use a loaded image that has lost its digest, and whose tag does not say which version it is.
+# Prints instructions for running a service on an image from `docker load`. They are needed if the service's tag, such
+# as "latest", does not name a version, because a loaded image has no digest to identify it.
 describe_version_tagging() {
   local service="$1"
   local command="docker service update --detach --no-resolve-image --image NAME:VERSION ${service}"

@@ -28,8 +28,8 @@ require_service_as_planned() {
   local container service
   container=$(get_latest_container)
   if [[ -z "${container}" ]]; then
-    # A stopped container may have been pruned. Only a manager with a leader can read the service instead, so phase 1
-    # checks it again in require_startable_service.
+    # The stopped container may have been pruned, so read the service's spec instead. That needs a Swarm manager with
+    # quorum. Without one, the check is skipped here, and phase 1 repeats it in require_startable_service.
     service=$(probe_own_service) || return 0
     container=$(jq_describe_planned_container -c <<<"${service}")
   fi
@@ -53,7 +53,7 @@ require_container_as_planned() {
   local container="$1"
   local sources environment config
   sources=$(jq -r '.Mounts[].Source' <<<"${container}")
-  if [[ "${sources}" != *'{{'* ]] && ! has_data_dir_among "${sources}"; then # Swarm fills in templates
+  if [[ "${sources}" != *'{{'* ]] && ! has_data_dir_among "${sources}"; then # skip paths with a Swarm template
     die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
   fi
   environment=$(jq -r '.Config.Env[]' <<<"${container}")
@@ -103,7 +103,7 @@ require_planned_ports() {
 get_config_path() {
   local container="$1"
   local path mounts
-  if [[ "${container}" != *'"-c'* && "${container}" != *'"--config-path'* ]]; then return 0; fi # saves starting jq
+  if [[ "${container}" != *'"-c'* && "${container}" != *'"--config-path'* ]]; then return 0; fi # avoids running jq
   path=$(jq -r '.Args // [] | join("\n") | capture("(^|\n)(-c|--config-path)[=\n](?<path>[^\n]+)").path' <<<"${container}") || return
   if [[ -z "${path}" ]]; then return 0; fi
   mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
@@ -161,7 +161,7 @@ kill_containers() {
   local containers id
   containers=$(get_containers)
   # Change: docker kill <container> (of ${SERVICE})
-  for id in ${containers}; do run docker_once kill "${id}" || true; done # it may have just exited
+  for id in ${containers}; do run docker_once kill "${id}" || true; done # the container may have just exited
   wait_for "${DEADLINE_STOP}" "the container of ${SERVICE} to stop" 'run systemctl restart docker here' \
     stopped get_service_state
 }
@@ -170,16 +170,18 @@ kill_containers() {
 # Change: docker service update --replicas 1 ... ${SERVICE}
 start_service() { ungate_service "${SERVICE}" --replicas 1; }
 
-# Stops a returning host's Control Plane once its gate is closed. This needs no manager: see gate_service.
+# Stops the Control Plane of a server that has come back after the recovery. Killing its container is enough, and needs
+# no Swarm manager: the service's gate (a bind mount of a missing directory) keeps Swarm from restarting it.
 # When: its Control Plane is running
 stop_returning_service() { kill_containers; }
 
-# Starts a returning host's Control Plane once its gate is open, and waits until its API answers.
+# Starts the Control Plane of a server that has come back after the recovery, and waits until its API answers. The
+# caller must first open the gate, by creating the directory without which the service cannot start.
 start_returning_service() {
   local recovery_id="$1"
   local replicas
-  # Swarm starts a gated service by itself, but a rollback may have scaled it down.
-  replicas=$(probe_replicas "${SERVICE}") || replicas='' # only a manager can ask
+  # Swarm starts the service by itself once the gate directory exists, unless a rollback has scaled the service to 0.
+  replicas=$(probe_replicas "${SERVICE}") || replicas='' # only a Swarm manager can read a service
   # Rarely: a rollback has scaled it down
   # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE}
   if [[ "${replicas}" == 0 ]]; then gate_service "${SERVICE}" "${DATA_DIR}" "${recovery_id}"; fi
@@ -191,8 +193,9 @@ start_returning_service() {
   fi
 }
 
-# Exits with the error of a service's latest task, unless one is running or the Swarm cannot be asked. Tasks are
-# listed newest first, and one that is waiting for the restart delay has no error yet.
+# Exits with the error of a service's latest failed task. Returns if a task is running, or if the tasks cannot be
+# listed. The two newest tasks are checked, because the newest may still be waiting for the restart delay, and have no
+# error yet.
 require_no_service_error() {
   local service="$1"
   local error
@@ -261,7 +264,7 @@ probe_remote_service() {
   fi
 }
 
-# The mark tells other hosts that a recovery is in progress. It is a node label.
+# Sets the label plan.recovery on this Swarm node, which tells other hosts that a recovery is in progress here.
 set_recovery_mark() {
   local recovery="$1"
   local node

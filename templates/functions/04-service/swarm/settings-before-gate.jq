@@ -1,6 +1,7 @@
-# Reads a service, and prints the settings that gating changes, separated by semicolons: the restart delay that an
-# earlier gate has saved, the current delay, the etcd mode, and OPTION=VALUE for each setting that limits retries. A
-# gated task fails until the gate opens, so with those settings Swarm would stop retrying it.
+# Reads "docker service inspect", and prints the settings that gate_service will override, so that they can be restored
+# later. The fields are separated by semicolons: the restart delay that an earlier gate has saved, the current delay,
+# the etcd mode, and OPTION=VALUE for each setting that limits retries. Those limits have to be lifted, because a gated
+# task keeps failing until its host has been recovered, and Swarm must keep retrying it.
 .[0].Spec | [
   .Labels["plan.recovery.env"] // "",
   ((.TaskTemplate.RestartPolicy.Delay // 5e9) / 1e9 | tostring),

@@ -1,7 +1,7 @@
 # How the Control Plane is installed on this host: its version and the files that it reads.
 
-# Prints the unit's drop-ins. Those of this tool are left out, because they refer to scripts that a new machine does
-# not have.
+# Prints the paths of the Control Plane unit's drop-in files. The drop-ins that the recovery scripts install are left
+# out, because they refer to scripts that a new machine does not have.
 list_drop_ins() {
   local drop_in
   for drop_in in "/etc/systemd/system/${SERVICE%.service}.service.d/"*.conf; do
@@ -16,7 +16,8 @@ get_drop_in_setting() {
   list_drop_ins | while IFS= read -r drop_in; do sed -n "s/^${name}=//p" -- "${drop_in}" || return; done
 }
 
-# A leading "-" makes a file optional.
+# Prints the files that EnvironmentFile= names in the unit's drop-ins. A file with a leading "-" is optional, and is
+# printed only if it exists.
 list_environment_files() {
   local path
   get_drop_in_setting EnvironmentFile | while IFS= read -r path; do

@@ -27,9 +27,10 @@ restart_running_instance() {
   run systemctl try-restart "patroni-${instance}"
 }
 
-# Filters a patroni.yaml so that the system users can log in from any address, still only with their certificates. This
-# host cannot know the new addresses of hosts that return later. The database update that would add those addresses
-# first waits for the replicas on those hosts, which have to be able to connect by then.
+# Edits the pg_hba rules of a patroni.yaml on standard input, so that the users pgedge and patroni_replicator can log in
+# from any address, still only with their certificates. Hosts that return later may have new addresses, which this host
+# cannot know yet. A database update would add those addresses, but it first waits for the replicas on those hosts, so
+# the replicas must already be able to connect.
 admit_moved_hosts() { sed -E 's/(hostssl +[a-z]+ +pgedge,patroni_replicator +)[^ ]+( +cert)/\1all\2/'; }
 
 # Reissues an instance's certificate for a new address, because a replica verifies the address of its primary.

@@ -1,5 +1,5 @@
-# The Control Plane looks for Postgres only after it has become a voting member, and exits if there is none. In a
-# cluster of two, that loses quorum again.
+# Exits unless the Postgres packages are installed. The Control Plane looks for them only after its etcd has become a
+# voting member, and exits if they are missing. In a cluster of two members, that would lose quorum again.
 require_postgres_packages() {
   local packages
   if ! packages=$(get_installed_packages); then

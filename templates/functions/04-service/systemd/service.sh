@@ -16,7 +16,7 @@ get_start_command() {
 
 # Requires that systemd can load the Control Plane's unit, that its configuration matches the inventory, and that the
 # Postgres packages are installed.
-# The credentials are in the data directory or in an opened backup, which also has a configuration.
+# The argument is the data directory or an extracted backup. A backup also contains a configuration file.
 require_service_as_planned() {
   local credentials_dir="$1"
   local load_state
@@ -59,12 +59,12 @@ END
   # Change: systemctl stop --no-block ${SERVICE}
   run systemctl stop --no-block "${SERVICE}"
   # Change: systemctl kill --signal=KILL ${SERVICE}
-  run systemctl kill --signal=KILL "${SERVICE}" || true # it may have exited already
+  run systemctl kill --signal=KILL "${SERVICE}" || true # the process may have exited already
   wait_for "${DEADLINE_STOP}" "${SERVICE} to stop" 'reboot this machine: a disk may be hanging' \
     'inactive|failed' get_unit_property ActiveState
 }
 
-# The unit is also enabled, because on a new machine it would not come back after a reboot.
+# Starts this host's Control Plane. Also enables the unit, because on a new machine it would not start after a reboot.
 start_service() {
   remove_drop_in plan-recovery-hold.conf
   # Change: systemctl enable ${SERVICE}
@@ -79,8 +79,8 @@ start_service() {
 
 stop_returning_service() { stop_service; }
 
-# Starts a returning host as a server, and leaves the state of its API in LAST_STATE. Once it has joined, the Control
-# Plane records the mode itself.
+# Starts the Control Plane of a host that has come back after the recovery, and leaves the state of its API in
+# LAST_STATE. A temporary drop-in forces etcd server mode. Once the Control Plane has joined, it saves that mode itself.
 start_returning_service() {
   write_drop_in plan-recovery-server-mode.conf <<END
 [Service]
@@ -94,7 +94,7 @@ END
   fi
 }
 
-# Exits with the reason for which this host's unit last ended, if it has failed.
+# If the Control Plane's systemd unit has failed, exits with the unit's result and exit status.
 require_no_service_error() {
   local result exit_status
   result=$(get_unit_property Result) || return 0
@@ -107,11 +107,11 @@ require_no_service_error() {
 
 stop_service_for_rollback() { stop_service; }
 
-# Always prints silent: systemd cannot stop a service on another host, so this recovery cannot be the reason why a
-# surviving host does not answer.
+# Always prints `silent` (state unknown). On Swarm, this function detects that the recovery has stopped another host's
+# Control Plane. On systemd, the scripts can neither stop nor query a service on another host.
 probe_remote_service() { echo silent; }
 
-# The mark shows an operator who logs in here that a recovery is in progress.
+# Writes the file plan-recovery/in-progress, which shows an operator who logs in here that a recovery is in progress.
 set_recovery_mark() {
   local recovery="$1"
   run write_file plan-recovery/in-progress <<<"${recovery}"
