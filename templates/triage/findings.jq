@@ -11,7 +11,7 @@ def server_finding($verdict; $old_hosts):
     silent: ["problem", "is unreachable"],
     mute: ["unknown", "accepts connections, but did not report its health within \($limit) s"],
     none: ["unknown", "could not be probed within \($limit) s"],
-    unsettled: ["unknown", "names a leader, but cannot serve reads"],
+    unsettled: ["unknown", "reports a leader, but cannot serve reads"],
     unasked: ["unknown", "is listening, but cannot be queried without certificates"],
     broken: ["unknown", "could not be queried: \(.detail // "no usable response on the etcd client port")"]
   }[.etcd] as [$level, $state]
@@ -61,7 +61,7 @@ def hold_finding:
 
 def closed_node_finding:
   finding("problem"; "closed"; "database node \(.) is closed to clients until its copy is verified")
-  + {remedy: "unless it is still running, run on this host: bash recover.sh"};
+  + {remedy: "unless a recovery script is still running, run on this host: bash recover.sh"};
 
 def alarm_finding:
   if .name == "NOSPACE" then

@@ -40,7 +40,7 @@ check_obstacles() {
     add_metric database_rebuild_obstacles "${blocking}" 'What keeps a lost node from being rebuilt.' "database=\"${database}\""
     add_metric database_rebuild_risks "$((all - blocking))" 'What may make a rebuild fail.' "database=\"${database}\""
     if ((blocking > 0)); then
-      add_result "${WARNING}" "a lost node of database ${database} could not be rebuilt: the rehearsal says why"
+      add_result "${WARNING}" "a lost node of database ${database} could not be rebuilt: the output of the rehearsal says why"
     fi
   done <plan-recovery/obstacles
 }

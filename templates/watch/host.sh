@@ -205,7 +205,7 @@ check_closed_nodes() {
   mapfile -t nodes < <(printf '%s' "${listing}")
   add_metric closed_nodes "${#nodes[@]}" 'Number of new database nodes that a recovery on this host keeps closed to clients.'
   if ((${#nodes[@]} > 0)); then
-    add_result "${WARNING}" "new database nodes are closed to clients (${nodes[*]}): unless it is running, run bash recover.sh on ${HOST}"
+    add_result "${WARNING}" "new database nodes are closed to clients (${nodes[*]}): unless a recovery script is running, run bash recover.sh on ${HOST}"
   fi
 }
 

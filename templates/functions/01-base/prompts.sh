@@ -32,7 +32,7 @@ ask_for_secret() {
   while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_refusal "${line}"; do
     # A key file begins with comments, and a pasted join command with a sentence.
     if [[ ! -t 0 || "${line}" == '#'* ]] || read -rt 0; then continue; fi
-    info "That line lacks ${marker}. Paste it again, or type no to stop:"
+    info "The pasted line does not contain ${marker}. Paste it again, or type no to stop:"
   done
   if [[ "${line}" == *"${marker}"* ]]; then printf '%s' "${line}"; fi
 }

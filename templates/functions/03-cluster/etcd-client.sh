@@ -88,7 +88,11 @@ report_fault_tolerance() {
   local state
   state="${count} of ${#SERVERS[@]} servers are voting members"
   if ((count == 1)); then state="1 of ${#SERVERS[@]} servers is a voting member"; fi
-  state+="; the cluster tolerates the loss of $(((count - 1) / 2))"
+  if ((count < 3)); then
+    state+='; the cluster cannot survive another server failure'
+  else
+    state+="; the cluster tolerates the loss of $(((count - 1) / 2)) of them"
+  fi
   advise "${state}"
   add_to_summary "Cluster: ${state}"
   # recover.sh adds the servers one at a time, so the cluster normally has two voting members for a while. When

@@ -22,7 +22,7 @@ start_temporary_etcd() {
   EXIT_HOOKS=(stop_temporary_etcd "${EXIT_HOOKS[@]}")
   export ETCDCTL_ENDPOINTS="${client_url}"
   wait_for "$((DEADLINE_ETCD + megabytes / 10))" "etcd, which logs to ${log_file}" \
-    'that log says why' 'ready|exited|denied' probe_temporary_etcd
+    'check that log for the cause' 'ready|exited|denied' probe_temporary_etcd
   if [[ "${LAST_STATE}" == 'denied' ]]; then
     die 78 "the data in ${directory} does not accept the password in generated.config.json" \
       "use a backup archive of ${HOST}, which has both: bash recover.sh --from FILE"

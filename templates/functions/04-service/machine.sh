@@ -53,7 +53,7 @@ find_host() {
   HOST="${OPTIONS[--host]:-${matches}}"
   if [[ -z "${matches}" ]]; then
     translation=$(describe_declaring_translation ADDRESS)
-    die 78 'this machine has the address of no host in this bundle' \
+    die 78 'this machine has an address that matches no host in this bundle' \
       "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS. ${translation}"
   elif [[ "${HOST}" == *' '* ]]; then
     die 64 "several hosts run on this machine: ${matches}" 'choose one with --host HOST'

@@ -44,7 +44,7 @@ load_preflight_record() {
     if ! has_started; then die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"; fi
   fi
   if is_abandoned || ! has_marker id; then
-    die 78 'the preflight record belongs to a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
+    die 78 'phase 1 was last run for a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
   fi
   RECOVERY_ID=$(<"${RUN_DIR}/id")
   debug "Continuing recovery ${RECOVERY_ID}"
@@ -60,7 +60,7 @@ require_valid_preflight_record() {
   if [[ "${PREFLIGHT[boot]}" != "$(</proc/sys/kernel/random/boot_id)" ]]; then
     die 78 'this machine has rebooted since phase 1' "${fix}"
   elif ((uptime - PREFLIGHT[up] >= 3600)); then
-    die 78 'the preflight record is more than an hour old' "${fix}"
+    die 78 'the checks of phase 1 are more than an hour old' "${fix}"
   fi
 
   require_service_stopped
@@ -112,7 +112,7 @@ require_no_rival_recovery() {
   for host in ${PREFLIGHT[survivors]}; do
     if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
       'running|stopped' probe_survivor "${host}"; then
-      die_timed_out "${host} was running in phase 1 and is silent now, so someone else may be recovering it" \
+      die_timed_out "${host} was running in phase 1 and no longer answers, so someone else may be recovering it" \
         "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
     fi
   done

@@ -18,7 +18,7 @@ list_backup_files() {
   local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
   local -a newer=() older=()
   if ! is_responding "${directory}"; then
-    warn "the backups in ${directory} are left out, because its file system does not respond"
+    warn "the backups in ${directory} are ignored, because their file system does not respond"
     return 0
   fi
   if [[ ! -d "${directory}" ]]; then return 0; fi

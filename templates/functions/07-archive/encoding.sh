@@ -102,7 +102,7 @@ read_archive_head() {
     format=$(get_backup_format "${directory}/head.tar")
     if [[ "${format}" == 'archive' ]]; then break; fi
     if [[ "${format}" == 'snapshot' ]] || ((${#decoders[@]} > 3)); then
-      die 78 "${file} is not a backup archive, even after ${decoders[*]}" \
+      die 78 "${file} is not a backup archive, even after decoding it with ${decoders[*]}" \
         "if it is a bare etcd snapshot, unpack it with ${decoders[0]} -d and use the resulting file"
     fi
     require_decoder "${file}" "${format}"

@@ -30,7 +30,7 @@ require_file() {
   if locate_file "${path}" >/dev/null; then return; fi
   if is_new_machine_view; then
     die 78 "the backup does not contain ${path}, which ${user} needs" \
-      'put the file on this machine or into before.files, take a backup, then run this script again'
+      'put the file on this machine or list it in before.files in the inventory, take a backup, then run this script again'
   fi
   die 78 "${path}, which ${user} needs, is missing" 'copy it to this machine, then run this script again'
 }

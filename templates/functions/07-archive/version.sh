@@ -31,7 +31,7 @@ require_compatible_version() {
     warn "${subject} has Control Plane ${actual}, but ${origin} has ${expected}: starting it upgrades the data for good"
   else
     die 78 "${subject} has Control Plane ${actual}, but ${origin} has the newer ${expected}" \
-      "change it to ${expected}, then run this script again"
+      "change the Control Plane version to ${expected}, then run this script again"
   fi
 }
 

@@ -78,7 +78,7 @@ list_database_images() {
 report_needed_images() {
   local images
   images=$({ get_service_image "${SERVICE}" && list_database_images; } | sed -E 's/(:[^:/@]*[0-9][^:/@]*)@.*/\1/' | paste -sd ' ')
-  remind "first pull or load these images on a new machine: ${images}. Offline, it needs more: see no-registry.md"
+  remind "first pull or load these images on a new machine: ${images}. If it cannot reach a registry, also see no-registry.md"
 }
 
 # Fetches the Control Plane's image, and warns about unavailable database images. Only a manager can read the image
@@ -95,7 +95,7 @@ fetch_images() {
     if ! is_in_registry "${image}" 5; then
       warn "no registry serves ${image} here, and the Control Plane needs one to add an instance. See no-registry.md"
     elif has_offline_starts && ! has_image "${image}"; then
-      warn "Swarm pulls nothing on this machine. Before it gets its instances, run: docker pull ${image}"
+      warn "Docker on this machine is set never to pull images for Swarm. Before database instances are added here, run: docker pull ${image}"
     fi
   done
 }

@@ -33,7 +33,7 @@ select_restarts() {
   if [[ "${policy}" == 'all-at-once' ]]; then
     candidates=("${CLIENTS[@]}" "${candidates[@]}")
   elif ((${#VOTERS[@]} < 3)); then
-    advise 'No server is restarted, because quorum needs every one. Run this script again once there are three voting members'
+    advise 'No server is restarted, because stopping any of them would lose quorum. Run this script again once there are three voting members'
     return
   fi
   for host in "${candidates[@]}"; do

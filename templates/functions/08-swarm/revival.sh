@@ -18,7 +18,7 @@ assess_swarm() {
   elif has_stale_swarm_address; then
     SWARM_ACTION='replace'
     # Rarely: this host has moved
-    require_stack_source 'a Swarm cannot follow this machine to its new address'
+    require_stack_source 'this machine needs a new Swarm because its address has changed'
     report_new_swarm_settings
     return
   fi
@@ -41,8 +41,8 @@ require_no_dormant_swarm() {
   local docker_root
   docker_root=$(get_docker_info .DockerRootDir)
   if [[ -s "${docker_root}/swarm/docker-state.json" ]]; then
-    die 75 "Docker reports no Swarm, but ${docker_root}/swarm holds one" \
-      "systemctl restart docker, then run this script again. Only if that fails, rename that directory, for a new Swarm"
+    die 75 "Docker reports no Swarm, but ${docker_root}/swarm still has the state of one" \
+      "systemctl restart docker, then run this script again. Only if that fails, rename that directory, so that this script creates a new Swarm"
   fi
 }
 
@@ -243,7 +243,7 @@ revive_swarm() {
   # containers again.
   # Irreversible: docker swarm init --force-new-cluster ... (keeps its addresses, and restarts every container on ${HOST})
   if ! run docker_once swarm init --force-new-cluster "${settings[@]}"; then
-    warn "the revival did not succeed: $(<"${SCRATCH}/output")"
+    warn "could not revive the Swarm: $(<"${SCRATCH}/output")"
     is_revived='no'
   fi
   poll_until "${DEADLINE_SWARM}" 'a Swarm leader' elected probe_swarm_leader \

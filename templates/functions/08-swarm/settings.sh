@@ -91,7 +91,7 @@ join_host_port() {
 report_new_swarm_settings() {
   local options lost
   options=$(list_new_swarm_options)
-  info "A new Swarm would get: ${options//$'\n'/ }"
+  info "A new Swarm would be created with: ${options//$'\n'/ }"
   lost=$(get_swarm_setting '.notKept | values | join(", ")')
   if [[ -n "${lost}" ]]; then warn "a new Swarm does not keep these settings, so set them again afterwards: ${lost}"; fi
 }

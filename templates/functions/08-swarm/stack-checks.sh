@@ -82,7 +82,7 @@ require_planned_environment() {
   local host_id running changed
   host_id=$(sed -n 's/^PGEDGE_HOST_ID=//p' <<<"${environment}" | tail -n 1)
   if [[ "${host_id:-${HOST}}" != "${HOST}" && "${host_id}" != *'{{'* ]]; then # skip a Swarm template
-    die 78 "the stack file starts ${HOST} as ${host_id}" "${fix}"
+    die 78 "the stack file sets PGEDGE_HOST_ID=${host_id}; expected ${HOST}" "${fix}"
   fi
   require_planned_ports 'the stack file' "${environment}" ''
 
@@ -93,7 +93,7 @@ require_planned_environment() {
   changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}") || has_status 1 || abort
   if [[ -n "${changed}" ]]; then
     changed=$(cut -d = -f 1 <<<"${changed}" | paste -sd ' ')
-    warn "the stack file does not set ${changed} as in the Control Plane that was running"
+    warn "the stack file differs from the backed-up Control Plane in these variables: ${changed}"
   fi
 }
 

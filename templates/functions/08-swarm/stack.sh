@@ -156,7 +156,7 @@ report_stack_file() {
   local name node host file="${STACK_PATH}" is_outdated='no' removed=''
   local -a pin_files=("${RUN_DIR}/pins")
   if [[ -n "${CORRECTED_STACK}" ]]; then
-    remind "${STACK_PATH} has replaced nodes or former addresses, and deploying it can lose quorum again. Replace every copy of it with ${STACK_PATH}.corrected"
+    remind "${STACK_PATH} still refers to replaced Swarm nodes or old IP addresses, and deploying it can lose quorum again. Replace every copy of it with ${STACK_PATH}.corrected"
     file+='.corrected' is_outdated='yes'
   fi
   if [[ -f "${file}" ]]; then pin_files+=("${file}"); fi
@@ -189,7 +189,7 @@ report_deploy_command() {
     file='YOUR_STACK_FILE' place='on a Swarm manager'
   fi
   printf -v command 'docker stack deploy --resolve-image never --compose-file %q %q' "${file}" "${STACK}"
-  remind "to deploy the stack, keep the option that leaves each host its image. Run ${place}: ${command}"
+  remind "when you next deploy the stack, use --resolve-image never, so that each host keeps its current image. Run ${place}: ${command}"
 }
 
 # Warns about each service whose image would change at the next "docker stack deploy". A deploy keeps a service's image

@@ -39,7 +39,7 @@ select_source() {
   elif has_marker id && ! is_one_of "$(<"${RUN_DIR}/source")" "${DATA_DIR}/etcd" "${planned_file}"; then
     SOURCE='backup' BACKUP_FILE=$(<"${RUN_DIR}/source") # the --from of an earlier attempt
   elif [[ -n "${planned_file}" && "${planned_source}" == 'local' ]] && ! is_responding "${planned_file}"; then
-    warn "${planned_file} is left out, because its file system does not respond"
+    warn "${planned_file} is ignored, because its file system does not respond"
   elif [[ -n "${planned_file}" ]] && ! has_been_restored; then
     SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
     require_checksum "${planned_file}" "${planned_sha256}"
@@ -233,7 +233,7 @@ announce_source() {
     elif [[ -f "${RESTORED_FILE}" ]] && is_in_use "${RESTORED_FILE}"; then
       announce_consequence 'etcd' "is restored from this host's own data, whose revision could not be read from the running member"
     else
-      announce_consequence 'etcd' 'has data here that may be DAMAGED. It is used only if a copy passes the checks'
+      announce_consequence 'etcd' 'may have DAMAGED data on this host. That data is used only if a copy of it passes the checks'
     fi
     return
   fi

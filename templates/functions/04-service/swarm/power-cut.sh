@@ -54,7 +54,7 @@ require_host_name_in() {
     if [[ ! "${constraint// /}" =~ ^node\.hostname==(.+) ]]; then continue; fi
     wanted="${BASH_REMATCH[1]}"
     if [[ "${wanted,,}" == "${current,,}" ]]; then continue; fi
-    die 78 "${SERVICE} is placed on the host name ${wanted}, but this machine is called ${current}, so it would not start" \
+    die 78 "${SERVICE} is constrained to the host name ${wanted}, but this machine is called ${current}, so it would not start" \
       "run hostnamectl set-hostname ${wanted}; systemctl restart docker. Or, if the Swarm has a leader, keep the name and run: docker service update --detach --constraint-rm ${constraint@Q} --constraint-add node.id==${node} ${SERVICE}; then run this script again"
   done <<<"${constraints}"
 }
