@@ -19,8 +19,9 @@ def count_voters:
     | .missing = .required - (.available | length))
   | min_by(.missing);
 
-# Decides whether quorum is lost. `verdict` is `lost` only if no server has or may have a leader, every voting member is
-# in the inventory, and too few members can run to elect a leader. `hosts` lists the servers that cause the result.
+# Decides whether quorum is lost. `verdict` is `lost` only if no server has or may have a leader, every voting
+# member is in the inventory, and too few members can run to elect a leader. `hosts` lists the servers that cause
+# the result.
 def assess_quorum:
   count_voters as $count
   | if ids_in("serving") != [] then {verdict: "kept", hosts: ids_in("serving")}
