@@ -74,7 +74,7 @@ fails() {
 @test "a stack file that has another image or other variables than the running container is pointed out, without their values" {
   edit_json "${WORK}/swarm/container.json" '.[0].Config.Env = ["PGEDGE_HOST_ID=host-1", "PGEDGE_MQTT__PASSWORD=secret-1"]
     | .[0].Config.Image = "control-plane:v0.10.1@sha256:45"'
-  rehearse 0 'WARNING: the stack file does not set PGEDGE_MQTT__PASSWORD as in the Control Plane that was running'
+  rehearse 0 'WARNING: the stack file differs from the backed-up Control Plane in these variables: PGEDGE_MQTT__PASSWORD'
   assert_output --partial 'has the image control-plane:v0.10.0, but the Control Plane was running control-plane:v0.10.1'
 }
 
@@ -106,7 +106,7 @@ fails() {
     DataPathPort: 14789, DefaultAddrPool: ["172.20.0.0/16", "172.22.0.0/16"], SubnetSize: 26, Spec: {
       Orchestration: {TaskHistoryRetentionLimit: 0}, Dispatcher: {HeartbeatPeriod: 20e9}, Raft: {SnapshotInterval: 10000},
       CAConfig: {NodeCertExpiry: 7776e12, ExternalCAs: [{}]}}}}}' >"${WORK}/swarm/info.json"
-  rehearse 0 "A new Swarm would get: ${options}"$'\n'
+  rehearse 0 "A new Swarm would be created with: ${options}"$'\n'
   assert_output --partial 'set them again afterwards: external CA'
   cp "$(newest)" "${WORK}/site/backup.tar"
   stop_control_plane

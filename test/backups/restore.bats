@@ -60,7 +60,7 @@ repack() (
   truncate -s -20 "${bad}"
   refuses 78 'truncated or damaged' "${bad}"
   gzip <"${WORK}/site/bare.db" >"${bad}"
-  refuses 78 'is not a backup archive, even after gzip' "${bad}"
+  refuses 78 'is not a backup archive, even after decoding it with gzip' "${bad}"
   gzip <"$(newest)" | age --encrypt --armor --identity "${WORK}/key" >"${bad}"
   restores "${bad}" --identity <(cat "${WORK}/key")
 }

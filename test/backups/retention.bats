@@ -64,6 +64,6 @@ load case
   back_up 75 'snapshots does not respond'
   stop_control_plane
   expect 75 'does not respond' 01-prepare-on-host-1.sh --from "${BACKUPS}/any.tar"
-  expect 0 "the backups in ${BACKUPS} are left out" 01-prepare-on-host-1.sh --apply --fenced host-2,host-3
+  expect 0 "the backups in ${BACKUPS} are ignored" 01-prepare-on-host-1.sh --apply --fenced host-2,host-3
   exec {share}>&-
 }

@@ -71,12 +71,12 @@ write_stack_file() {
   set_state host/host-1/former-name db1
   set_state service/control-plane_host-1/constraint 'node.hostname == db1'
   write_stack_file 'deploy: {placement: {constraints: [node.hostname == db1]}}'
-  refused 78 'is placed on the host name db1, but this machine is called host-1' "${prepare}"
+  refused 78 'is constrained to the host name db1, but this machine is called host-1' "${prepare}"
   assert_fix 'hostnamectl set-hostname db1'
   rm -- "$(here plan-recovery/stack.yaml)"
-  fails 78 'is placed on the host name db1' "${prepare}" "${fenced[@]}"
+  fails 78 'is constrained to the host name db1' "${prepare}" "${fenced[@]}"
   assert_not_ran 'docker service scale'
-  refused 78 'is placed on the host name db1' "${prepare}" # the Swarm has a leader now
+  refused 78 'is constrained to the host name db1' "${prepare}" # the Swarm has a leader now
   grep -o 'docker service update [^;]*' <<<"${output}" >"${WORLD}/tmp/fix"
   run_function "${prepare}" "$(<"${WORLD}/tmp/fix")"
   applied "${prepare}" "${fenced[@]}"
@@ -85,7 +85,7 @@ write_stack_file() {
 @test "a renamed returning server is refused before it leaves the old cluster" {
   world_before "${reattach}"
   set_state service/control-plane_host-2/constraint node.hostname==db2
-  refused 78 'is placed on the host name db2' "${reattach}"
+  refused 78 'is constrained to the host name db2' "${reattach}"
 }
 
 @test "a limit on the shell's address space" {

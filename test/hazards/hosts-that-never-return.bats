@@ -12,7 +12,7 @@ load ../scripts/case
   world_with_two_voters
   applied "${verify}"
   assert_output --partial 'A removed host must never start with its old data: host-3'
-  assert_output --partial '2 of 3 servers are voting members; the cluster tolerates the loss of 0'
+  assert_output --partial '2 of 3 servers are voting members; the cluster cannot survive another server failure'
   assert_output --partial 'stopping either loses quorum'
 }
 

@@ -87,7 +87,7 @@ put_behind_nat() {
   build_world "${three}"
   put_behind_nat
   recover host-1 --yes "${fenced[@]}"
-  assert_refuses 78 'has the address of no host'
+  assert_refuses 78 'has an address that matches no host'
   assert_fix '(NAT): echo ADDRESS | tee -a /etc/plan-nat-addresses'
   refused_with 78 'the former address of host-1' "${prepare}" --address 10.0.0.5 "${fenced[@]}"
   assert_fix 'first check that it is another machine. If a router translates 192.168.104.1 to this machine'

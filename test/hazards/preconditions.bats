@@ -69,7 +69,7 @@ check_other_leader() {
 check_silent_survivor() {
   stop_container eu-2
   in_world mark_node eu-2 down
-  refused 75 'eu-2 was running in phase 1 and is silent now' "$1"
+  refused 75 'eu-2 was running in phase 1 and no longer answers' "$1"
 }
 
 check_all() {

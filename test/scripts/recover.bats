@@ -70,7 +70,7 @@ load case
   assert_ended 3
   assert_line --index -1 --partial 'here on host-1, run: bash recover.sh --replace host-2,host-3'
   recovered host-1 'Log in to host-2' --replace host-2,host-3
-  assert_output --partial '1 of 3 servers is a voting member; the cluster tolerates the loss of 0'
+  assert_output --partial '1 of 3 servers is a voting member; the cluster cannot survive another server failure'
   assert_equal "$(ls "${WORLD}/state/record")" host-1
   run --separate-stderr on_machine host-1 "${GENERATED}/${bundle}/recover.sh" --json
   assert_equal "$(jq -c '[.state, .left[]]' <<<"${output}")" \
