@@ -43,7 +43,7 @@ get_instance_access() (
   local database="$1" instance="$2"
   local lock records access
   exec {lock}>>"${SCRATCH}/access"
-  flock "${lock}" || return # instances are queried side by side
+  flock "${lock}" || return # several instances are queried in parallel
   if ! grep -q "^${instance} " "${SCRATCH}/access"; then
     records=$(read_records "/resource_state/${database}" 3>&2) || return 1
     access=$(jq_list_instance_access -r <<<"${records}") || return
@@ -87,8 +87,8 @@ list_stopped_instances() {
   get_database_tasks "${database}" | jq_list_stopped_instances -nr
 }
 
-# Prints a database's removal record, or an empty one. In that record, these scripts track their progress in removing
-# the database's lost hosts and adding them again:
+# Prints a database's removal record, or an empty record if there is none. This JSON object tracks how far these scripts
+# have got in removing the database's lost hosts and adding them again:
 #   hosts           for each removed host, its instances, the spec's nodes and services, and the most complete survivor.
 #                   A host marked is_postponed has rejoined, and gets the rest of its instances and services in the
 #                   update that opens the new nodes to clients
@@ -109,7 +109,8 @@ get_removal_record() {
       | map(select(.created_at == $created_at))[0] // {$created_at, hosts: {}}'
 }
 
-# Edits a database's removal record with a jq program, and saves the result both in etcd and in this script's copy.
+# Applies a jq program to a database's removal record, the etcd key that tracks the removal and re-adding of its lost
+# hosts. Saves the result both in etcd and in this script's local copy, record.json.
 edit_removal_record() {
   local database="$1" jq_arguments=("${@:2}")
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -120,7 +121,9 @@ edit_removal_record() {
   echo "${record}" >"${directory}/record.json"
 }
 
-# Sets DATABASES to the ids of all databases, sets HOST_ENTRIES and KEY_ROOT, and loads each database.
+# Reads the cluster's current state. Sets DATABASES to the ids of all databases, HOST_ENTRIES to the API's list of
+# hosts, and KEY_ROOT to the prefix of the Control Plane's etcd keys. Then saves each database's spec and state to
+# files.
 load_databases() {
   load_database_list || return
   load_listed_databases
@@ -139,11 +142,12 @@ load_listed_databases() {
   for database in "${DATABASES[@]}"; do load_database "${database}" || return; done
 }
 
-# Writes these files to the database's directory in memory. A background job for the database has it as its SCRATCH.
+# Reads a database from the API and from etcd, and saves the results in the database's in-memory scratch directory. A
+# background job for the database finds that directory in SCRATCH. The files are:
 #   stored.json     the spec in etcd
 #   database.json   the API's response
 #   request.json    an update request that changes nothing
-#   record.json     the removal record
+#   record.json     the removal record: the progress in removing the database's lost hosts and adding them again
 load_database() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -195,8 +199,9 @@ is_cancelling() {
   is_listed "${database}" "${OPTIONS['--cancel-task']:-}"
 }
 
-# Prints a line for each backup repository of each node: the node, pgBackRest's number for the repository, whether this
-# host has an instance of the node, and the repository's endpoint or its path on the host.
+# Prints a line for each backup repository of each node. Its fields are the node, pgBackRest's number for the
+# repository, whether this host has an instance of the node, and the repository's location (an endpoint, or a path on
+# the host).
 list_repositories() {
   local entry="$1"
   jq_list_repositories -r --arg host "${HOST}" <<<"${entry}"
@@ -228,13 +233,14 @@ select_databases() {
   DATABASES=("${selected[@]}")
 }
 
-# Prints a database's state, or absent.
+# Prints a database's state according to the API, or "absent" if the API does not list the database.
 probe_database_state() {
   local database="$1"
   get_databases | jq -ner --arg id "${database}" '[input[] | select(.id == $id)][0] // {state: "absent"} | .state'
 }
 
-# Prints ready if every node in the request has a primary on one of the request's hosts.
+# Prints "ready" if every node in an update request has a primary on one of the hosts that the request gives it.
+# Otherwise prints the nodes that have no such primary.
 probe_primaries() {
   local database="$1" request_file="$2"
   get_database "${database}" | jq_describe_primaries -nr --slurpfile request "${request_file}" 2>/dev/null

@@ -2,8 +2,9 @@
 # per-node metadata is called the node's profile. Every backup of the Control Plane saves the profiles in etcd as the
 # database's baseline, so that a rebuilt node can be compared with the node that it replaces.
 
-# Prints {NODE: PROFILE} for each node whose primary answers, and adds that primary's id as `instance`. SQL_NODE_PROFILE
-# describes the fields.
+# Queries each node's primary for the node's replication metadata (its "profile"), and prints {NODE: PROFILE}. A node
+# whose primary does not answer is left out. Each profile has the fields of SQL_NODE_PROFILE, and the primary's id as
+# `instance`.
 get_profiles() {
   local database="$1" database_file="$2"
   local name instances
@@ -13,14 +14,16 @@ get_profiles() {
     | jq -c 'INDEX(to_entries[] | (.value.profile | values) + {instance: .key}; .node)'
 }
 
-# Prints the baseline, which is {NODE: PROFILE} as of the last backup, or {} if there is none.
+# Prints the baseline: each node's replication sets and sequences as they were saved at the last backup of the Control
+# Plane. The result is {NODE: PROFILE}, or {} if nothing has been saved.
 get_baseline() {
   local database="$1"
   get_record "plan-recovery/baselines/${database}" | base64 -d | gzip -cdf | jq -sc 'add // {}'
 }
 
-# Stores the baseline from standard input in etcd. The baseline is compressed so that it fits into one etcd request even
-# if the database has thousands of tables.
+# Reads each node's replication metadata from standard input, and stores it in etcd as the baseline against which a
+# rebuilt node is later checked. The baseline is compressed so that it fits into one etcd request even if the database
+# has thousands of tables.
 save_baseline() {
   local database="$1"
   local value
@@ -29,9 +32,10 @@ save_baseline() {
   run etcdctl_timed put "plan-recovery/baselines/${database}" <<<"${value}"
 }
 
-# Reads the current profiles, and prints them together with the baseline as {profiles, baseline, rebuilt}. A node that
-# was restored from pgBackRest keeps its system identifier and so looks like a survivor. The caller therefore has to
-# name such a node as rebuilt.
+# Reads the nodes' current replication metadata (`profiles`), and adds the metadata that was saved at the last backup
+# (`baseline`). Prints {profiles, baseline, rebuilt}. A node that was restored from pgBackRest keeps its system
+# identifier, and so cannot be told from a node that survived. The caller must therefore pass the name of such a node as
+# `rebuilt`.
 add_baseline() {
   local database="$1" rebuilt="${2:-}"
   { cat && get_baseline "${database}" </dev/null; } \

@@ -13,5 +13,5 @@ def complete($stored):
 input as $stored | $database[0] | {tenant_id, spec: (.spec | complete($stored))}
 # These fields only apply when a node or a service is created.
 | del(.spec.nodes[].source_node, (.spec.services[]?.config | .init_token, .init_users))
-# Control Plane 0.7 created services without this field. Later versions require it.
+# Fill in connect_as, the database user of a service. Control Plane 0.7 omitted it, but later versions require it.
 | (.spec.services[]? | select(.connect_as == "").connect_as) = $user

@@ -1,5 +1,5 @@
-# Reads the nodes' profiles, including their `objects` (such as roles and settings). Prints {name, text, sql} for each
-# object that is missing or different on the rebuilt node.
+# Checks that a rebuilt node has the expected roles, settings and privileges. Reads each node's metadata, in which these
+# are the `objects`. Prints {name, text, sql} for each object that is missing or different on the rebuilt node.
 # The expected definition is the one that the lost node had at the last backup (the baseline). If the object has changed
 # on a surviving node since that backup, or if there is no baseline, the expected definition is the one on the node that
 # the rebuilt node was copied from.

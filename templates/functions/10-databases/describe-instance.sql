@@ -11,7 +11,8 @@ WITH own AS (SELECT * FROM pg_database WHERE datname = current_database()),
         'ROLE ' || nullif(setrole, 0)::regrole || ' IN ', datname, name, literals) END AS sql
     FROM pg_db_role_setting LEFT JOIN own ON own.oid = setdatabase,
       pg_options_to_table(setconfig) AS option (name, value),
-      -- These lists are stored with quoted elements, and cannot be set from one literal.
+      -- A list setting such as search_path is stored with quoted elements, and needs one literal per element in
+      -- SET.
       coalesce((SELECT string_agg(quote_literal(coalesce(replace(part[1], '""', '"'), lower(part[2]))), ', ')
         FROM regexp_matches(value, '"((?:[^"]|"")*)"|([^,\s]+)', 'g') AS part
         WHERE name ~ '^(search_path|temp_tablespaces|.*_preload_libraries)$'), quote_literal(value)) AS literals
@@ -38,7 +39,7 @@ WITH own AS (SELECT * FROM pg_database WHERE datname = current_database()),
     FROM roles
     UNION ALL SELECT format('the membership of %s in %s', member::regrole, roleid::regrole), bool_or(admin_option)::text, NULL
     FROM pg_auth_members WHERE member IN (SELECT oid FROM roles) GROUP BY member, roleid
-    -- pgBackRest, the Control Plane and these scripts also write to this file, so their settings are left out.
+    -- List the ALTER SYSTEM settings, except those that pgBackRest, the Control Plane and these scripts make.
     UNION ALL SELECT format('the ALTER SYSTEM setting %s', name), setting, NULL FROM pg_file_settings
     WHERE sourcefile LIKE '%/postgresql.auto.conf'
       AND name !~ '^(recovery_|restore_command|primary_|archive_mode|spock.readonly|default_transaction_read_only)')

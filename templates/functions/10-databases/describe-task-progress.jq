@@ -23,8 +23,8 @@ def describe_step:
   else "last message at" end;
 
 (input.entries // []) as $entries | $entries[-1] as $entry | input as $copies
-# The amounts count as progress only while a copy step is running. After the copy, a new node keeps applying the
-# changes of a busy source, so its amounts would grow even if the task hangs.
+# Report the size and WAL position of a new node only while a copy step is running. After the copy, the node keeps
+# applying the changes of a busy source, so those figures would grow even if the task hangs.
 | [$entries[].fields | select(.resource_type | IN("database.subscription", "database.wait_for_sync_event",
   "database.peer_catchup"))]
 | any(group_by([.resource_type, .resource_id])[]; last.duration_ms == null) as $is_copying

@@ -3,28 +3,29 @@
 # add_baseline.
 def nodes: .profiles | keys[];
 
-# If no node has the system identifier that the baseline recorded for it, the baseline is taken to belong to an
-# earlier database with the same id, and is ignored.
+# Ignores the baseline (the node metadata saved at the last backup) if none of its system identifiers matches a
+# current node. Such a baseline is assumed to belong to an earlier database with the same id.
 def drop_foreign_baseline: if any(nodes as $node | .profiles[$node].system == .baseline[$node].system; .) then .
   else .baseline = {} end;
 
-# A node that kept its disk (an original) still has its metadata, but a rebuilt node has only what the Control
-# Plane gave it. A rebuilt node is recognized by a new system identifier or, without a baseline, by having been
-# copied from another node.
+# An "original" node has kept its disk, and with it its replication sets and sequences. A rebuilt node has only the
+# defaults of the Control Plane. A rebuilt node is recognized by a new system identifier or, without a baseline, by
+# having been copied from another node.
 def is_rebuilt($node): .profiles[$node] as $now | .baseline[$node] as $before
   | $node == .rebuilt or if $before then $before.system != $now.system else $now.source != null end;
 def originals: nodes as $node | select(is_rebuilt($node) | not) | $node;
 def rebuilt_nodes: nodes as $node | select(is_rebuilt($node)) | $node;
 
-# Returns one part of the baseline of a rebuilt node. Returns nothing if that part has changed on an original
-# node since the backup, because the change was then deliberate and the baseline is out of date.
+# Returns the value that one `part` of the metadata of a rebuilt node had at the last backup. Returns nothing if
+# that part has since changed on a surviving node: the change was then deliberate, and the saved value is out of
+# date.
 def recorded($node; part):
   select(all(originals as $other | (.baseline[$other] | part) as $before
     | $before == null or $before == (.profiles[$other] | part); .))
   | .baseline[$node] | part | values;
 
-# Returns the original nodes, which serve as examples for a rebuilt node where the baseline has no answer. The
-# node that it was copied from comes first.
+# Returns the nodes that were not rebuilt, starting with the one from which $node was copied. If the last backup did
+# not record some metadata of the rebuilt $node, these nodes show what that metadata should be.
 def models($node): .profiles[$node].source as $source | [originals] | sort_by(. != $source)[];
 
 def is_behind($before): ((.next | tonumber) - ($before.next | tonumber)) * (.increment | tonumber) < 0;

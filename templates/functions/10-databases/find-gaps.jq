@@ -1,6 +1,6 @@
-# Reads the nodes' current profiles and their baseline (see add_baseline). Prints an array of gaps, in the order in
-# which to fix them. A gap is a replication set, table, subscription, sequence, view or extension that is not as
-# expected. Each has these fields:
+# Finds the "gaps" in a database: the replication sets, tables, subscriptions, sequences, views and extensions that are
+# missing or wrong on a node. Reads the nodes' current metadata, and the metadata saved at the last backup (see
+# add_baseline). Prints an array of gaps, in the order in which to fix them. Each has these fields:
 #   node, kind, text   the node that has the gap, the kind of object, and a description
 #   sql                the statement that closes the gap, on that node
 #   is_certain         the statement is known to be right, so no operator has to decide about it
@@ -56,8 +56,9 @@ def set_gaps: rebuilt_nodes as $node | .profiles[$node].sets as $now
   | {$node, kind: "set", is_certain: true, text: "the replication set \($set) on \($node) is missing or differs",
     sql: "SELECT spock.repset_\(if $now[$set] then "alter" else "create" end)(\($set | literal), \($actions | map(tostring) | join(", ")));"};
 
-# The Control Plane subscribes only to the default sets when it adds a node, in both directions. Whether another
-# set is needed follows from the baseline, or else from the subscriptions between the original nodes.
+# The Control Plane subscribes only to the default sets when it adds a node, in both directions. Any other set is
+# needed if the subscription had it at the last backup. If the backup does not say, the subscriptions between the
+# surviving nodes decide.
 def should_subscribe($node; $provider; $set):
   if .baseline[$node].subscriptions[$provider] and .baseline[$provider].sets[$set] then
     any(.baseline[$node].subscriptions[$provider].sets[]; . == $set)
@@ -75,8 +76,8 @@ def subscription_gaps: nodes as $node | (.profiles[$node].subscriptions | to_ent
     repair: "\($node) may be missing rows of \($provider), because it did not subscribe to the set \($set)"};
 
 # Nodes usually draw from separate ranges of a sequence, and the copy on a rebuilt node starts from the
-# beginning. Without a baseline the range of the lost node is unknown, so the suggested statement starts a new
-# range far above all values in use.
+# beginning. If no backup has recorded the sequence, the range of the lost node is unknown, so the suggested
+# statement starts a new range far above all values in use.
 def sequence_gaps: rebuilt_nodes as $node | (.profiles[$node].sequences | to_entries[]) as {key: $name, value: $now}
   | [expected_sequence($node; $name)][0] as $before
   | [.profiles[].sequences[$name] | select(.is_called).next] as $used

@@ -1,8 +1,8 @@
 # Runs changes to several databases or nodes in parallel, as background jobs. Read-only queries use ask_each instead.
 
-# Runs a function in the background, for the database or node that is the function's first argument. The job has its own
-# scratch directory, and its failure does not stop other jobs. The number of jobs is limited only in scripts that accept
-# --parallel.
+# Runs a function as a background job. The function's first argument must be the database or node that it works on. The
+# job has its own scratch directory, and its failure does not stop other jobs. The number of jobs is limited only in
+# scripts that accept --parallel.
 start_job() {
   local subject="$2"
   local job_directory="${SHARED_SCRATCH}/databases/${subject}"
@@ -24,8 +24,8 @@ is_at_job_limit() {
   ((running >= ${OPTIONS[--parallel]:-4}))
 }
 
-# Waits for all jobs, and exits if any has failed. If a job refused its work (status 78, which implies that nothing has
-# changed), the script exits 75 (retry) instead, because other jobs may already have made changes.
+# Waits for all jobs, and exits if any has failed. A job's status 78 means "refused, and nothing has changed". Other
+# jobs may already have made changes, so the script turns that status into 75 (retry).
 wait_for_jobs() {
   local database directory status failed='' result=75
   wait

@@ -1,4 +1,5 @@
-# Reads the result of read_records, and prints each node that has replicas or is held:
+# Reads the etcd keys that read_records prints. Prints an object for each database node that has replicas, or whose
+# promotion is blocked by a hold. Its fields include:
 #   leader        the name in Patroni's leader key, or null
 #   timeline      the highest timeline that Patroni knows of
 #   position      the last WAL position that a primary published

@@ -1,4 +1,5 @@
-# Reads a database, and prints a line for each repository of each node, as seen from $host. See list_repositories.
+# Reads the API's description of a database, and prints a line for each pgBackRest repository of each node. Its fields
+# are the node, the repository's number, whether $host has an instance of the node, and the repository's location.
 .spec as $spec | $spec.nodes[] as $node
 | [($node.orchestrator_opts // $spec.orchestrator_opts // {})[].extra_volumes[]?] as $volumes
 | ($node.backup_config // $spec.backup_config).repositories // [] | to_entries[] | (.key + 1) as $number | .value

@@ -13,7 +13,7 @@
 --   views           [{name, is_populated}] of the materialized views, in the order of their creation
 DO $$ DECLARE sequence regclass; state jsonb; states jsonb[] := '{}';
 BEGIN
-  -- pg_sequences does not show where a sequence will begin that has not been used yet.
+  -- Read each sequence directly, because pg_sequences does not show the next value of an unused sequence.
   FOR sequence IN
     SELECT oid FROM pg_class WHERE relkind = 'S' AND relpersistence <> 't' AND NOT pg_is_in_recovery()
   LOOP
@@ -32,8 +32,8 @@ WITH relations AS (
       'columns', CASE WHEN set_att_list[1] = set_att_list[2] THEN NULL ELSE set_att_list END, -- see set-column-lists.sql
       'filter', pg_get_expr(set_row_filter, set_reloid)) ORDER BY set_name) AS sets
     FROM spock.replication_set_table JOIN spock.replication_set USING (set_id)
-    -- Saved baselines have row filters as printed under the search path of the user, so the same path is set
-    -- here. That is safe, because this query has already been parsed when the setting takes effect.
+    -- Print row filters under the search path of the user, so that they match the text saved at earlier backups.
+    -- Changing the path is safe, because this query has already been parsed when the setting takes effect.
     WHERE (SELECT set_config(name, reset_val, true) FROM pg_settings WHERE name = 'search_path') IS NOT NULL
     GROUP BY 1),
   consumers AS (

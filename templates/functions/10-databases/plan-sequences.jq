@@ -1,6 +1,6 @@
-# Reads the nodes' profiles, and prints a line for each sequence of the rebuilt node that restore-sequence.sql can
-# restore. The sequence must be in the baseline. If it had been used by then, it must also feed a column, whose values
-# show how far the lost node advanced it after the backup.
+# Reads the nodes' metadata, and prints a line for each sequence of the rebuilt node that restore-sequence.sql can
+# restore. The last backup must have recorded the sequence. If the sequence was already in use at that backup, it must
+# also fill a column, because only that column's values show how far the lost node advanced the sequence afterwards.
 include "expectations";
 
 drop_foreign_baseline | .rebuilt as $node | (.profiles[$node].sequences | to_entries[]) as {key: $name, value: $now}

@@ -48,7 +48,7 @@ die_unanswered() {
   die_timed_out "could not query ${instance}, so ${undone}" 'plan-recovery/log says why. Run this script again'
 }
 
-# Waits until a subscriber has applied everything that a provider has committed so far, or fails. `from` is the
+# Waits until a Spock subscriber has applied everything that a provider has committed so far, or fails. `from` is the
 # provider's primary, and `to` is the subscriber's primary.
 catch_up() {
   local database="$1" database_name="$2" provider="$3" from="$4" to="$5"
@@ -74,8 +74,8 @@ commit_empty_transaction() {
     || true # retried while the task waits
 }
 
-# Prints a suffix for a message that lists the open transactions, if there are any. They block the creation of the
-# replication slot that is needed to copy a node.
+# Prints a sentence that lists the database's open transactions, to be appended to a progress message. Prints nothing if
+# there are none. Open transactions block the creation of the replication slot that is needed to copy a node.
 describe_open_transactions() {
   local database="$1"
   local instances
@@ -96,8 +96,8 @@ flush_instance_files() {
     | jq -r '[to_entries[] | select(.value.flushed | not).key] | join(", ")'
 }
 
-# Flushes the files that a completed task has written. An instance that does not answer only causes a warning, because
-# the verification will report that instance.
+# If a Control Plane task has completed, flushes the configuration files that it has written on each instance to disk.
+# An instance that does not answer only causes a warning, because the verification will report that instance.
 flush_after_task() {
   local database="$1"
   local unflushed

@@ -9,8 +9,8 @@ def decode: @base64d | fromjson;
 def record($change): ["resources", ($change.resource.identifier | .type, .id)] as $path
   | if $change.type == "delete" then delpaths([$path]) else setpath($path; $change.resource) end;
 
-# A step that only waits creates no resource. If it were recorded as failed, the next update would begin by
-# repeating the wait, which would never end.
+# Marks the resource of an unfinished workflow step as failed. A step that only waits for a sync event is skipped:
+# if it were marked as failed, the next update would begin by repeating the wait, which would never end.
 def as_failed: select(.type != "delete" and .resource.identifier.type != "database.wait_for_sync_event")
   | .resource += {error: "plan-recovery: its task was cancelled", needs_recreate: (.type == "create")};
 

@@ -47,8 +47,8 @@ get_record() {
 
 get_replicated_nodes() { read_records | jq_list_replicated_nodes -c; }
 
-# Prints the directory that holds an instance's pgdata/ on its host. Fails if etcd does not answer. If etcd has none on
-# record, as for an instance whose creation was interrupted, this prints the usual place in the data directory.
+# Prints the directory that contains an instance's pgdata/ on its host. Fails if etcd does not answer. If the creation
+# of the instance was interrupted, etcd may have no directory for it, and the default below DATA_DIR is printed.
 get_instance_directory() {
   local database="$1" instance="$2"
   get_stored_value "/resource_state/${database}" \

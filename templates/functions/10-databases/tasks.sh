@@ -1,6 +1,6 @@
 # Starts tasks of the Control Plane, and waits for them.
 
-# Sends a request, and prints the id of the task that it starts, if any.
+# Sends a request to the Control Plane's API, and prints the id of the task that it starts, if any.
 run_api_task() {
   local method="$1" path="$2" request_file="${3:-/dev/null}"
   local response_file="${SCRATCH}/task-response" status
@@ -51,8 +51,8 @@ follow_task() {
     elapsed=$(($(get_uptime) - started)) || abort
     if ((elapsed >= next_report || elapsed - progressed >= limit)); then
       if sample=$(get_task_progress "${path}" "${database}"); then progress="${sample}"; fi
-      # Only a report that has not been seen before counts as progress. A report omits an amount whenever the query for
-      # that amount fails, so the reports of a stalled task can still differ from one to the next.
+      # Count a progress line as progress only if it has never appeared before. Comparing it with the previous line is
+      # not enough: a figure is omitted whenever its query fails, so even the lines of a stalled task can vary.
       if ! is_one_of "${progress}" '' "${earlier_samples[@]}"; then
         earlier_samples+=("${progress}")
         progressed="${elapsed}"
@@ -127,7 +127,7 @@ describe_replica_copies() {
   done
 }
 
-# Prints how much the task in a file has backed up or restored, or nothing for any other task.
+# Reads a Control Plane task from a file. If it is a backup or a restore, prints how many megabytes it has processed.
 describe_pgbackrest_progress() {
   local task_file="$1"
   local task type database instance
@@ -165,7 +165,7 @@ flush_new_nodes() {
   local nodes
   nodes=$(jq -r 'map(.node) | join(" ")' "${SCRATCH}/copies.json") || return
   if is_one_of "${database} ${nodes}" "${database} " "${FLUSHED_NODES:-}"; then return 0; fi
-  flush_instance_files "${database}" >/dev/null || return 0 # the end of the task flushes them again
+  flush_instance_files "${database}" >/dev/null || return 0 # the files are flushed again when the task ends
   FLUSHED_NODES="${database} ${nodes}"
 }
 

@@ -53,9 +53,9 @@ mark_database_failed() {
   run etcdctl_timed put "${KEY_ROOT}/databases/${database}" <<<"${entry}"
 }
 
-# If the last task that changed a database was cancelled, adds the resources that the task created to the Control
-# Plane's list of the database's resources. Otherwise the Control Plane would never delete those instances and slots,
-# which would go on occupying ports and retaining WAL.
+# Updates the Control Plane's list of a database's resources if the last create or update task was cancelled. A
+# cancelled task does not record the instances and slots that it has created. The Control Plane would then never delete
+# them, and they would go on occupying ports and retaining WAL.
 save_cancelled_work() {
   local database="$1"
   local task workflow revision state

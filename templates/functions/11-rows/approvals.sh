@@ -3,13 +3,13 @@
 # and it can be applied only once. etcd keeps the used IDs of each database. If a later choice would get a used ID, the
 # hash is hashed again to give a new ID, so that the old command matches no choice.
 
-# Prints the used IDs as a JSON array, or fails.
+# Prints the --approve IDs that have already been applied to a database, as a JSON array. Fails if etcd does not answer.
 get_used_approvals() {
   local database="$1"
   retry_once get_record "plan-recovery/approvals/${database}" | jq -sc 'add // []'
 }
 
-# Records these IDs, given as a JSON array, as used.
+# Records in etcd that these --approve IDs (a JSON array) have been applied, so that they cannot approve anything again.
 use_up_approvals() {
   local database="$1" ids="$2"
   local used updated
@@ -22,8 +22,9 @@ use_up_approvals() {
   run etcdctl_timed put "plan-recovery/approvals/${database}" <<<"${updated}"
 }
 
-# Prints the approval ID of the choice that this text describes, or fails. The IDs for row repairs are computed in the
-# same way by make_id in offer-choices.sql, because the descriptions of those choices never leave Postgres.
+# Prints the ID that the operator must pass to --approve to accept what `description` says, or fails. The ID is a hash
+# of that text. Row repairs get their IDs in the same way, but from make_id in offer-choices.sql, because their
+# descriptions never leave Postgres.
 get_approval_id() {
   local database="$1" description="$2"
   local used hash

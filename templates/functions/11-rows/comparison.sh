@@ -5,11 +5,12 @@
 # The input of a comparison is its request, in request.json:
 #   nodes                        [{node, instance, id, dsn, replayed, recent_from, copy_of}]; the first has the session
 #   losses, tables, is_total     what the nodes have missed, further tables to compare, and whether to compare all
-#   checked, accepted, earlier_gaps   from the last verdict
+#   checked, accepted, earlier_gaps   from the saved result of the previous comparison: see build-verdict.jq
 #   approved, source, is_accepting   the operator's decisions, which last for this `run` of the script
 #   used, closing_rule           the approval IDs that are used up, and the line of pg_hba.conf that closes a new copy
 
-# Sets NODE_PRELUDE to the SQL that prepares a session on each node.
+# Sets NODE_PRELUDE to the SQL that a row comparison first runs on each node, to define its temporary tables and
+# functions.
 load_node_prelude() {
   # Change: psql CREATE TEMP TABLE ... (in sessions of its own on each primary, even in a dry run)
   NODE_PRELUDE="${SQL_PREPARE_SESSION}${SQL_DESCRIBE_TABLES}"
@@ -49,7 +50,8 @@ call_comparison() {
   return "${status}"
 }
 
-# Terminates the comparison's sessions in Postgres, which would keep running after psql has exited. Also an exit hook.
+# Terminates the Postgres sessions of a row comparison, because they would keep running after psql has exited. This also
+# runs when the script exits.
 stop_comparison() {
   local sql stopped
   if ((${#COMPARISON[@]} == 0)); then return 0; fi
@@ -120,8 +122,8 @@ show_lookups() {
   jq_format_lookups -r "${plan_file}" | while IFS= read -r line; do print_line "  ${line}"; done
 }
 
-# Applies the plan and records its changes under the given repair ID. If nodes are given, undoes that repair on those
-# nodes instead. Writes outcome.json: see jq_describe_outcome.
+# Writes the planned row changes to the nodes, and logs them there under the given repair ID. If `nodes_to_undo` is
+# given, undoes that repair on those nodes instead. Saves the result in outcome.json: see jq_describe_outcome.
 change_nodes() {
   local database="$1" repair="$2" nodes_to_undo="${3:-null}"
   local prelude sql

@@ -3,7 +3,8 @@
 #   {node, origin, after, before}    the origin's commits between these two times
 #   {node, origin, after, reached}   the origin's commits after this time, up to the latest that any node has reached
 
-# Saves a loss in etcd until all nodes can be compared, because the replication positions that reveal it do not last.
+# Records in etcd that a node has missed a range of another node's commits. The replication positions that reveal this
+# will soon be overwritten, and the rows cannot be compared until all nodes are up.
 record_loss() {
   local database="$1" loss="$2"
   local name
@@ -27,9 +28,9 @@ forget_losses() {
   run etcdctl_timed del --prefix "plan-recovery/losses/${database}/"
 }
 
-# Records a possible loss that no comparison of the nodes can reveal. Verification repeats this repair note until the
-# operator deletes its file. The timestamp distinguishes the note from an identical earlier one, which a comparison has
-# already covered.
+# Saves a warning that rows may be missing (a "repair note"), for cases that comparing the nodes cannot reveal.
+# Verification repeats the warning until the operator deletes its file. The timestamp makes the warning count as new,
+# even if the rows were already compared after an identical earlier one.
 add_repair_note() {
   local database="$1" note="$2"
   local time

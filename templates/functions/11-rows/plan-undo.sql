@@ -1,4 +1,4 @@
--- The changes that would undo a repair on this node, as [{table, inserts, updates, deletes}].
+-- Counts the row changes that undoing a repair would make on this node. Returns [{table, inserts, updates, deletes}].
 DO $$ BEGIN
   IF to_regclass('plan_recovery.changes') IS NULL THEN RETURN; END IF;
   PERFORM set_config('plan.changes', jsonb_agg(counts)::text, false) FROM (

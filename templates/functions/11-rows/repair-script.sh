@@ -11,7 +11,7 @@ require_valid_repair_options() {
   done
 }
 
-# Prints the node that an option of the form DB=NODE,... names for a database.
+# Looks a database up in an option whose value has the form DB=NODE,... and prints the node that is given for it.
 get_named_node() {
   local flag="$1" database="$2"
   if [[ -z "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi

@@ -1,7 +1,7 @@
 # The repair script saves the result of comparing a database's rows, its verdict, in etcd. Verification can then report
 # that result without reading any rows.
 
-# Prints the latest verdict, or {}. See jq_build_verdict.
+# Prints the saved result of a database's last row comparison, or {} if there is none. jq_build_verdict describes it.
 get_verdict() {
   local database="$1"
   retry_once get_record "plan-recovery/verdicts/${database}" | jq -sc 'add // {}' || die_etcd_unreadable

@@ -17,13 +17,14 @@ CREATE FUNCTION pg_temp.forget_streaming() RETURNS void LANGUAGE sql AS $$
     SELECT FROM pg_stat_activity
     WHERE backend_type = format('spock apply %s:%s', datid, sub_id) AND wait_event_type = 'Extension') $$;
 
--- Finds each target in the WAL, newest segment first. A subscription that has been moved or created since the
--- last commit from its provider stays where it is.
+-- For each subscription, finds the LSN of the last commit that it has applied, reading the newest WAL segment
+-- first. A subscription that has been created or repositioned since that commit is left unchanged.
 DO $$ DECLARE segment segments; deadline timestamptz := clock_timestamp() + interval '10 s';
 BEGIN
   PERFORM pg_temp.forget_streaming();
   -- A commit that one node forwards for another carries a position in the WAL of the forwarding node, which is
-  -- useless for the subscription to the original node. So with forwarding, nothing is moved.
+  -- useless for the subscription to the original node. So if any subscription forwards commits, no origin is
+  -- advanced.
   IF EXISTS (SELECT FROM spock.subscription WHERE sub_forward_origins <> '{}') THEN RETURN; END IF;
   FOR segment IN SELECT * FROM segments ORDER BY first DESC LOOP
     EXIT WHEN clock_timestamp() > deadline OR NOT EXISTS (SELECT FROM stale WHERE target IS NULL);
@@ -40,7 +41,8 @@ BEGIN
   END LOOP;
 END $$;
 
--- A Spock worker locks its origin for up to 30 s while it tries to connect, so the move is retried.
+-- Advances the replication origins. This is retried, because a Spock worker locks its origin for up to 30 s while
+-- it tries to connect.
 DO $$ DECLARE subscription stale; deadline timestamptz := clock_timestamp() + interval '35 s';
 BEGIN
   LOOP

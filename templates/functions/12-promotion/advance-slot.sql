@@ -1,7 +1,7 @@
--- Runs on a provider, and advances a subscriber's slot past the last commit that the subscriber has applied. The
--- subscriber's `position` may be an LSN of an earlier node that this provider has replaced, so the slot never goes
--- beyond the commit at `time`. Spock converts a time to an LSN by reading the WAL until it finds a later commit, so an
--- empty transaction is committed first.
+-- Runs on a provider, and advances a subscriber's slot past the last commit that the subscriber has applied. If this
+-- provider has replaced an earlier node, the subscriber's `position` may be an LSN in that node's WAL. So the slot is
+-- never advanced beyond the commit with the timestamp `time`. Spock converts a time to an LSN by reading the WAL until
+-- it finds a later commit, so an empty transaction is committed first.
 -- Writes: an empty transaction, and pg_replication_slot_advance
 BEGIN;
 SELECT pg_current_xact_id();

@@ -10,7 +10,8 @@ announce_held_nodes() {
   if [[ -n "${holds}" ]]; then add_irreversible 'promoting a replica'; fi
 }
 
-# If a promotion leaves instances out, tells the operator that commits which exist only on their hosts will be missing.
+# If a replica is to be promoted while other instances of its node are absent or have diverged, tells the operator that
+# the new primary will lack any commits that only those instances have.
 announce_verdict() {
   local verdict="$1"
   local line

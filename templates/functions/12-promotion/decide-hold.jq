@@ -1,7 +1,7 @@
 # Decides whether a held node can get a primary, and which instance that is. Promoting an instance that is behind would
 # make Patroni rewind the others and discard their newer commits. So the winner must have the latest commits of every
-# other instance. An absent instance is waited for, unless its host is destroyed, the operator overrides the wait, or
-# its host is fenced and a survivor has all the WAL that the old primary had reported to etcd.
+# other instance. The node waits for an absent instance, except in three cases: its host is destroyed, the operator has
+# given --promote, or its host is fenced and a survivor has all the WAL that the old primary had reported to etcd.
 # Reads the node, and then the query results from its instances. Prints the node with the first `outcome` that applies
 # from the list at the end. `missing` has the instances that cause the outcome. $named is the value of --promote.
 def is_named: IN($named / "," | .[]);
@@ -22,8 +22,8 @@ def has_published_commits($node):
   .state.timeline == $node.timeline and $node.position and .state.position >= $node.position
   and ($node.synchronous == null or IN(.id; $node.synchronous[]));
 
-# Lists the running instances that may have commits which the input instance lacks, and which its promotion
-# would therefore discard.
+# The input is a candidate for promotion. Lists the other running instances that may have commits which the
+# candidate lacks. Promoting the candidate would discard those commits.
 def list_outdated($answered; $others): . as $winner
   | [($answered[] | select(.id != $winner.id and $winner["contains:\(.id)"] != true)),
     ($others[] | select(.is_registered))];
@@ -35,7 +35,8 @@ input as $node | (reduce inputs as $round ({}; . * $round)) as $answers
 | ($instances | map(select(.id | is_named))[0]) as $chosen
 | ($chosen != null or ($node.database | is_named)) as $is_forced
 
-# $answered has the instances that can be compared, most advanced first. $others has all the rest.
+# $answered has the instances that have answered and whose WAL position can be compared, most advanced first.
+# $others has all the other instances.
 | ($instances | map(select(is_comparable))
   | sort_by(.state | [.timeline, .position, .slots]) | reverse) as $answered
 | ($instances - $answered) as $others
@@ -48,8 +49,8 @@ input as $node | (reduce inputs as $round ({}; . * $round)) as $answers
 # that the primary had reported to etcd.
 | any($answered[]; (is_fenced($node) | not) and has_published_commits($node)) as $is_failover
 
-# The winner is the instance that the operator has chosen. Otherwise it is the most advanced instance that has
-# the commits of all the other running instances.
+# Choose the instance to promote. That is the one that --promote names, if any. Otherwise it is the most advanced
+# instance that has the commits of all the other running instances.
 | [$answered[] | select($chosen == null or .id == $chosen.id)
   | {winner: ., outdated: list_outdated($answered; $others)}] as $candidates
 | first(($candidates[] | select(.outdated == [])), $candidates[0]) as $best

@@ -1,6 +1,6 @@
-# Reads the decision about a held node. Prints messages for the operator: which instance is promoted, or why the node
-# stays read-only and what to do next. $replaceable lists the hosts that are not known to be up, which are the only ones
-# for which --replace is suggested.
+# Reads the result of decide-hold.jq, which says whether a node without a primary can get one. Prints messages for the
+# operator: which instance is promoted, or why the node stays read-only and what to do next. --replace is suggested only
+# for the hosts in $replaceable, which are not known to be up.
 def names: map("\(.id) on \(.host)") | join(", ");
 def hosts: map(.host) | unique | join(",");
 def describe: "\(.id) on \(.host): timeline \(.state.timeline), last commit "

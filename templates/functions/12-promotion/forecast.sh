@@ -1,7 +1,7 @@
 # Tells the operator, before phase 1, what phases 3 and 4 will do with each database node.
 
-# Reports the expected outcome for each node. `restarted` is the host whose database instances the recovery will
-# restart, or empty.
+# Tells the operator, for each database node, whether it will keep its primary, get a new one, or stay read-only.
+# `restarted` is the host whose database instances the recovery will restart, or empty.
 forecast_nodes() {
   local restarted="$1"
   local state silent off forecast lines confirmed=''
@@ -15,8 +15,9 @@ forecast_nodes() {
   lines=$(jq -r '.lines[]' <<<"${forecast}")
   announce_consequences "${lines}"
   if is_true .promotes <<<"${forecast}"; then add_irreversible 'promoting a replica'; fi
-  # Has recover.sh ask whether the other servers could have kept running, and so failed over, without this host. With
-  # only two servers that is impossible, because one server alone has no quorum.
+  # Make recover.sh ask the operator whether the other servers could have kept running without this host. If so, a
+  # failover may have happened that this host's etcd has not seen. With only two servers that is impossible, because one
+  # server alone has no quorum.
   if ((${#SERVERS[@]} > 2)) && is_true .trusts_leaders <<<"${forecast}"; then
     if has_marker id && was_data_current; then confirmed='no'; fi
     request_option --hold-promotions "${confirmed}"
@@ -31,7 +32,7 @@ read_state_to_restore() (
   size=$(stat -L -c %s -- "${file}") || return
   if [[ "${file}" == "${BACKUP_FILE}" ]]; then
     size=$(jq ".size // ${size}" "${SCRATCH}/backup/manifest.json") || return
-    copies=2 # it has to be extracted first
+    copies=2 # the snapshot has to be extracted from the backup first
   fi
   free=$(df -k --output=avail "${SCRATCH}" | tail -n 1) || return
   # Besides the data, etcd reserves 128 MB for its write-ahead log.
@@ -61,8 +62,8 @@ announce_age() {
   announce_consequence 'etcd' "age of that data: ${age}"
 }
 
-# Prints the hosts whose instances cannot be assumed to run: other hosts whose Control Plane does not answer, and this
-# host if it is a new machine.
+# Prints the hosts whose Postgres instances may be down. Those are the other hosts whose Control Plane does not answer,
+# and this host if it is a new machine.
 list_hosts_without_instances() {
   local survivors host listening
   local -a client_urls=()

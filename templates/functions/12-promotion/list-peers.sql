@@ -1,6 +1,7 @@
--- Returns {NODE: {has_slot, position, last_commit}} for each other Spock node: whether this instance has a parked slot
--- (plan_recovery_NODE) for that node, the end of this instance's WAL, and the time of the last commit that originated
--- on this instance's node.
+-- Runs on the instance that is being promoted, and returns {NODE: {has_slot, position, last_commit}} for each other
+-- Spock node. `has_slot` says whether that node's slot exists under its temporary name, plan_recovery_NODE. `position`
+-- is the end of this instance's WAL. `last_commit` is the time of the last commit that originated on this instance's
+-- node.
 WITH own AS (
     SELECT coalesce(max(c.timestamp) FILTER (WHERE c.roident = 0), min(c.timestamp), now()) AS last_commit
     FROM CAST(pg_snapshot_xmax(pg_current_snapshot())::text AS bigint) AS next,

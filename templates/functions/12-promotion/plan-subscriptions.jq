@@ -1,6 +1,6 @@
 # Finds the subscribers that can resume replication from a promoted node now. Reads the result of read_records, a
 # database, and the replication metadata ("profile") that each of its primaries has returned. Prints these lines:
-#   1      the nodes that are worth waiting for: they have not answered, but are promoted or have an instance on $host
+#   1      the nodes to wait for: those that have not answered, but are promoted or have an instance on $host
 #   2      the primaries that have answered
 #   3      the promoted nodes and their peers that have not answered, or `-`
 #   rest   one for each peer that can be handled now: the promoted node's scope, the peer, the promoted node's primary,

@@ -27,8 +27,8 @@ advance_provider_slots() {
   ask_instances 5 "${database}" "${name}" "${statements[@]}" >/dev/null # only 5 s: a provider may be lost
 }
 
-# On each of these primaries, advances the subscriptions whose providers are still down, so that they resume after the
-# last applied commit.
+# On each given primary, advances the replication origin of every subscription whose provider is still down. The
+# subscription then resumes after the last commit that it has applied, instead of applying commits twice.
 advance_subscriptions() {
   local database="$1" name="$2" primaries="$3"
   local sql instance missed

@@ -1,7 +1,7 @@
 # Only the promote script promotes replicas. Other scripts start it through these functions, if it may have work to do.
 
-# Starts the promote script if a hold, a quarantine or an unfinished promotion is on record. This host's files are
-# checked before etcd, because that is faster, and a held node accepts no writes in the meantime.
+# Runs the promote script if any node is held without a primary, any instance is quarantined, or a promotion is
+# unfinished. This host's files are checked before etcd to save time, because a held node accepts no writes meanwhile.
 start_promotions() {
   local records
   if has_any_file plan-recovery/{holds,stopped}/*; then records='local'; else records=$(list_promotion_keys); fi
@@ -29,5 +29,5 @@ run_promote_script() {
   if [[ -n "${given}" ]]; then mapfile -t options <<<"${given}"; fi
   EXIT_HOOKS+=(stop_child_scripts)
   run_child_script promote "${script}" "${arguments[@]}" "${options[@]}" || status=$?
-  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # the child has printed its error: see `die`
+  if ((status != 0)); then exit "$((status == 1 ? 70 : status))"; fi # the promote script has printed its own error
 }

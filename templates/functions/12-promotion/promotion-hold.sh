@@ -7,8 +7,9 @@
 # Reason: while another member seems to be the leader, every instance runs as a replica and serves reads, and none is
 # promoted or rewound. The key has no lease, so a hold outlasts reboots.
 
-# Holds each node with replicas whose restored leader key cannot be trusted. The key is trusted only if the restored
-# data is current, because this host's etcd was running when quorum was lost, and the primary's host is still running.
+# Blocks promotions in each node with replicas whose restored Patroni leader key may be out of date. The key is trusted
+# only if the primary's host is still running, and the restored data is current. The data is current if this host's etcd
+# was running when quorum was lost.
 hold_promotions() {
   local nodes node leader_host lost_hosts=''
   nodes=$(get_replicated_nodes)
@@ -29,8 +30,8 @@ hold_promotions() {
 
 is_restored_data_current() { [[ "${PREFLIGHT[current]:-}" == 'yes' ]] && ! is_from_backup; }
 
-# Succeeds if a host is not lost and, for a client host, if its Control Plane is listening. A client machine that
-# answers without a Control Plane may have rebooted, or may be a new machine.
+# Succeeds if a host can be assumed to have kept running through the incident. It must not be among the lost hosts. A
+# client host's Control Plane must also be listening, because otherwise the machine may have rebooted or been replaced.
 has_kept_running() {
   local host="$1" lost_hosts="$2"
   if [[ -z "${host}" ]] || is_listed "${host}" "${lost_hosts}"; then return 1; fi
@@ -55,9 +56,10 @@ record_restored_leaders() {
   run write_file "${RUN_DIR}/nodes" <<<"${nodes}"
 }
 
-# Holds a node, and records the fenced hosts that its promotion need not wait for, as in an ordinary failover. If
-# Patroni is paused, no host is recorded: a paused Patroni does not demote its primary, so only the operator can confirm
-# that the primary is gone.
+# Blocks every promotion in a node, by setting its Patroni leader key to a member that does not exist. Also records the
+# fenced hosts, because a later promotion need not wait for those, as in an ordinary failover. If Patroni is paused, no
+# host is recorded: a paused Patroni does not demote its primary, so only the operator can confirm that the primary is
+# gone.
 hold_node() {
   local node="$1" fenced_hosts="$2"
   local scope record
@@ -65,8 +67,8 @@ hold_node() {
   record=$(jq -c --arg hosts "${fenced_hosts}" \
     'if .is_paused then {fenced: [], was_paused: true} else {fenced: ($hosts / ",")} end' <<<"${node}")
   show_hold "${scope}"
-  # The restored member keys are deleted too. A running Patroni writes its key again, so from then on the member keys
-  # show which instances are really running.
+  # Also delete Patroni's member keys, which were restored with etcd and may be stale. A running Patroni writes its key
+  # again, so from then on the member keys show which instances are really running.
   # Change: etcdctl txn (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)
   run etcdctl_timed txn <<END
 
@@ -80,15 +82,16 @@ END
   info "Holding ${scope}: it has no primary until its instances have been compared. Those that are up serve reads"
 }
 
-# Records a hold in a local file, so that triage.sh and watch.sh can report the hold even while etcd is down.
+# Records in a local file that a node's promotion is blocked, so that triage.sh and watch.sh can report that even while
+# etcd is down.
 show_hold() {
   local scope="$1"
   run mkdir -p -- plan-recovery/holds
   run touch -- "plan-recovery/holds/${scope}"
 }
 
-# Ends a hold by writing an instance to the leader key, which makes Patroni promote that instance. The transaction
-# changes nothing if a script on another host has just ended the hold.
+# Promotes an instance of a held node, by writing the instance's name to Patroni's leader key. The etcd transaction
+# changes nothing if a script on another host has just promoted an instance of that node.
 hand_over_leader_key() {
   local scope="$1" instance="$2"
   # Irreversible: etcdctl txn (writes an instance to /patroni/<node>/leader, which promotes it)
@@ -102,7 +105,8 @@ END
   forget_hold "${scope}"
 }
 
-# Cleans up the hold of a node that has a primary again, or that no longer exists. Nothing is promoted.
+# Deletes the keys and the file that block promotions in a node. This is for a node that has a primary again or no
+# longer exists, so nothing is promoted.
 drop_hold() {
   local scope="$1"
   local leader
@@ -113,7 +117,7 @@ drop_hold() {
   forget_hold "${scope}"
 }
 
-# Ends the holds of these nodes of a database, which have just been removed.
+# Deletes the promotion holds, if any, of nodes that have just been removed from a database.
 drop_holds() {
   local database="$1" nodes="$2"
   local node
@@ -135,8 +139,8 @@ list_recorded_holds() {
   { list_local_holds && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u
 }
 
-# Prints the held nodes that still have no primary. Normally only etcd is consulted, because the recovery host's files
-# can still list a hold that another host has ended. If a rollback has stopped instances, the files count too, because
+# Prints the nodes whose promotion is still blocked by a hold. Normally only etcd is read, because this host's files can
+# still list a hold that another host has ended. If a rollback has stopped instances, the files are read too, because
 # the nodes of those instances are about to be held again.
 list_active_holds() {
   local records="$1"
@@ -154,7 +158,8 @@ list_local_holds() {
   done
 }
 
-# Prints a node as JSON if it is held and has at least one instance, and otherwise nothing.
+# Prints a database node's instances and Patroni state as JSON. Prints nothing unless the node's promotion is blocked by
+# a hold, and the node has at least one instance.
 get_held_node() {
   local scope="$1"
   get_replicated_nodes \

@@ -1,9 +1,9 @@
 # Ends a promotion hold by making the most advanced instance the primary.
 #
 # Problem: the restored etcd cannot tell which instance of a held node has the newest commits.
-# Rule: the instances themselves are queried, and the one that has the latest commits of all the others is promoted. An
-# instance that cannot be compared keeps the node held, unless its host is fenced and a survivor had caught up, or the
-# operator gives up that instance.
+# Rule: the instances themselves are queried, and the one that has the latest commits of all the others is promoted. If
+# an instance cannot be compared, the node stays held. The exceptions are that its host is fenced and a survivor had
+# caught up, or that the operator decides to go on without the instance.
 # Reason: Patroni rewinds every other instance to follow the new primary, which discards any commits that only those
 # instances have. So an instance that is left out is quarantined before the promotion.
 
@@ -21,8 +21,8 @@ lift_promotion_holds() {
     lift_holds "${scopes}"
     wait
     records=$(read_records)
-    # Instances rejoin only if no new primary is still set to read-only, because a replica that Patroni copies from such
-    # a primary would inherit the setting.
+    # Let quarantined instances rejoin only if no new primary still has default_transaction_read_only on. A replica that
+    # Patroni copies from such a primary would inherit the setting.
     if is_true 'all(.promotions[]; .read_only == [])' <<<"${records}"; then readmit_instances "${records}"; fi
   fi
   finish_promotions "${records}"
@@ -69,8 +69,8 @@ list_promotion_work() {
   { list_local_holds && jq_list_promotion_work -r --arg host "${HOST}" <<<"${records}"; } | sort -u
 }
 
-# Prints the decision about a held node as JSON: see jq_decide_hold. The outcome is `lifted` if the node is no longer
-# held, or no longer exists.
+# Queries the instances of a node whose promotion is blocked by a hold, and decides whether one can be promoted. Prints
+# the decision as JSON: see jq_decide_hold. The outcome is `lifted` if the node is no longer held, or no longer exists.
 assess_hold() {
   local scope="$1"
   local node answers
@@ -84,9 +84,10 @@ assess_hold() {
     <<<"${node} ${answers}"
 }
 
-# Prints the facts about a held node's instances: which stopped ones have data on this host, the state of the running
-# ones, and whether each running one has the latest commits of each other one. Comparing LSNs would not be enough: after
-# a failover, two instances may have written different WAL up to the same LSN.
+# Gathers the facts that decide which instance of a held node to promote, and prints them as JSON. For a stopped
+# instance, that is whether its data is on this host. For a running instance, it is its state, and whether it has the
+# latest commits of each other running instance. Comparing LSNs would not be enough: after a failover, two instances may
+# have written different WAL up to the same LSN.
 observe_held_node() {
   local database="$1" node="$2"
   local listing id host is_registered running='' directory sql states commits others description

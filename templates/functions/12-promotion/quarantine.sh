@@ -7,16 +7,17 @@
 # Reason: Patroni does not start Postgres until it can read etcd, so the data stays untouched however the host comes
 # back.
 
-# Revokes an instance's etcd role, and saves a record for the later check of its WAL. The record, {timeline, position,
-# history}, says how much of the node's WAL the primary is known to have.
+# Keeps Patroni from starting an instance, by revoking its etcd role. Also saves `record` in etcd, which is {timeline,
+# position, history} and says how much WAL the node's primary has. The instance's WAL is later checked for commits
+# beyond that point.
 quarantine_instance() {
   local instance="$1" record="$2"
   local id roles
   id=$(jq -r .id <<<"${instance}")
   record=$(jq -c --argjson instance "${instance}" '.created_at = $instance.created_at' <<<"${record}")
   roles=$(get_etcd_roles "instance-${id}")
-  # Without its role, the instance is already quarantined. Its earlier record is kept, because that has the lower WAL
-  # position and so makes for the stricter check.
+  # An instance that lacks its etcd role is already quarantined. Keep its earlier record, which has the lower WAL
+  # position, so that the later search for commits that the primary lacks covers more WAL.
   if ! is_listed "instance-${id}" "${roles}"; then return 0; fi
   # Change: etcdctl put plan-recovery/quarantine/<instance> ...
   run etcdctl_timed put "plan-recovery/quarantine/${id}" "${record}"
@@ -37,8 +38,9 @@ get_etcd_roles() {
   jq -r '.roles[]?' <<<"${entry}"
 }
 
-# Quarantines the replicas on lost hosts of a node whose primary has survived. If this host was partitioned off before
-# the other servers failed, its etcd data looks current, but one of those replicas may have been promoted meanwhile.
+# For a node whose primary has survived, quarantines the replicas that are on lost hosts. One of them may have been
+# promoted without this host's knowledge: if this host was cut off by a partition before the other servers failed, its
+# etcd data only looks current.
 quarantine_lost_replicas() {
   local node="$1" lost_hosts="$2"
   local record instances instance
@@ -83,7 +85,8 @@ readmit_instances() {
 for good, create the empty directory. Then run bash recover.sh again"
       continue
     fi
-    # If an interrupted run has already granted the role, Patroni may be using the data, which must then not be moved.
+    # If an interrupted run has already given the instance its etcd role back, Patroni may be running. The data
+    # directory must then stay where it is.
     roles=$(get_etcd_roles "instance-${id}")
     verdict='none'
     if ! is_listed "instance-${id}" "${roles}"; then verdict=$(probe_own_commits "${instance}" "${directory}"); fi
@@ -103,8 +106,8 @@ set_aside_instance() {
   target="${directory}/pgdata.set-aside-$(date +%s)"
   place="its data is in ${target} on ${HOST}"
   if [[ "${verdict}" == 'replicated' ]]; then
-    # These commits came from other Spock nodes, so they need no repair note here: check_gaps detects whether the new
-    # primary has missed them.
+    # The commits that the new primary lacks all came from other Spock nodes, so no warning about lost rows is saved.
+    # check_gaps detects whether the new primary has received them since.
     info "${instance} had applied some last changes of other nodes before its primary did: ${place}"
   elif [[ "${verdict}" == 'own' ]]; then
     note_missing_rows "${database}" "${instance}" "${instance} had commits that its primary lacks: ${place}"

@@ -36,7 +36,7 @@ require_stoppable_instances() {
 
 stop_outdated_instances() {
   local scope instance host
-  run write_file "${RUN_DIR}/outdated" <<<"${OUTDATED}" # for a rerun, when the restored etcd is gone
+  run write_file "${RUN_DIR}/outdated" <<<"${OUTDATED}" # saved for a rerun, when the restored etcd is gone
   if [[ -z "${OUTDATED}" ]]; then return 0; fi
   run mkdir -p -- plan-recovery/stopped
   while read -r scope instance host; do
@@ -46,8 +46,9 @@ stop_outdated_instances() {
   done <<<"${OUTDATED}"
 }
 
-# Deletes this host's files that record holds, because a rollback discards the etcd data that contains those holds. The
-# file of a node with a stopped instance is kept, because that node will be held again.
+# Deletes this host's files that list the nodes whose promotion is blocked, because a rollback discards the etcd keys
+# that block those promotions. A node's file is kept if the rollback has stopped one of its instances, because that node
+# will be held again.
 forget_restored_holds() {
   local file
   for file in plan-recovery/holds/*:*; do

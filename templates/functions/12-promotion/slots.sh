@@ -43,8 +43,8 @@ park_slots() {
   fi
   if [[ "${peers}" == '{}' ]]; then return 0; fi
 
-  # The record is saved before the slots are renamed, so that a rerun after an interruption knows to rename them back.
-  # It is saved again afterwards, because only then is it known which slots could be kept.
+  # Record the promotion in etcd before renaming the slots, so that a rerun after an interruption knows to rename them
+  # back. Record it again afterwards, because only then is it known which slots could be kept.
   earlier=$(get_promotion "${scope}") || abort
   record=$(jq_record_promotion -nc --arg instance '' --argjson may_lag "${may_lag}" \
     <<<"${earlier} ${peers} ${progress}") || abort

@@ -6,8 +6,8 @@
 # for a later repair, and the peer's subscription has been moved to the last commit that both nodes have.
 # Reason: from any other position, the peer would skip new commits or apply old ones twice.
 
-# Continues every unfinished promotion as far as is possible now. A peer that is down is handled later, when its host
-# rejoins.
+# Continues every unfinished promotion: prepares the new primary for writes, and lets the other Spock nodes replicate
+# from it again. A node that is down is handled later, when its host rejoins.
 finish_promotions() {
   local records="$1"
   local scopes scope databases database
@@ -48,16 +48,17 @@ resume_subscribers() {
     resume_subscriber "${scope}" "${peer}" "${name}" "${own}" "${theirs}" "${progress}" "${slots}"
     resumed+=("${pair}")
   done </dev/null
-  # Gaps are checked in a second pass. If a peer was promoted too, this node receives nothing from that peer until the
-  # loop above has also restored the peer's parked slot.
+  # Look for skipped commits in a second pass. If the other node was promoted too, it sends nothing to this node until
+  # the loop above has renamed its replication slot back as well.
   for pair in "${resumed[@]}"; do
     read -r scope peer own theirs _ <<<"${pair}"
     check_gaps "${scope}" "${peer}" "${name}" "${own}" "${theirs}"
   done </dev/null
 }
 
-# Prints the database's name in Postgres, and then the result of jq_plan_subscriptions. First waits, up to a deadline,
-# for the primaries that should answer: those of promoted nodes, and of nodes with an instance on this host.
+# Finds the subscribers that can resume replication from a promoted node now. Prints the database's name in Postgres,
+# and then the result of jq_plan_subscriptions. First waits, up to a deadline, for the primaries of the promoted nodes
+# and of the nodes with an instance on this host.
 plan_subscriptions() {
   local database="$1" records="$2"
   local description fields name instances deadline profiles plan
@@ -75,8 +76,9 @@ plan_subscriptions() {
   printf '%s\n' "${name}" "${plan}"
 }
 
-# Exits if one of these nodes (a JSON array) has been promoted and not yet compared with another of them. Until then its
-# missed commits are not recorded, so a repair could mistake a row that never arrived for a deleted row.
+# Exits if one of the given nodes (a JSON array) has a newly promoted primary that has not been compared with the other
+# given nodes yet. Until that comparison, its missed commits are unknown, so a repair could mistake a row that never
+# arrived for a deleted row.
 require_checked_promotions() {
   local database="$1" nodes="$2"
   local unchecked
@@ -92,8 +94,8 @@ resume_subscriber() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5" progress="$6" slots="$7"
   local database="${scope%%:*}" sql slot
   slot=$(jq -r --arg node "${scope#*:}" '.[$node].slot // empty' <<<"${progress}")
-  # If the peer's slot already exists under its normal name, the peer needs no check: an earlier run has checked it, or
-  # the peer has been added again as a new copy.
+  # Correct the subscriber's position only if its slot does not exist under its normal name. If it does, either an
+  # earlier run has made the correction, or the subscriber has been added again as a new copy.
   if [[ -n "${slot}" ]] && ! is_listed "${slot}" "${slots}"; then
     info "Resuming replication from ${scope} to ${peer}"
     check_subscriber "$@"
@@ -138,10 +140,10 @@ move_subscription() {
   run query_instance "${database}" "${theirs}" "${name}" "${sql}"
 }
 
-# Records the commits that were skipped in either direction when replication resumed. Towards the promoted node, a
-# provider does not resend commits that the old primary had confirmed, even if the replica never received them. Towards
-# the peer, a slot that was copied to a replica skips every commit until it has built a consistent snapshot.
-# If the check gets no answer, the peer stays in the promotion's record, so that a later script checks again.
+# Records the commits that were skipped between a promoted node and another node (`peer`) when replication resumed. The
+# promoted node can miss commits, because the peer does not resend what the old primary had confirmed. The peer can miss
+# commits too, because a slot that was copied to a replica skips every commit until it has built a consistent snapshot.
+# If a node does not answer, the promotion stays unfinished in etcd, so that a later script checks again.
 check_gaps() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
   local database="${scope%%:*}" node="${scope#*:}" record directions losses loss status=0
@@ -161,9 +163,9 @@ check_gaps() {
   save_promotion "${scope}" "${record}"
 }
 
-# Prints the end of a possible replication gap that begins at the time `after`: the time just before the next commit
-# that the subscriber has applied from the provider. `from` and `to` are the primaries of the provider and the
-# subscriber. Fails if either does not answer, or if the subscriber does not catch up.
+# A subscriber may have skipped a provider's commits from the time `after` onward. Prints when that period ends, which
+# is just before the next commit that the subscriber has applied from the provider. `from` and `to` are the primaries of
+# the provider and the subscriber. Fails if either does not answer, or if the subscriber does not catch up.
 find_end_of_gap() {
   local database="$1" name="$2" provider="$3" from="$4" to="$5" after="$6"
   local sql caught_up
@@ -174,8 +176,9 @@ find_end_of_gap() {
   ask_instance "${database}" "${to}" "${name}" "${sql}" | jq -er .
 }
 
-# Checks one direction of replication. If the provider committed anything during the period from which the subscriber
-# has applied nothing, prints that period as a record of missed commits. Otherwise prints nothing.
+# Checks whether a subscriber has skipped commits of a provider. Finds the period after a promotion from which the
+# subscriber has applied no commit. If the provider did commit in that period, prints {node, origin, after, before}.
+# Otherwise prints nothing.
 find_loss() {
   local database="$1" name="$2" direction="$3"
   local provider from subscriber to after before sql answer

@@ -36,7 +36,7 @@ probe_wal_tail() {
   local instance="$1" directory="$2"
   local wal="${directory}/pgdata/pg_wal" timeline position start earlier before first last records stop='' status=0
   local -a segments
-  # Either pg_waldump has a complaint about the WAL, or this host has no pg_waldump for the instance.
+  # Matches the expected failures: pg_waldump reports an error in the WAL, or this host lacks pg_waldump or its image.
   local unreadable='^1 .*pg_waldump: (error|fatal)|no such (file|image)|unable to find image|executable file not found'
   timeline=$(jq -r .timeline <<<"${instance}")
   position=$(jq -r .position <<<"${instance}")
@@ -98,9 +98,9 @@ is_end_of_wal() {
   [[ -n "${stop}" && "${checkpoint}" =~ ^\ *[0-9]+$ ]] && ((stop >= checkpoint))
 }
 
-# Prints none, own, replicated or possible for the commits in pg_waldump's output. A commit that logical replication has
-# applied names its origin. In a database with only one node, that origin cannot be Spock, so no other node is known to
-# have the commit, and the result is `possible`.
+# Classifies the commits in pg_waldump's output. Prints `none` if there are no commits, `own` if any originated on this
+# instance, and `replicated` if all came from other Spock nodes. If all were replicated into a database with only one
+# node, they cannot have come from Spock. No other node is then known to have them, and the result is `possible`.
 classify_commits() {
   local instance="$1" records="$2"
   local database description commits own

@@ -21,9 +21,10 @@ forget_cleared_hosts() {
   for host in ${hosts//,/ }; do run etcdctl_timed del "plan-recovery/cleared/${host}"; done
 }
 
-# Prints what this host still has to clear, or nothing. On other hosts, that is each database that is waiting for the
-# host to be recorded as cleared. On the recovery host, it is only the directories of dropped instances: that host needs
-# no record, because the re-add script runs there and inspects the disk itself.
+# Prints something if this host still has to deal with the data of its dropped instances, and otherwise nothing. On the
+# recovery host, it prints the directories that must be moved aside. On any other host, it prints the databases that are
+# waiting for this host to confirm in etcd that it has moved them. The recovery host need not confirm that, because the
+# re-add script runs there and inspects the disk itself.
 list_clearing_work() {
   local records="$1"
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
@@ -33,8 +34,8 @@ list_clearing_work() {
   fi
 }
 
-# Prints the directories of this host's instances that have been dropped. Each is checked against the current spec,
-# because a removal is recorded before its request is sent, and so may never have happened.
+# Prints the directories of this host's instances that have been dropped. Each is checked against the database's current
+# spec, because these scripts record a host's removal before they send the API request, which may then have failed.
 list_dropped_directories() {
   local records="$1"
   local databases database directories spec
@@ -69,8 +70,8 @@ clear_dropped_instances() {
   record_cleared_host "${HOST}"
 }
 
-# Sets CLEARING_WORK, which is empty unless this host still has to set dropped instances aside, or to record that it
-# has.
+# Sets CLEARING_WORK. It is not empty if this host still has to move the data of its dropped instances aside, or to
+# confirm in etcd that it has done so.
 assess_dropped_instances() {
   local records
   records=$(read_records)

@@ -1,6 +1,6 @@
 # Tells whether a host is up, according to the API's list of hosts.
 
-# Prints up, down or absent.
+# Prints a host's state according to the API: "up", "down", or "absent" if the API does not list the host.
 probe_host_entry() {
   local host="$1"
   # shellcheck disable=SC2016  # jq variables

@@ -21,9 +21,9 @@ require_cluster_with_quorum() {
   IS_UNANNOUNCED='yes'
 }
 
-# Exits if a registered server is not a voting member, or serves a cluster with a different recovery ID. Either can mean
-# that a recovery from another bundle is unfinished, whether this host is in its restored cluster or still in the old
-# one.
+# Exits if the cluster may be split in two: a server that the API lists is not a voting member of etcd, or reports a
+# different recovery ID. Either can mean that a recovery with another bundle is unfinished. This host may then be in the
+# restored cluster, or still in the old one.
 require_undivided_cluster() {
   local published="$1"
   local voters host other

@@ -1,6 +1,7 @@
 # Requires that no rollback was interrupted on this host.
-# Sets RUN_DIR on a joining host, which has no etcd login yet and so cannot read the recovery's ID. Continues an
-# unfinished attempt if there is one, and otherwise chooses a new directory.
+# Sets RUN_DIR, the directory for this recovery's state. A joining host has no etcd login yet, and so cannot read the
+# recovery's ID. It therefore reuses the directory of an unfinished attempt if there is one, and otherwise chooses a new
+# one.
 select_run_to_join() {
   select_latest_run
   require_no_partial_rollback

@@ -28,8 +28,8 @@ announce_old_instances() {
   done <<<"${directories}"
 }
 
-# Describes the consequences for a host that joins as a new host. The cluster lists no instances on such a host, so
-# every instance directory found here is left over from a dropped one.
+# Tells the operator what happens when this host joins the cluster as a new host. The cluster lists no instances on such
+# a host, so every instance directory here belongs to a dropped instance, and is moved aside.
 announce_cleared_host() {
   local directories
   if has_generated_config .; then announce_consequence "${HOST}" 'has old Control Plane data, which is set aside'; fi

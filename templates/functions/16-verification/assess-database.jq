@@ -20,7 +20,8 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
     ($primaries[] | primary_rules($db), silent_provider_rules($db; $primaries)),
     (.gaps[] | gap_rules))] as $health
 
-# Before a closed node is opened, only the health rules above apply. The rest is for the final verdict.
+# The remaining rules apply only to the final verification. The check before a new node is opened to clients uses
+# only the health rules above.
 | (.run.purpose == "verdict") as $is_verdict
 | ($is_verdict and $nodes > 1 and ($primaries | length) == $nodes and all($primaries[]; .spock)) as $has_all_nodes
 | [(select($is_verdict) | rule("deleted"; "broken"; .run.is_from_backup and .instances != {}
@@ -31,9 +32,10 @@ add | . as $db | (.nodes | length) as $nodes | [.instances[]? | select(.state.is
   ($replicas[] | primary as $primary | select([replica_rules($primary)] == []) | takeover_rules($db; $primary)),
   ($replicas[] | snapshot_rules($db)),
   (select($has_all_nodes) | $primaries[] | slot_rules($primaries))] as $readiness
-# A finding adds a repair note only if the same note is not listed yet. For a basic fault, notes that a row
-# comparison has already covered do not count: rows are not compared while such a fault lasts, so the fault must
-# have occurred again since. Notes that other hosts have left in etcd are always added.
+# Collect the new repair notes, which are saved warnings that rows may be missing. A note is not added twice, with
+# one exception: a health fault adds its note again if the rows have been compared since. Rows are not compared
+# while such a fault lasts, so the fault must have recurred. Notes that other hosts have left in etcd are always
+# added.
 | [.notes[]?] as $listed
 | ($listed - (.verdict.notes // "" | split("\n"))) as $uncompared
 | def unless_in($earlier): .note | values | select(IN($earlier[] | sub(" \\(noted [^)]*\\)$"; "")) | not);

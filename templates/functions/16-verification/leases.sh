@@ -2,9 +2,9 @@
 # after its Patroni has lost etcd, and indefinitely in failsafe mode. The reliable sign is that Patroni's member key
 # disappears from etcd when its lease expires.
 
-# Prints the seconds to wait before member keys can be trusted. A Patroni can lose its connection when etcd restarts,
-# but a new etcd leader renews every lease, so even the key of a disconnected Patroni survives for one TTL after the
-# last restart.
+# Prints how many seconds to wait until a Patroni member key in etcd proves that its Patroni is connected. A Patroni can
+# lose its connection when etcd restarts, but a new etcd leader renews every lease, so even the key of a disconnected
+# Patroni survives for one TTL after the last restart.
 get_lease_wait() {
   local records="$1"
   local ttl marker modified now age restarted=0 margin=2
@@ -34,8 +34,9 @@ list_patroni_members() {
     <<<"${records}"
 }
 
-# To save time, the databases are checked while the script waits for the leases. This function prints those early
-# reports that are still valid: no Patroni member or leader has changed since, and the report is settled and not BROKEN.
+# To save time, the databases are first checked while the script waits for stale Patroni leases to expire. This function
+# prints the reports of that early check that are still valid. No Patroni member or leader may have changed since, and a
+# report must be neither BROKEN nor waiting for something to catch up.
 keep_valid_reports() {
   local reports="$1" members_before="$2" records="$3"
   local members

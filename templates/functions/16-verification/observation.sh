@@ -1,8 +1,9 @@
 # Gathers the facts about a database, without judging them. The API provides the list of instances that should exist,
 # but the evidence of their health comes from querying Postgres.
 
-# Prints the facts as several JSON objects, which jq_assess_database merges. `context` has the facts that all databases
-# share: see inspect_databases.
+# Queries the API and every instance of a database for verification. Prints the results (the "facts") as several JSON
+# objects, which jq_assess_database merges. `context` has the etcd keys and options that all databases share: see
+# inspect_databases.
 observe_database() {
   local database="$1" context="$2"
   local description selection name baseline facts round answers='' bulk notes='' silent
@@ -35,8 +36,8 @@ observe_database() {
   if [[ -n "${silent}" ]]; then observe_silence "${database}" "${silent}"; fi
 }
 
-# Runs one round of queries, and prints their results. Which queries are needed depends on `known`, which has the facts
-# and the results of the earlier rounds.
+# Runs one of the three rounds of verification queries on a database's instances, and prints the results. `known` has
+# everything gathered so far, which determines the queries of this round: see jq_list_questions.
 ask_round() {
   local database="$1" database_name="$2" round="$3" known="$4"
   local listing instances subject argument age sql
@@ -65,7 +66,7 @@ ask_round() {
       contains:*) sql=$(sql_has_commits commits="${argument}") || return ;;
       archived) sql=$(sql_is_archived segment="${argument}") || return ;;
       irregularities)
-        age=$(get_incident_age) || return # Postgres counts back from its own clock, so this must be fresh
+        age=$(get_incident_age) || return # recomputed, because Postgres subtracts it from its current time
         sql=$(sql_find_irregularities incident_age="${age}" checked="${argument}") || return
         ;;
       schema) sql="${SQL_DESCRIBE_SCHEMA}" ;;
@@ -76,9 +77,8 @@ ask_round() {
   ask_instances 60 "${database}" "${database_name}" "${questions[@]}"
 }
 
-# Prints how the nodes differ in their replication metadata and their schemas. Only the differences go into the facts,
-# because the complete data can take megabytes. The operator can accept the schema differences by giving their ID to
-# --approve.
+# Prints how the nodes differ in their replication metadata and their schemas. Only the differences are printed, because
+# the complete data can take megabytes. The operator can accept the schema differences by giving their ID to --approve.
 compare_nodes() {
   local database="$1" bulk="$2"
   local gaps differences id

@@ -152,9 +152,9 @@ def silent_provider_rules($db; $primaries): .node as $to
   | rule("provider-unreachable"; "broken"; .value.is_down;
     "\($to) reports that replication from \($from) is down"; "check that \($from) runs, and that \($to) can reach it");
 
-# Reports a gap in the replication metadata of a node: see jq_find_gaps. A gap may close by itself if a
-# replicated DDL statement is still on its way. A gap that a rebuild has caused will not, except for a missing
-# table.
+# Reports a replication set, table, subscription, sequence, view or extension that is missing or wrong on a node:
+# see jq_find_gaps. The script waits and checks again, because a replicated DDL statement may still be on its way.
+# If rebuilding the node has caused the problem, waiting can help only for a missing table.
 def gap_rules: rule("gap"; "broken"; true; .text; select(.sql) | run_on(.node; .sql))
   + {note: .repair, is_final: (.is_of_rebuilt and .kind != "missing table")};
 
@@ -183,14 +183,17 @@ def takeover_rules($db; $primary):
     rule("replica-slot-missing"; "at risk"; true;
       $cause; "look for spock_failover_slots in its Postgres log on \(.host)") + {settles: true});
 
-# Applies only to a database with several nodes, because only a Spock subscriber reads the logical slots.
+# Warns if a failover could skip commits because the slots that were copied to a replica have no consistent
+# snapshot. This applies only to a database with several nodes, because only a Spock subscriber reads the logical
+# slots.
 def snapshot_rules($db): rule("replica-without-snapshots"; "at risk";
   .readiness.lacks_snapshots and ($db.nodes | length) > 1;
   "a failover to \(.id) may skip the last commits of its primary, because spock.failover_slots_database is not set";
   "set it to \($db.name) in the postgresql_conf of the spec, and restart the instance");
 
-# Reports work that these scripts have begun and not finished. A node is also closed if somebody has submitted
-# an old spec with the closing rule. No record lists that node, so the remedy has to include --database.
+# Reports work that these scripts have begun and not finished. A node also rejects clients if somebody has
+# resubmitted an old spec that contains the pg_hba rule with which these scripts close a node. The scripts have no
+# record of that node, so the suggested command has to include --database.
 def unfinished_rules: . as $db
   | (.nodes[] | rule("closed"; "broken"; .is_closed; "\(.name) is closed to clients, because its rebuild is unfinished";
       "run bash recover.sh" + if $db.is_being_rebuilt then "" else " --database \($db.id)" end),
@@ -224,7 +227,7 @@ def schema_rules($primaries):
 
 # Whether the rows have been compared in this run. `comparison` has the mode and the exit status of the repair
 # script, once that script has run. Status 78 means either that it compared the rows and is waiting for a
-# decision, or that it refused to start. Only in the first case has it stored a new verdict.
+# decision, or that it refused to start. Only in the first case has it saved a new result in etcd.
 def is_compared: .comparison.mode == "apply"
   and (.comparison.status == 0 or (.comparison.status == 78 and .verdict.run != .earlier_run));
 
@@ -232,7 +235,7 @@ def list_reasons_to_compare($primaries; $notes): .id as $id
   | [({verdict, losses, notes: ($notes | join("\n")), nodes: [$primaries[] | {node} + .irregularities]} | reasons),
     (.run.compared[] | select(. == $id) | "you have asked for a comparison")];
 
-# Only the first rule that applies is reported, but with all of its findings.
+# The rules for the result of a row comparison. Only the first that applies is reported, with all of its messages.
 def verdict_rules($primaries; $reasons): [.verdict.findings[]?] as $findings | first(
   [rule("losses-unknown"; "unknown"; any($primaries[]; .irregularities == null);
     "could not tell whether its nodes have missed anything"; empty)],

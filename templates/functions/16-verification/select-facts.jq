@@ -1,5 +1,6 @@
-# Reads the API's description of a database, and the context: see inspect_databases. Prints three lines: the database's
-# name in Postgres, its encoded baseline, and the facts that are known without querying Postgres. The facts contain no
+# Collects what verification knows about a database before it queries Postgres. Reads the API's description of the
+# database, and the etcd keys and options from inspect_databases. Prints three lines: the database's name in Postgres,
+# the node metadata saved at the last backup (still encoded), and the collected facts as JSON. The facts contain no
 # secrets and no user rows, so they can be logged.
 include "closing-rule";
 

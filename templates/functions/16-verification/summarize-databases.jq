@@ -1,4 +1,4 @@
-# Reads an array of reports, and prints the lines for the summary of recover.sh.
+# Reads the verification reports of all databases as an array, and prints their statuses for recover.sh's final summary.
 def names: map(.id) | sort | join(", ");
 
 "Databases: " + (group_by(.status) | map("\(if length > 3 then length else names end) \(.[0].status)") | join("; "))

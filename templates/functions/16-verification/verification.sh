@@ -1,6 +1,7 @@
 # Gathers the facts about each database, applies the verification rules to them, and acts on the resulting reports.
 
-# Verifies these databases, or else all of them.
+# Verifies the given databases, or all databases if none is given. Prints the table of results, and exits if a database
+# is broken or could not be verified.
 verify_databases() {
   local chosen="${1:-}"
   REPORTS=$(assess_databases "${chosen}")
@@ -14,8 +15,8 @@ verify_databases() {
   require_healthy_databases "${REPORTS}"
 }
 
-# Prints a report for each database. After a restore from a backup, that includes databases that are deployed but
-# missing from the backup.
+# Checks each database, and prints a JSON report with its status and problems. After a restore from a backup, that
+# includes databases that are deployed but missing from the backup.
 assess_databases() {
   local chosen="${1:-}"
   local unknown database advice
@@ -32,8 +33,8 @@ assess_databases() {
 }
 
 # Checks each database repeatedly, because its instances may still be starting or catching up. Prints a database's
-# report once waiting can no longer change it, or when the time limit is reached. The purpose is `verdict` for the final
-# verification, or `opening` for the check before a closed node is opened.
+# report once waiting can no longer change it, or when the time limit is reached. `purpose` is `verdict` for the final
+# verification, or `opening` for the check before a new node is opened to clients.
 settle_databases() {
   local pending="$1" purpose="$2" limit="$3"
   local records remaining deadline members early_reports reports=''
@@ -98,7 +99,7 @@ inspect_database() {
   fi
 }
 
-# Succeeds if a report asks for an action that begins with this text.
+# Succeeds if the verification report of any database asks for the given kind of action, such as `restart`.
 has_action() {
   local action="$1" reports="$2"
   # shellcheck disable=SC2016  # a jq variable
@@ -112,7 +113,7 @@ act_on_reports() {
   while read -r database action argument; do
     case "${action}" in
       note) add_repair_note "${database}" "${argument}" ;;
-      forget) # a note that another host left in etcd has been copied to the local file, so etcd's copy can go
+      forget) # another host's warning about missing rows is now in a local file, so delete it from etcd
         # Rarely: rows may be missing
         # Change: etcdctl del plan-recovery/repairs/<instance>
         run etcdctl_timed del "plan-recovery/repairs/${argument}"
@@ -125,12 +126,12 @@ act_on_reports() {
         # Rarely: a subscription has not noticed that its provider was lost
         restart_worker "${database}" "${argument}"
         ;;
-      *) ;; # see compare_doubtful_rows
+      *) ;; # the action `compare` is handled by compare_doubtful_rows
     esac </dev/null
   done <<<"${actions}"
 }
 
-# Records that the schemas differ on purpose. The approval is the ID, followed by the differences in base64.
+# Records that the schemas differ on purpose. `approval` is the --approve ID, followed by the differences in base64.
 accept_schema_differences() {
   local database="$1" approval="$2"
   local id differences

@@ -7,7 +7,7 @@ get_client_container() (
   local database="$1" instance="$2"
   local file="${SCRATCH}/client.${database}" lock expiry container
   exec {lock}>>"${file}"
-  flock "${lock}" || return # instances are queried side by side
+  flock "${lock}" || return # several instances are queried in parallel
   if ! read -r expiry container <"${file}" || ! is_before "${expiry}"; then
     container=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
       --filter "label=pgedge.database.id=${database}" | sed -n 1p) || return
@@ -19,9 +19,9 @@ get_client_container() (
   echo "${container}"
 )
 
-# Prints the container of the client service, and starts that service if necessary. The client service only sleeps, so
-# that psql can run in its container, and is removed when this script exits. If it has failed to start once, later calls
-# print nothing instead of trying again.
+# Prints the container of the client service, an idle Swarm service in which this script runs psql. The service is
+# started if necessary, and is removed when this script exits. If it has failed to start once, later calls print nothing
+# instead of trying again.
 open_client_service() {
   local database="$1" instance="$2"
   local client_file="${SHARED_SCRATCH}/client-service.${database}" service container
@@ -36,8 +36,8 @@ open_client_service() {
   echo "${container}"
 }
 
-# Prints the name of the client service. The name uses a hash of the host and the database, because Docker limits it to
-# 63 characters.
+# Prints the name of the idle Swarm service in which this script runs psql. The name uses a hash of the host and the
+# database, because Docker limits names to 63 characters.
 get_client_service_name() {
   local database="$1"
   local digest
@@ -50,8 +50,8 @@ find_service_container() {
   docker_retry ps --quiet --latest --filter status=running --filter "label=com.docker.swarm.service.name=${service}"
 }
 
-# Prints the client service's container after installing the superuser's certificates in it. The container may already
-# exist, if the script that called this one, or an earlier run that was killed, has started it.
+# Starts an idle container for psql, installs the superuser's certificates in it, and prints its id. An existing
+# container is reused: the parent script may have started it, or a killed run may have left it behind.
 start_client_container() {
   local database="$1" instance="$2" service="$3" container="$4"
   if [[ -z "${container}" ]] || ! is_step_of_another_script; then
@@ -84,8 +84,9 @@ install_certificates() {
     mkdir -p "${to%/*}" && echo "$data" | base64 -d >"$to" || exit; done' <<<"${files}"
 }
 
-# Creates the client service. The service names its image by ID, because Swarm would contact the registry to resolve a
-# tag, and an unreachable registry would delay the recovery while applications are waiting.
+# Creates the idle Swarm service in which this script runs psql. The service names its image by ID, because Swarm would
+# contact the registry to resolve a tag, and an unreachable registry would delay the recovery while applications are
+# waiting.
 create_client_service() {
   local database="$1" service="$2"
   local option_lines image node
@@ -115,7 +116,8 @@ inspect_postgres_service() {
   [[ -n "${services}" ]] && docker_retry service inspect "${services%%$'\n'*}"
 }
 
-# Removes the client service. Docker cannot remove the database's network while that service is attached to it.
+# Removes the idle Swarm service in which this script runs psql. Docker cannot remove the database's network while that
+# service is attached to it.
 disconnect_database() {
   local database="$1"
   local service
@@ -140,9 +142,9 @@ run_beside_instance() (
   mapfile -t options <<<"${option_lines}"
 
   exec {lock}>"${SCRATCH}/${service}.lock"
-  flock "${lock}" || return # a database's queries take turns with the one service
+  flock "${lock}" || return # all queries of a database use the same service name, so they must take turns
   # Change: docker service rm ${service}
-  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left it behind.
+  docker_once service rm "${service}" >/dev/null 2>&1 || true # An interrupted run may have left the service behind.
   # Change: docker service create --name ${service} ... (runs one query, even in a dry run)
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --entrypoint "${program}" "${options[@]}" "${arguments[@]}" >/dev/null || return

@@ -33,8 +33,8 @@ describe_stopping_instances() {
 
 can_query_database() { true; }
 
-# Prints the results of queries on any host's instance, in one session. The superuser may only connect from the database's
-# own network, so psql runs there with an instance's certificate, as Spock does.
+# Runs queries in one psql session on an instance, which may be on any host, and prints their results. The superuser may
+# only connect from the database's own network, so psql runs there with an instance's certificate, as Spock does.
 query_within() {
   local seconds="$1" database="$2" instance="$3" database_name="$4"
   local container connection sql status=0

@@ -1,14 +1,15 @@
 # Recreates the databases' networks and services in a new Swarm. The Control Plane stores their complete specs,
 # but cannot deploy them again by itself: every update needs a running primary.
 
-# Creates what is missing for the hosts that are in this Swarm. One database that cannot be restored must not
-# hold up the others or the recovery, so it only causes a warning here, and fails verification later.
+# Recreates the missing networks and services of every database, for the hosts that are in this Swarm. A failure only
+# causes a warning, so that one database cannot delay the others or the recovery. Verification reports that database
+# later.
 restore_database_services() {
   local databases database node_ids nodes
   databases=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
   if [[ -z "${databases}" ]]; then return 0; fi
   node_ids=$(docker_retry node ls --quiet)
-  # A host that has not returned yet still reports its node id in the old Swarm.
+  # Map each host to its Swarm node id. Skip hosts that have not returned, whose ids still belong to the old Swarm.
   # shellcheck disable=SC2016  # jq variables
   nodes=$(api_query /v1/hosts -c --arg ids "${node_ids}" '
     .hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries

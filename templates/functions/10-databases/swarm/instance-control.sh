@@ -3,7 +3,7 @@
 # There is nothing to check on Swarm: a manager can scale the instances of every host, even of a host that is off.
 require_instance_control() { :; }
 
-# Prints the host on which a script can restart an instance.
+# Prints the host from which a script can restart an instance. On Swarm that is the recovery host, which is a manager.
 get_controlling_host() { echo "${RECOVERY_HOST}"; }
 
 get_instance_service() {
@@ -52,7 +52,7 @@ read_wal() {
   image=$(retry_once get_stored_value "/resource_state/${database}" | jq -ner --argjson instance "${instance}" '
     input.state.resources
     | .["swarm.postgres_service_spec"][$instance.id].attributes.spec.TaskTemplate.ContainerSpec.Image') \
-    || return 255 # not a status that pg_waldump could have answered with
+    || return 255 # pg_waldump never exits with 255, so the caller can tell this failure apart
   # Change: docker run --rm --network none ... (pg_waldump, with the data mounted read-only)
   docker_once run --rm --network none --mount "${mount}" --entrypoint pg_waldump "${image}" \
     --path /opt/pgedge/data/pgdata/pg_wal "${options[@]}"

@@ -21,14 +21,14 @@ describe_stopping_instances() {
   echo "run \"systemctl stop 'patroni-${database}-n[0-9]*'\" on each of its hosts"
 }
 
-# Succeeds if this host is one of the database's hosts. Postgres admits the superuser only from those.
+# Succeeds if this host is one of the database's hosts. Postgres accepts superuser connections only from those hosts.
 can_query_database() {
   local database_file="$1"
   # shellcheck disable=SC2016  # a jq variable
   is_true --arg host "${HOST}" 'any(.spec.nodes[].host_ids[]; . == $host)' "${database_file}"
 }
 
-# Prints the results of queries on any host's instance, in one session.
+# Runs queries in one psql session on an instance, which may be on any host, and prints their results.
 query_within() {
   local seconds="$1" database="$2" instance="$3" database_name="$4"
   local sql
@@ -44,7 +44,8 @@ dump_instance() {
   run_client 86400 "${database}" "${instance}" "${database_name}" pg_dump -wFc >"${file}"
 }
 
-# Runs one of Postgres's clients as the superuser. The certificate comes from etcd, because this host may be a new machine.
+# Runs psql or pg_dump against an instance, as the superuser. The certificate comes from etcd, because this host may be
+# a new machine.
 run_client() {
   local seconds="$1" database="$2" instance="$3" database_name="$4" program="$5" flags="$6" arguments=("${@:7}")
   local access host port connection directory search_path='' status=0

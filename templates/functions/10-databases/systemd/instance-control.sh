@@ -8,7 +8,7 @@ require_instance_control() {
   fi
 }
 
-# Prints the host on which a script can restart an instance.
+# Prints the host from which a script can restart an instance. On systemd that is the instance's own host.
 get_controlling_host() {
   local instance_host="$1"
   echo "${instance_host}"

@@ -1,5 +1,5 @@
--- Applies these moves, {FORMER_ADDRESS: NEW_ADDRESS}, to this instance's pg_service.conf. A subscription that is down
--- reads that file again at its next attempt.
+-- Replaces the old addresses of moved hosts in this instance's pg_service.conf. `moves` is {FORMER_ADDRESS:
+-- NEW_ADDRESS}. A subscription that is down reads that file again when it next tries to connect.
 -- Writes: COPY ... TO pg_service.conf
 SET plan.moves = :'moves';
 DO $$ DECLARE

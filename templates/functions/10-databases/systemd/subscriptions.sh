@@ -1,10 +1,10 @@
-# Spock finds the other nodes through pg_service.conf, which the Control Plane corrects only in a database update. Nodes
-# at new addresses must replicate before any update can run, because both the check of a promotion and the exchange of
-# rows before a removal depend on replication.
+# Spock finds the other nodes through pg_service.conf, which the Control Plane corrects only in a database update. After
+# a host has moved, replication must work again before any update can run: the scripts need it to check a promoted node,
+# and to copy missing rows between the survivors before a host is removed. So they correct the file themselves.
 
-# Has each primary write the new addresses into its own pg_service.conf. The script that runs on the primary's host
-# cannot do that, because it does not know the addresses of hosts that return later. A node that does not answer is
-# corrected by a later call, or by the next update.
+# Makes each primary write the new addresses of moved hosts into its own pg_service.conf. This is done through SQL
+# because the script on the primary's host runs too early to know the addresses of hosts that return later. A node that
+# does not answer is corrected by a later call, or by the next database update.
 repoint_subscriptions() {
   local database="$1"
   local database_file="${SCRATCH}/repointed.json" name primaries primary moves sql is_corrected

@@ -1,7 +1,7 @@
--- Scans tables for a few seconds, or plans the repair once all tables are scanned. If a table fails, the next call
--- retries it, and notices if it has been dropped or altered. After three failures the table is left out. If the third
--- failure is a lock timeout, the comparison ends instead, because a lock says nothing about the table and may be gone
--- in a minute. Returns the plan so far:
+-- Runs the next step of a row comparison: scans tables for a few seconds or, once all are scanned, plans the repair. If
+-- a table fails, the next call retries it, and notices if it has been dropped or altered. After three failures the
+-- table is left out. If the third failure is a lock timeout, the comparison ends instead, because a lock says nothing
+-- about the table and may be gone in a minute. Returns the plan so far:
 --   is_planned          false while there is more to do
 --   compared, waiting   the number of tables that have been compared, and the names of the rest, with `percent` of their rows
 --   tables              the number of replicated tables
@@ -53,8 +53,8 @@ END $$;
 DELETE FROM plan_comparison.changes;
 UPDATE plan_comparison.state SET advanced_at = now();
 SELECT pg_temp.choose_tables();
--- Each call starts by describing every table. With many tables, a call therefore scans for longer, so that this
--- overhead does not make the total time quadratic.
+-- Each call first reads the definition of every table. So the more tables there are, the longer a call scans, which
+-- keeps that overhead from making the total time quadratic.
 CREATE TEMP TABLE result AS
 SELECT pg_temp.advance(clock_timestamp() + least(:'seconds_left'::int, greatest(count(*) / 50, 10)) * interval '1 s')
   AS is_planned FROM tables;

@@ -1,5 +1,6 @@
-# Reads a repair plan, and prints what to do next. Applying only part of a plan could apply only part of a missed
-# transaction, so the whole plan waits while a question that may concern such a transaction is undecided.
+# Reads a repair plan, and prints what to do next. The operator must decide on tables whose differences are unexplained
+# ("questions"). If such a table may belong to a missed transaction, the whole plan waits for that decision, so that no
+# transaction is applied only in part.
 #   wait    the comparison is unfinished        pause   applications have to stop writing to some tables
 #   hold    a blocking question is undecided    apply   there are changes to make
 #   ask     the proposal needs approval         done    there are no changes to make

@@ -1,5 +1,5 @@
-# Prints the request, which is the input of a comparison. Reads the observed state of a database (see observe_rows), the
-# addresses of its nodes, {NODE: SOURCE} for the nodes that are new copies, and the approval IDs that are used up.
+# Builds the input of a row comparison (its "request"). Reads four values: the output of observe_rows, the addresses of
+# the nodes, {NODE: SOURCE} for the nodes that are new copies, and the --approve IDs that have already been applied.
 include "closing-rule";
 
 input | . as {$verdict} | input as $addresses | input as $copies | input as $used
@@ -10,7 +10,7 @@ input | . as {$verdict} | input as $addresses | input as $copies | input as $use
   is_total: ($is_requested or $is_accepting or $verdict.is_total or $has_new_notes),
   earlier_gaps: ($verdict.gaps + [.nodes[] | {node, name: null, cause: (
     (select($has_new_notes) | "may lack rows, according to a repair note"),
-    # Verdicts saved by plan 0.4 or earlier do not say which node lacks what, so every node is suspect.
+    # A comparison result saved by plan 0.4 or earlier does not say which node lacks rows, so any node may.
     ($verdict | select(.gaps == null and any(.questions, .accepted; length > 0)) | "has differed from another before"))}]),
   approved: ($approved / ","), $used, closing_rule: closing_rule, notes} + ($verdict | {checked, tables, accepted})
 # Shorten long lists, because the request must fit into one argument of psql. "*" means every compared table.

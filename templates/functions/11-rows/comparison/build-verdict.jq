@@ -1,5 +1,5 @@
-# Reads a request and its last repair plan, and prints the verdict, which is the result that is saved for later runs.
-# $obstacle says why the plan was not applied, and is empty otherwise.
+# Builds the result of a row comparison (its "verdict"), which is saved in etcd for later runs. Reads the comparison's
+# input and its last repair plan. $obstacle says why the plan was not applied, and is empty otherwise.
 #   run                        the run of the repair script that produced the verdict
 #   findings, remarks          sentences on what is left to do, and on the differences that are left on purpose
 #   changes, questions         what is left of the plan. `plan_id` approves those changes that no question covers

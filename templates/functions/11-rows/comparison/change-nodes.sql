@@ -1,6 +1,7 @@
--- Applies the plan, or undoes a repair. Every repair passes through this file, so this is where approval is enforced: a
--- node's transaction is rolled back if find-unapproved.sql finds an unapproved change in it. An undo needs no approval,
--- because the operator has typed --undo with the name of the repair.
+-- Writes the row changes of a repair plan to the nodes, or undoes an earlier repair. Every repair passes through this
+-- file, so this is where approval is enforced: a node's transaction is rolled back if find-unapproved.sql finds an
+-- unapproved change in it. An undo needs no approval, because the operator has typed --undo with the name of the
+-- repair.
 --
 -- Each node gets all of its changes in one transaction, or none. This session sends the COMMIT, so nothing more is
 -- committed once the session has been terminated. Returns an array of {node, table, inserts, updates, deletes} and

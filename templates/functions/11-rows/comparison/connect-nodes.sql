@@ -33,8 +33,8 @@ END $$;
 CREATE FUNCTION pg_temp.perform(connection text, call text) RETURNS void LANGUAGE sql AS $$
   SELECT FROM pg_temp.query(connection, format('SELECT count(*) FROM %s', call)) AS (count bigint) $$;
 
--- Names the nodes that lack a synchronous standby, for an error message. Spock sends a node's changes only once
--- its synchronous standby has them, so the other nodes cannot catch up with such a node.
+-- Returns text for an error message that lists the nodes whose synchronous standby is missing. Spock sends a node's
+-- changes only once its synchronous standby has them, so the other nodes cannot catch up with such a node.
 CREATE FUNCTION pg_temp.describe_missing_standbys() RETURNS text LANGUAGE sql AS $$
   SELECT string_agg(format('. Commits on %s wait for a synchronous standby (%s): see no-primary.md', node, names), '')
   FROM nodes, pg_temp.query(node, $sql$
@@ -42,7 +42,7 @@ CREATE FUNCTION pg_temp.describe_missing_standbys() RETURNS text LANGUAGE sql AS
     WHERE names <> '' AND (SELECT count(*) FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum'))
       < coalesce(substring(names, '(\d+) *\(')::int, 1) $sql$) AS (names text) $$;
 
--- Names the oldest transactions on a node that have more than a read lock, for an error message. Prepared
+-- Returns text for an error message that lists a node's oldest transactions with more than a read lock. Prepared
 -- transactions are listed separately, because they have no session.
 CREATE FUNCTION pg_temp.describe_blockers(node text) RETURNS text LANGUAGE sql AS $$
   SELECT '. Look at ' || string_agg(name, ', and ') FROM pg_temp.query(node, $sql$
@@ -75,7 +75,7 @@ BEGIN
   END LOOP;
 END $$;
 
--- Returns once every node has applied all that the others have committed so far.
+-- Waits until every node has applied everything that the other nodes have committed so far.
 CREATE FUNCTION pg_temp.catch_up() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE events jsonb; behind text; is_final boolean;
   deadline timestamptz := clock_timestamp() + patience * interval '1 s' FROM request;
@@ -105,9 +105,9 @@ SELECT pg_temp.wait_for_lost_providers();
 SELECT pg_temp.catch_up();
 SELECT pg_temp.execute(node, prelude) FROM nodes, request;
 
--- The replicated tables of all nodes. A table `is_strict` if each row must be on all nodes or on none. That is
--- not so with a row filter, which sees only the key of a deleted row and may not pass the delete on. The node
--- with the most rows later divides the table into ranges of keys.
+-- Lists the replicated tables of all nodes. `is_strict` means that each row must exist on all nodes or on none. A
+-- table with a row filter is not strict, because the filter sees only the key of a deleted row and may block the
+-- delete. `largest` is the node with the most rows, which later splits the table into ranges of keys.
 CREATE TEMP TABLE tables AS
 SELECT name COLLATE "C", count(*) = (SELECT count(*) FROM nodes) AND min(shape) = max(shape) AS is_alike,
   every(has_key) AS has_key, every(has_deletes AND NOT has_filter) AS is_strict, max(size) AS size,
@@ -120,8 +120,8 @@ FROM nodes, pg_temp.query(node,
 GROUP BY 1;
 CREATE UNIQUE INDEX ON tables (name);
 
--- The tables that differ by design, and so cannot be compared: only some subscriptions include their
--- replication set, and no other set delivers the same changes to all nodes.
+-- Lists the tables that cannot be compared because they differ by design. Only some nodes subscribe to the
+-- replication set of such a table, and no other set delivers the same changes to all nodes.
 CREATE TEMP TABLE split_tables AS
 WITH subscriptions AS (
     SELECT sets FROM nodes, pg_temp.query(node, 'SELECT sub_replication_sets FROM spock.subscription') AS (sets text[])),

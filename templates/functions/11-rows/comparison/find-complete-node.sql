@@ -6,15 +6,16 @@
 -- Defines `complete_node`, which is empty if there is no such node.
 -- Writes: temporary tables
 
--- The reasons why a node is not complete, with each table that is known to be affected. `is_new` is false for a gap
--- that an earlier comparison has already found, and whose rows still differed afterwards.
+-- Each row of `gaps` is a reason why a node's data may be wrong, such as missed commits, with the affected table if
+-- that is known. `is_new` is false if an earlier comparison found the same reason and left rows that still differ.
 CREATE TEMP TABLE gaps (node text, name text COLLATE "C", cause text, is_new boolean DEFAULT true);
 
 CREATE TEMP VIEW complete_node AS
 SELECT node FROM nodes WHERE copy_of IS NULL AND node NOT IN (SELECT node FROM gaps) ORDER BY node LIMIT 1;
 
--- Collects the gaps. A commit that was applied twice counts only where repeating it changes the result: in a
--- delta-apply column, or in a table without a key.
+-- Fills `gaps` with the reasons why a node's data may be wrong: missed, discarded or repeated commits. A commit
+-- that was applied twice counts only where repeating it changes the result: in a delta-apply column, or in a table
+-- without a key.
 CREATE FUNCTION pg_temp.find_gaps() RETURNS void LANGUAGE sql AS $$
   INSERT INTO gaps
   SELECT node, name, 'has missed commits of ' || origin FROM plan_comparison.evidence WHERE origin IS NOT NULL

@@ -6,8 +6,8 @@
 -- planner uses it to know what to ask.
 -- Writes: temporary functions
 
--- Lists the new copies that are closed to clients right now. It reads each node's authentication rules on every
--- call, because the removal record and the spec only say what state a node should be in.
+-- Lists the newly copied nodes that reject clients right now. Each call reads the nodes' pg_hba.conf, because etcd
+-- and the spec only say whether a node should reject clients, not whether it does.
 CREATE FUNCTION pg_temp.list_closed_copies() RETURNS TABLE (node text, source text) LANGUAGE sql AS $$
   SELECT node, copy_of FROM request, nodes, pg_temp.query(node, format(
     $sql$ SELECT %L = ANY (string_to_array(pg_read_file(current_setting('hba_file')), E'\n')) $sql$, closing_rule))
@@ -17,8 +17,8 @@ CREATE FUNCTION pg_temp.list_closed_copies() RETURNS TABLE (node text, source te
 CREATE FUNCTION pg_temp.classify_change(old_row jsonb, new_row jsonb) RETURNS text LANGUAGE sql IMMUTABLE
 RETURN CASE WHEN old_row IS NULL THEN 'insert' WHEN new_row IS NULL THEN 'delete' ELSE 'update' END;
 
--- Returns the choices and nodes that have a planned change which the operator's approvals do not cover. See
--- offer-choices.sql for the terms that an approval consists of.
+-- Finds the planned row changes that the operator has not approved. Returns the node of each change, and its
+-- `subject`, which identifies the choice that would approve it. offer-choices.sql explains what an approval covers.
 CREATE FUNCTION pg_temp.find_unapproved() RETURNS TABLE (subject text, node text) LANGUAGE plpgsql AS $$
 BEGIN
   RETURN QUERY
@@ -31,7 +31,7 @@ BEGIN
       WHERE (a.subject, a.node, a.name, a.source, a.kind)
           = (c.subject, c.node, c.name, c.source, pg_temp.classify_change(c.old_row, c.new_row))
         AND a.key IS NULL)
-    -- An approved insert also covers taking that row back, if the application has deleted it in the meantime.
+    -- Approving an insert also allows the repair to delete that row again, if the application has since deleted it.
     AND NOT (c.reason = 'deleted during this repair' AND EXISTS (
       SELECT FROM approved AS a
       WHERE (a.subject, a.node, a.name, a.source, a.kind) = (c.subject, c.node, c.name, c.source, 'insert')))

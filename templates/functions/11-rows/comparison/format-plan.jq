@@ -1,4 +1,5 @@
-# Reads a plan, and prints its changes as a table. If $is_final, prints the choices that are left to the operator too.
+# Reads a repair plan, and prints its row changes as a table. If $is_final, also prints the choices that the operator
+# still has to make, with their --approve IDs.
 include "plan-words";
 
 def table: map(map(tostring)) | (transpose | map(map(length) | max + 2)) as $widths

@@ -1,7 +1,7 @@
--- Without evidence, only the application's owner can say which version of a row is right. So each table with a
--- difference that prove-changes.sql has not explained becomes a question for the operator. If every node may lack
--- commits, each table that those commits have written also becomes a question, because its rows can be equal on all
--- nodes and still be wrong.
+-- Lists the "questions": the tables for which the operator must decide which node is right. That is necessary if no
+-- missed commit explains a difference (see prove-changes.sql), because only the application's owner knows the right
+-- version. If every node may lack commits, each table that those commits wrote is a question too, because its rows can
+-- be equal on all nodes and still be wrong.
 --
 -- Defines `list_questions`.
 -- Writes: plan_comparison, and temporary tables
@@ -11,8 +11,8 @@ CREATE TEMP TABLE questions (name text COLLATE "C" PRIMARY KEY, rows bigint, obs
   is_expected boolean, answer text, reason text, busy bigint, unseen bigint, lookup text, has_deltas boolean,
   needs_pause boolean, may_be_intended boolean DEFAULT false);
 
--- Lists the differing keys that no proposed change explains. It also drops the candidate keys on which the
--- nodes have turned out to agree, so that they are not read again.
+-- Fills `unexplained` with the keys whose rows differ between nodes, and for which no repair has been proposed.
+-- Also removes from `candidates` the keys whose rows have turned out to be equal, so that they are not read again.
 CREATE FUNCTION pg_temp.list_unexplained() RETURNS void LANGUAGE sql AS $$
   INSERT INTO unexplained
   SELECT name, key, greatest(max(copies) - min(copies), 1), false FROM states
@@ -24,8 +24,8 @@ CREATE FUNCTION pg_temp.list_unexplained() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.candidates
   SELECT name, key FROM unexplained UNION SELECT name, key FROM plan_comparison.changes $$;
 
--- Some tables may differ between nodes on purpose. This finds those in which a difference is not on purpose,
--- because Spock has discarded the write or the delete of a differing row.
+-- Lists the tables in which Spock has discarded the write or the delete of a differing row. Such a difference is an
+-- error, even in a table that may otherwise differ between nodes on purpose.
 CREATE FUNCTION pg_temp.list_incomplete_tables() RETURNS SETOF text LANGUAGE plpgsql AS $$
 DECLARE scan scans;
 BEGIN
@@ -52,9 +52,10 @@ WHERE NOT EXISTS (TABLE complete_node) AND (
   name IN (SELECT name FROM gaps, request WHERE is_new OR accepted->name IS NULL)
   OR has_deltas AND EXISTS (SELECT FROM plan_comparison.evidence WHERE kind = 'doubt'));
 
--- A question `is_blocking` if the missed commits may have touched its rows. The proposed changes then cover
--- only part of those commits, and must wait for the answer. A question `is_expected` if replication is not
--- meant to keep these rows equal, and no node has discarded a change to one of them.
+-- Fills `questions` with the tables on which the operator must decide. `is_blocking` means that missed commits may
+-- have touched the table's rows. The rest of the repair then waits for the decision, so that those commits are not
+-- applied only in part. `is_expected` means that the rows may differ by design, and that no node has discarded a
+-- change to them.
 CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
   WITH doubts AS (SELECT node FROM plan_comparison.evidence WHERE kind = 'doubt'),
     written AS (
@@ -96,9 +97,9 @@ CREATE FUNCTION pg_temp.list_questions() RETURNS void LANGUAGE sql AS $$
   WHERE is_accepting OR NOT is_blocking AND rows BETWEEN 1 AND (accepted->>name)::bigint
     AND NOT EXISTS (SELECT FROM gaps WHERE is_new AND gaps.name = q.name) $$;
 
--- The tables that a foreign key links to an undecided table. Repairing only one side could violate the foreign
--- key. So these tables are compared too, and the operator is asked about them even if their difference has been
--- accepted or may be intended.
+-- Lists the tables that a foreign key links to a table on which the operator has yet to decide. Repairing only one
+-- side could violate the foreign key. So the linked tables are compared too, and the operator is asked about them
+-- even if their differences were accepted earlier or may be intended.
 CREATE TEMP VIEW tied AS
 SELECT name FROM tables WHERE root IN (
   SELECT other FROM questions JOIN tables USING (name) JOIN links USING (root)
@@ -119,8 +120,8 @@ CREATE FUNCTION pg_temp.describe_rows(wanted text, keys text[]) RETURNS text LAN
     AS (text text)
   WHERE name = wanted $$;
 
--- Adds to each question the reason for asking, and a query that shows the differing rows. If no row is known to
--- differ, or the table cannot be compared, that query shows any five rows.
+-- For each table on which the operator must decide, records why a decision is needed, and a query that shows the
+-- differing rows. If no row is known to differ, or the table cannot be compared, that query shows any five rows.
 CREATE FUNCTION pg_temp.explain_questions() RETURNS void LANGUAGE sql AS $$
   UPDATE questions AS q SET busy = counts.busy, unseen = counts.unseen, has_deltas = tables.has_deltas,
     reason = CASE WHEN q.name IN (TABLE disputed) THEN 'the right value may be on neither node'
@@ -134,9 +135,9 @@ CREATE FUNCTION pg_temp.explain_questions() RETURNS void LANGUAGE sql AS $$
   WHERE tables.name = q.name AND obstacle IS NULL;
   UPDATE questions SET lookup = format('SELECT * FROM ONLY %s LIMIT 5;', name) WHERE rows = 0 AND name <> 'the schema' $$;
 
--- The nodes that lack commits, and so could be rebuilt, with the rows that a rebuild would lose. A node that
--- has only discarded transactions is listed only if no node has missed commits, because it may have the only
--- copy of the commits that another node has missed.
+-- Lists the nodes that lack commits and so could be rebuilt, with the number of rows that a rebuild would lose. If
+-- any node has missed commits, a node that has merely discarded transactions is not listed: it may have the only
+-- copy of those missed commits.
 CREATE TEMP VIEW lagging AS
 WITH behind AS (SELECT node FROM plan_comparison.evidence WHERE origin IS NOT NULL),
   versions AS (

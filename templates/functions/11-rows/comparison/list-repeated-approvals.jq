@@ -1,5 +1,5 @@
-# Reads a request and its repair plan. If the plan still needs a decision, prints the approval IDs that the operator has
-# given but that an earlier run has already used up.
+# Prints the --approve IDs that the operator has given although an earlier run has already applied them. Reads the input
+# of a row comparison and its repair plan. Prints nothing if the plan needs no further decision.
 include "plan-words";
 
 input as {$approved, $used} | input | select(needs_approval or open_questions != [])

@@ -20,11 +20,12 @@ CREATE TEMP TABLE choices (subject text COLLATE "C", answer text, is_open_ended 
 CREATE INDEX ON choices (subject);
 CREATE TEMP TABLE terms (subject text COLLATE "C", answer text, node text, name text COLLATE "C", source text,
   kind text, key text COLLATE "C", xid bigint, copies bigint);
--- A joint choice gives the same answer for all undecided tables. `members` are the IDs of the single choices.
+-- A joint choice lets the operator give one answer, such as "n1 is right", for all undecided tables with a single
+-- --approve ID. `members` has the IDs of the per-table choices that it stands for.
 CREATE TEMP TABLE joint_choices (answer text, id text, members text[]);
 
--- What each node would have to change if `source` is right. Some changes are not possible until the writes
--- pause: replacing a row that is being written, and copying a delta-apply value that is being written.
+-- Lists the row changes that each node would need if the operator chose the node `source` as the right one. While
+-- applications keep writing a row, the row cannot be replaced, and its delta-apply values cannot be copied.
 CREATE TEMP VIEW alternatives AS
 SELECT source.node AS source, own.node, own.name, own.key, change.*, is_busy OR has_deltas AS keeps_changing,
   NOT is_busy OR own.is_unmoved AND source.is_still_there AND NOT has_deltas AS is_possible
@@ -36,7 +37,8 @@ CREATE FUNCTION pg_temp.count_changes(inserts numeric, deletes numeric, total nu
 RETURN jsonb_build_object('inserts', coalesce(inserts, 0), 'deletes', coalesce(deletes, 0),
   'updates', total - coalesce(inserts, 0) - coalesce(deletes, 0));
 
--- Hashes the description of a choice into an ID, skipping the IDs that are used up: see approvals.sh.
+-- Hashes the description of a choice into the ID that the operator passes to --approve. If that ID has been applied
+-- before, it is hashed again, so that an old command cannot approve a new repair: see approvals.sh.
 CREATE FUNCTION pg_temp.make_id(description text) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE hash text := database || ' ' || description FROM request;
 BEGIN
@@ -47,9 +49,9 @@ BEGIN
   RETURN left(hash, 8);
 END $$;
 
--- Offers the proposed changes as one choice. A node that lacks a row discards each further transaction that
--- updates that row, so more rows go missing until the repair. The terms for missed rows are therefore
--- open-ended, whereas the terms for a new copy that is open to clients name each row.
+-- Offers all proposed row changes to the operator as one choice. For missed commits, the approval is not limited to
+-- the rows found so far. A node that lacks a row discards every later transaction that updates it, so more rows go
+-- missing until the repair. For a newly copied node that already accepts clients, the approval lists each row.
 CREATE FUNCTION pg_temp.offer_first_choice() RETURNS void LANGUAGE sql AS $$
   INSERT INTO terms
   SELECT DISTINCT subject, 'apply', node, name, source, pg_temp.classify_change(old_row, new_row), exact.*
@@ -58,9 +60,9 @@ CREATE FUNCTION pg_temp.offer_first_choice() RETURNS void LANGUAGE sql AS $$
   WHERE node NOT IN (SELECT node FROM pg_temp.list_closed_copies());
   INSERT INTO choices SELECT subject, answer, bool_or(key IS NULL), true FROM terms GROUP BY 1, 2 $$;
 
--- Offers the choices for each undecided table: take one node's rows, or leave the difference. Delta-apply
--- values keep changing while the operator decides, so choosing a node without gaps allows updates of any such
--- row.
+-- Offers the choices for each undecided table: take one node's rows, or leave the difference. Values in delta-apply
+-- columns keep changing while the operator decides. So in a table with such columns, choosing a node that has
+-- missed no commits approves updates to any row.
 CREATE FUNCTION pg_temp.offer_table_choices() RETURNS void LANGUAGE sql AS $$
   INSERT INTO choices
   SELECT name, offered.answer, has_deltas IS TRUE AND offered.answer NOT IN (SELECT node FROM gaps), is_blocking
@@ -86,8 +88,8 @@ CREATE FUNCTION pg_temp.offer_table_choices() RETURNS void LANGUAGE sql AS $$
   INSERT INTO terms SELECT subject, answer, node, subject, answer, 'update' FROM choices JOIN nodes ON node <> answer
   WHERE is_open_ended AND answer IN (SELECT node FROM nodes);
 
-  -- The choice to leave a table changes no row. Its only term has a summary of the difference in place of a
-  -- key, so that the approval does not extend to another difference.
+  -- Leaving a table as it is changes no row, so that approval lists no keys. It stores a summary of the current
+  -- difference instead, so that it does not also accept a different one later.
   INSERT INTO terms (subject, answer, key)
   SELECT subject, choices.answer,
     CASE WHEN is_open_ended THEN (rows = 0)::text ELSE ROW(rows, obstacle, keys)::text END
@@ -96,8 +98,9 @@ CREATE FUNCTION pg_temp.offer_table_choices() RETURNS void LANGUAGE sql AS $$
     AS differing USING (name)
   WHERE choices.answer = 'leave it' $$;
 
--- Builds all choices and their IDs. Open-ended terms do not name their rows, so the hash also includes the
--- circumstances: which nodes are incomplete and, for a choice about missed commits, which commits those are.
+-- Builds the choices that the operator can approve, and hashes each into its --approve ID. Some choices do not list
+-- their rows, so the hash also covers which nodes may lack commits. If a choice concerns missed commits, the hash
+-- covers which commits those are too.
 CREATE FUNCTION pg_temp.offer_choices() RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.offer_first_choice();
   SELECT pg_temp.offer_table_choices();
@@ -118,9 +121,9 @@ CREATE FUNCTION pg_temp.offer_choices() RETURNS void LANGUAGE sql AS $$
     AND (choices.answer = offered.answer OR rows = 0)
   GROUP BY 1 HAVING count(*) > 1 AND (offered.answer = 'leave it' OR sum(rows) > 0) $$;
 
--- The choices that the operator's options select, each with the ID that was given, if any. A table's own ID
--- overrides a joint ID, which overrides --source-of-truth. Two different answers of the same rank contradict
--- each other, so both are ignored.
+-- Lists the choices that the operator has selected with --approve or --source-of-truth, each with its ID if one was
+-- given. An ID for a single table overrides an ID for all tables, which overrides --source-of-truth. Two different
+-- answers of the same precedence contradict each other, so both are ignored.
 CREATE TEMP VIEW taken AS
 SELECT DISTINCT ON (subject) subject, min(answer) AS answer, min(id) AS id FROM (
   SELECT subject, answer, id, 1 AS rank FROM choices, request WHERE id = ANY (approved)
@@ -134,10 +137,10 @@ SELECT DISTINCT ON (subject) subject, min(answer) AS answer, min(id) AS id FROM 
 ) AS given
 GROUP BY subject, rank HAVING count(DISTINCT answer) = 1 ORDER BY subject, rank;
 
--- Saves the approved terms until this run of the script ends. A repair can take several rounds, and the
--- remainder of a choice gets a new ID in each round, which the operator should not have to approve again.
--- Open-ended terms are revoked if their source turns out to be incomplete. --source-of-truth needs no ID, so
--- its choices are selected again in each round.
+-- Saves the list of changes that the operator has approved, until this run of the script ends. A repair can take
+-- several rounds, and the remaining changes get a new ID in each, which the operator should not have to approve
+-- again. An approval that covers any row of a table is revoked if its source node turns out to lack commits.
+-- --source-of-truth needs no ID, so it is evaluated again in each round.
 CREATE FUNCTION pg_temp.record_approvals() RETURNS void LANGUAGE sql AS $$
   DELETE FROM plan_comparison.approvals
   WHERE run <> (SELECT run FROM request) OR id IS NULL OR key IS NULL AND source IN (SELECT node FROM gaps);
@@ -149,7 +152,7 @@ CREATE FUNCTION pg_temp.record_approvals() RETURNS void LANGUAGE sql AS $$
     WHERE earlier.subject = taken.subject AND (earlier.id = taken.id OR earlier.answer <> taken.answer));
   ANALYZE plan_comparison.approvals $$;
 
--- Applies the operator's approvals to the questions, and plans the changes that follow from those answers.
+-- Records the operator's decision on each table whose rows differ, and adds the resulting row changes to the plan.
 CREATE FUNCTION pg_temp.take_answers() RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.record_approvals();
   UPDATE questions SET answer = approved.answer FROM (
@@ -165,21 +168,22 @@ CREATE FUNCTION pg_temp.take_answers() RETURNS void LANGUAGE sql AS $$
   FROM questions JOIN alternatives USING (name) WHERE source = answer AND is_possible;
   ANALYZE plan_comparison.changes (subject, key);
 
-  -- If an earlier round's answer now needs a change that its terms do not cover, the table is a question again.
+  -- If an earlier decision on a table now requires a change that was not approved, ask about that table again.
   WITH reopened AS (
     UPDATE questions SET answer = NULL WHERE name IN (SELECT subject FROM pg_temp.find_unapproved()) RETURNING name)
   DELETE FROM plan_comparison.changes WHERE subject IN (TABLE reopened);
 
-  -- Ask for a pause in writes where rows keep changing, if the operator has chosen a node or if a new copy
-  -- cannot be opened until those rows are verified. Other changes are applied first, because they may make the
-  -- pause unnecessary, except for a table with delta-apply columns.
+  -- Ask the operator to pause the writes to a table whose differing rows keep changing. That is needed if a node
+  -- has been chosen as the right one, or if a newly copied node cannot accept clients until those rows are
+  -- verified. Other changes are applied first, because they may make the pause unnecessary, unless the table has
+  -- delta-apply columns.
   UPDATE questions AS q SET needs_pause = true FROM tables, request
   WHERE tables.name = q.name AND busy > 0 AND (q.has_deltas OR NOT EXISTS (TABLE plan_comparison.changes))
     AND CASE WHEN answer IS NOT NULL THEN answer <> 'leave it'
       ELSE is_strict AND accepted->q.name IS NULL AND EXISTS (SELECT FROM nodes WHERE copy_of IS NOT NULL) END $$;
 
--- The choice for the proposed changes, with a query that shows five rows of each table. Rows to be deleted are
--- shown first, because a delete loses the most data.
+-- Describes the proposed repair for the operator: its --approve ID, and queries that show five affected rows of
+-- each table. Rows to be deleted are shown first, because a delete loses the most data.
 CREATE TEMP VIEW proposal AS
 SELECT id, is_open_ended, 'the proposal' NOT IN (SELECT subject FROM pg_temp.find_unapproved()) AS is_approved,
   ARRAY(SELECT DISTINCT node FROM terms WHERE subject = 'the proposal' AND key IS NOT NULL ORDER BY 1) AS open_copies,

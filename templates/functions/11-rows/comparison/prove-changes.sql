@@ -1,11 +1,13 @@
--- Nodes may have differed since before the incident, even on purpose, so a difference alone does not say which node is
--- right. A change is therefore proposed only with evidence: a row that a missed commit has written gets the version of
--- the complete node, and a row of a new copy gets the version of its source. Every other difference becomes a question.
+-- Proposes row repairs. Nodes may have differed since before the incident, even on purpose, so a difference alone does
+-- not say which node is right. A change is therefore proposed in only two cases. A row that a missed commit wrote is
+-- taken from a node that has missed no commits. A row on a newly copied node is taken from the node that it was copied
+-- from. The operator decides on every other difference.
 --
 -- Defines `prove_changes`. Whether a change may be made is decided elsewhere: see find-unapproved.sql.
 -- Writes: plan_comparison, and temporary tables
 
--- Each node's version of each candidate key. A version `is_unmoved` if it did not change between the two readings.
+-- `states` has each node's version of each row that seemed to differ. Every row is read twice, and `is_unmoved`
+-- means that it did not change in between.
 CREATE TEMP TABLE states (name text COLLATE "C", key text COLLATE "C", node text, copy_of text, has_key boolean,
   hash bigint, copies bigint, origin oid, at timestamptz, row_json jsonb, is_repaired boolean,
   is_unmoved boolean, is_still_there boolean, xid bigint);
@@ -62,8 +64,9 @@ CREATE FUNCTION pg_temp.list_missed_writes() RETURNS void LANGUAGE sql AS $$
   GROUP BY name, key, node, origin, at, hash HAVING count(*) > 1;
   ANALYZE missed_writes $$;
 
--- The tables that are excluded from the proposal, so that the operator decides on each separately. A rejected
--- repair counts only the second time, because the first rejection may be due to a concurrent write.
+-- Lists the tables for which no repair is proposed, so that the operator decides on each separately. A table whose
+-- repair a node has rejected is listed only after a second rejection, because the first may be due to a concurrent
+-- write.
 CREATE TEMP TABLE withheld (name text COLLATE "C", reason text);
 
 CREATE FUNCTION pg_temp.withhold_tables() RETURNS void LANGUAGE sql AS $$
@@ -76,8 +79,9 @@ CREATE FUNCTION pg_temp.withhold_tables() RETURNS void LANGUAGE sql AS $$
   ) AS reasons (name, reason)
   GROUP BY name $$;
 
--- Proposes the complete node's version of a row, if the missed writes explain the difference and the lagging
--- node has no later version of its own. Proposes nothing if --source-of-truth names a different node.
+-- Proposes to repair a row from the node that has missed no commits. The writes that the lagging node has missed
+-- must explain the difference, and that node must have no later version of its own. Proposes nothing if
+-- --source-of-truth names a different node.
 CREATE FUNCTION pg_temp.prove_missed_writes() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.changes
   SELECT own.node, name, key, change.*, reason, source.node
@@ -94,9 +98,9 @@ CREATE FUNCTION pg_temp.prove_missed_writes() RETURNS void LANGUAGE sql AS $$
         AND own.is_unmoved AND (own.hash IS NULL OR own.at <= missed.at)
       ELSE source.copies - own.copies BETWEEN SYMMETRIC 0 AND missed.copies END $$;
 
--- Proposes the source's version of each row that differs on a new copy, because a copy has no data of its own.
--- A row that a client has written on the copy is kept. If the copy is open to clients and --source-of-truth
--- names a node other than its source, nothing is proposed, and that option decides.
+-- Proposes to make each differing row on a newly copied node equal to the row on its source node. A row that a
+-- client has written on the copy is kept. If the copy already accepts clients and --source-of-truth names another
+-- node than its source, nothing is proposed, and that option decides.
 CREATE FUNCTION pg_temp.prove_copies() RETURNS void LANGUAGE sql AS $$
   INSERT INTO plan_comparison.changes
   SELECT own.node, own.name, own.key, change.*, 'new copy of ' || source.node, source.node

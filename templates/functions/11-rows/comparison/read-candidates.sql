@@ -31,8 +31,8 @@ END $$;
 CREATE FUNCTION pg_temp.is_before_cutoff(origin oid, at timestamptz) RETURNS boolean LANGUAGE sql
 RETURN NOT EXISTS (SELECT FROM cutoffs WHERE id = $1 AND cutoffs.at < $2);
 
--- Returns the time of the first commit that any node has missed, or null. That commit is either part of a known
--- loss, or was discarded during this incident because a connection broke.
+-- Returns the time of the first commit that any node has missed, or null. That includes a commit that Spock
+-- discarded during this incident only because its connection broke.
 CREATE FUNCTION pg_temp.find_first_miss() RETURNS timestamptz LANGUAGE sql AS $$
   SELECT least(
     (SELECT min(at) FROM plan_comparison.evidence WHERE kind = 'written'),
@@ -42,10 +42,10 @@ CREATE FUNCTION pg_temp.find_first_miss() RETURNS timestamptz LANGUAGE sql AS $$
       pg_temp.query(node, format('SELECT pg_temp.find_first_interruption(%L)', recent_from)) AS (at timestamptz)
       WHERE NOT is_accepting)) $$;
 
--- Reads Spock's log of discarded transactions. A node that lacks a row discards every transaction that updates
--- that row, so discards since the first missed commit are part of the loss, and older ones are not. Keys that
--- were discarded since the comparison began become candidates too, even without a loss, because the scan may
--- already have passed them.
+-- Reads Spock's log of discarded transactions. A node that lacks a row discards every transaction that updates that
+-- row. So transactions discarded since the first missed commit count as missed too, and older ones do not. Keys
+-- that were discarded since this comparison began are always checked again, because the table scan may already have
+-- passed them.
 CREATE FUNCTION pg_temp.read_discards() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
   since timestamptz := pg_temp.find_first_miss();
@@ -107,8 +107,8 @@ BEGIN
       row_json jsonb, stored_key text);
 END $$;
 
--- Drops the candidates that are equal on all nodes in the later reading. That is true of most candidates in a
--- busy table, and of all rows that have been repaired.
+-- Stops tracking the rows that seemed to differ, but are equal on all nodes now that replication has caught up.
+-- That applies to most such rows in a busy table, and to all rows that have been repaired.
 CREATE FUNCTION pg_temp.drop_equal_keys(wanted text) RETURNS void LANGUAGE sql AS $$
   WITH equal AS (
       SELECT key FROM readings WHERE name = wanted GROUP BY key
@@ -116,8 +116,9 @@ CREATE FUNCTION pg_temp.drop_equal_keys(wanted text) RETURNS void LANGUAGE sql A
     dropped AS (DELETE FROM plan_comparison.candidates WHERE name = wanted AND key IN (TABLE equal))
   DELETE FROM readings WHERE name = wanted AND key IN (TABLE equal) $$;
 
--- Reads the candidates of all tables. In a table without a key, rows are never updated, so it is enough to read
--- them once and count those that were committed before the cutoffs.
+-- Reads every node's version of the rows that seemed to differ, before and after replication has caught up. In a
+-- table without a key, rows are never updated. So they are read only once, and counted up to the same commit time
+-- on every node.
 CREATE FUNCTION pg_temp.read_candidates() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE scan scans;
 BEGIN

@@ -22,10 +22,12 @@ CREATE FUNCTION pg_temp.choose_tables() RETURNS void LANGUAGE sql AS $$
     OR EXISTS (SELECT FROM plan_comparison.scans WHERE name NOT IN (SELECT name FROM pg_temp.tables))
   ON CONFLICT DO NOTHING $$;
 
--- Adds to the candidates the keys in a range that differ between nodes, including changes still in flight.
+-- Compares one range of a table's keys across the nodes, and adds the keys whose rows differ to `candidates`. Some
+-- of those may differ only because a change is still replicating.
 CREATE FUNCTION pg_temp.compare_range(wanted text, bounds text[], rows bigint) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-  -- Use smaller buckets once the table has shown a difference. They cost more, but pay off if many rows differ.
+  -- Once the table has shown a difference, checksum smaller groups of rows. That costs more, but pays off if many
+  -- rows differ.
   has_differed boolean := EXISTS (SELECT FROM plan_comparison.candidates WHERE name = wanted);
   buckets int := least(rows / CASE WHEN has_differed THEN 15 ELSE 100 END + 100, 100000);
   differing bigint[];
@@ -55,7 +57,7 @@ CREATE TEMP SEQUENCE current_table MINVALUE 0;
 CREATE FUNCTION pg_temp.turn_to(wanted text) RETURNS bigint LANGUAGE sql
 RETURN setval('current_table', coalesce((SELECT number FROM table_numbers WHERE name = wanted), 0));
 
--- Works for about the given time, and returns whether every table with a key has been scanned.
+-- Compares tables until about the `deadline`, and returns whether every table with a key has been scanned.
 CREATE FUNCTION pg_temp.scan_tables(deadline timestamptz) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE scan scans; started timestamptz; next text;
 BEGIN

@@ -36,8 +36,8 @@ BEGIN
   SET LOCAL search_path = pg_catalog, pg_temp;
 END $$;
 
--- Asks a node what certain commits have changed, according to its WAL. The given call selects those commits, by
--- filling the node's `commits`. On each node, its own commits have origin 0.
+-- Reads from the WAL of the node `holder` what a set of commits has changed. `call` is a function call that selects
+-- those commits, by filling the table `commits` on that node. A node's own commits have `origin_id` 0.
 CREATE FUNCTION pg_temp.examine(holder text, origin_id oid, call text)
 RETURNS TABLE (kind text, name text, detail text, at timestamptz) LANGUAGE sql AS $$
   SELECT pg_temp.execute(holder, 'TRUNCATE commits, records');

@@ -1,6 +1,6 @@
--- Each candidate row is read twice. If the row was written between the two readings (it is "busy"), they prove nothing,
--- and assuming that the nodes agree could hide a lost write. So a busy row is read again, on all nodes at once, until
--- the nodes are seen to agree or the time is up.
+-- Each row that seems to differ between nodes is read twice. If the row was written in between (it is "busy"), the two
+-- readings prove nothing, and assuming that the nodes agree could hide a lost write. So a busy row is read again, on
+-- all nodes at once, until the nodes are seen to agree or the time is up.
 --
 -- Defines `watch_busy_rows`. The rows that it leaves in `busy` differ, or could not be compared.
 -- Writes: temporary tables
@@ -10,7 +10,8 @@ CREATE TEMP TABLE samples (name text COLLATE "C", key text COLLATE "C", hash big
 -- Keep reading a row until it has differed three times, because one mismatch may be a delete still in flight.
 CREATE TEMP VIEW watched AS SELECT * FROM busy WHERE mismatches < 3;
 
--- Fills `samples`, and returns a time before which every commit had reached every node.
+-- Reads the frequently written rows on all nodes at the same moment, and stores their hashes in `samples`. Returns
+-- a time such that every earlier commit had reached every node when the rows were read.
 CREATE FUNCTION pg_temp.take_samples() RETURNS timestamptz LANGUAGE plpgsql AS $$
 DECLARE connections text[] := array_agg(node || ' snapshot') FROM nodes; connection text; snapshots jsonb; wanted text;
 BEGIN
@@ -41,8 +42,9 @@ CREATE FUNCTION pg_temp.list_overwritten_keys() RETURNS TABLE (name text, key te
   HAVING count(*) FILTER (WHERE is_later) = (SELECT count(*) FROM nodes)
     AND min(at) FILTER (WHERE is_later) > max(at) FILTER (WHERE NOT is_later) $$;
 
--- Reads the busy rows until they agree. A wrong delta-apply value can look right while a change of the same
--- amount is still replicating, so such a row counts as equal only if no change to it was in flight.
+-- Rereads the rows that applications keep writing, until they are equal on all nodes or 15 s have passed. A wrong
+-- delta-apply value can look right while a change of the same amount is still replicating, so such a row counts as
+-- equal only if no change to it was in flight.
 CREATE FUNCTION pg_temp.watch_busy_rows() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE deadline timestamptz := clock_timestamp() + interval '15 s'; horizon timestamptz;
 BEGIN

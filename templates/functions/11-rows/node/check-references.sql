@@ -3,7 +3,8 @@
 -- cascade the changes to other tables. Each of the two tables is read with the privileges of its owner.
 -- Writes: temporary tables
 
--- Lists the foreign keys from and to a table, with the SQL that matches a row `t` of either side to `s.key`.
+-- Lists the foreign keys from and to a table. `child_match` and `parent_match` are SQL conditions that test whether
+-- a row `t` of the child or parent table has the key values in `s.key`.
 CREATE FUNCTION pg_temp.list_foreign_keys(relation regclass)
 RETURNS TABLE (name name, child regclass, parent regclass, child_columns text[], parent_columns text[],
   is_child boolean, is_parent boolean, child_match text, parent_match text) LANGUAGE sql AS $$
@@ -28,7 +29,7 @@ RETURNS TABLE (name name, child regclass, parent regclass, child_columns text[],
 CREATE FUNCTION pg_temp.pick_values(row_json jsonb, names text[]) RETURNS text[] LANGUAGE sql
 RETURN ARRAY(SELECT row_json->>name FROM unnest(names) AS name);
 
--- Returns the staged keys for which a table has a row.
+-- Returns those keys in the temporary table `staged` for which `relation` has a row that meets the condition.
 CREATE FUNCTION pg_temp.find_staged(relation regclass, condition text) RETURNS SETOF text[] LANGUAGE sql AS $$
   SELECT key FROM pg_temp.run_as_owner(relation, 'key text[], old_row jsonb, new_row jsonb', format(
     'SELECT s.key, NULL::jsonb, NULL::jsonb FROM pg_temp.staged AS s WHERE EXISTS (SELECT FROM %s %s AS t WHERE %s)',
@@ -36,7 +37,8 @@ CREATE FUNCTION pg_temp.find_staged(relation regclass, condition text) RETURNS S
     AS (key text[], old_row jsonb, new_row jsonb)
   WHERE EXISTS (TABLE staged) $$;
 
--- Locks the parent rows that it finds, so that no application can delete them before the repair commits.
+-- Fails if this transaction's changes to a table violate a foreign key. Locks the referenced parent rows, so that
+-- no application can delete them before the repair commits.
 CREATE FUNCTION pg_temp.check_references(wanted text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE link record; present text[];
 BEGIN

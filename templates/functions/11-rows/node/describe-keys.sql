@@ -16,7 +16,8 @@ LANGUAGE sql RETURN (
   FROM pg_temp.split_tuple(t.id, data, infomask, infomask2, bits) AS attributes,
     unnest(t.key_numbers) WITH ORDINALITY AS key (number, place));
 
--- A tuple in the WAL starts with the last 5 of the 23 bytes of its header. Then come its null bitmap and its data.
+-- Returns the on-disk bytes of the key of a tuple from the WAL. Such a tuple starts with the last 5 of the 23 bytes
+-- of its header. Then come its null bitmap and its data.
 CREATE FUNCTION pg_temp.describe_logged_key(t tables, tuple bytea) RETURNS text LANGUAGE sql RETURN (
   SELECT pg_temp.describe_key(t, substr(tuple, 6 + get_byte(tuple, 4) - 23), infomask, infomask2, (
     SELECT string_agg(get_bit(tuple, 40 + bit)::text, '' ORDER BY bit)

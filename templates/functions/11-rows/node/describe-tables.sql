@@ -18,8 +18,9 @@ WHERE set_name::text IN (SELECT unnest(sub_replication_sets) FROM spock.subscrip
   AND relnamespace::regnamespace::text NOT IN ('spock', 'plan_recovery');
 CREATE INDEX ON members (id);
 
--- Enums, arrays and composites are not portable: their on-disk form has OIDs, which differ between nodes. The
--- options pg_attver (which recent Postgres releases add to every column) and n_distinct do not affect rows.
+-- Lists the columns of the replicated tables. `is_portable` is false for enums, arrays and composites, whose
+-- on-disk form contains OIDs that differ between nodes. The column options n_distinct and pg_attver (which recent
+-- Postgres releases add to every column) are ignored, because they do not affect rows.
 CREATE TEMP TABLE columns AS
 SELECT attrelid AS id, attnum AS number, attname::text AS name, format_type(atttypid, atttypmod) AS type, place,
   ARRAY(SELECT option_name FROM pg_options_to_table(attoptions) WHERE option_name !~ '^(n_distinct|pg_attver)') AS options,
@@ -29,7 +30,7 @@ SELECT attrelid AS id, attnum AS number, attname::text AS name, format_type(attt
   (SELECT opcnamespace::regnamespace::text FROM pg_opclass WHERE place IS NOT NULL AND oid = indclass[place])
     AS operator_schema,
   CASE own.typtype WHEN 'd' THEN '::' || format_type(base.oid, -1) ELSE '' END AS to_base,
-  text, CASE -- These are quicker to hash than their text, and as exact.
+  text, CASE -- For these types, hashing the binary value is faster than hashing its text, and as exact.
     WHEN atttypid = ANY ('{int2,int4,bool,uuid,date,bytea}'::regtype[]) THEN format('t.%I', attname)
     WHEN atttypid = ANY ('{text,varchar}'::regtype[]) THEN format('t.%I COLLATE "C"', attname)
     WHEN atttypid = ANY ('{int8,numeric,timestamp,timestamptz}'::regtype[])
@@ -100,8 +101,8 @@ SELECT id, id::regclass::text COLLATE "C" AS name, pg_temp.get_root(id) AS root,
   ROW(key_definition, definition, has_updates, has_deletes)::text AS shape,
   key_list, key_definition, key_match, key_names, key_numbers, has_portable_key, has_plain_key,
   row_json, whole_json, hash, caveat, has_deltas,
-  -- A replicated update omits unchanged TOAST values, so the TOAST file must be empty. Its size is read from
-  -- the file, because pg_relation_size would wait for a lock.
+  -- A replicated update omits unchanged TOAST values, so it is sure to replace the whole row only if the TOAST
+  -- table is empty. The size of that table is read from its file, because pg_relation_size would wait for a lock.
   caveat IS NULL AND coalesce((pg_stat_file(pg_relation_filepath(reltoastrelid), true)).size, 0) = 0
     AND id NOT IN (SELECT tgrelid FROM pg_trigger WHERE tgenabled IN ('A', 'R') AND NOT tgisinternal)
     AS has_whole_updates,
@@ -115,13 +116,14 @@ SELECT id, id::regclass::text COLLATE "C" AS name, pg_temp.get_root(id) AS root,
   coalesce('(' || filter || ' OR (pg_xact_commit_timestamp_origin(t.xmin)).roident <> 0) IS TRUE', 'true') AS is_shared
 FROM sets JOIN rows USING (id) LEFT JOIN keys USING (id) JOIN pg_class ON oid = id
 LEFT JOIN (SELECT id, string_agg(DISTINCT caveat, '; ') AS caveat FROM caveats GROUP BY id) AS found USING (id),
-  -- A record's hash is a weighted sum of its columns. Hash it again, or the sum over a bucket would not change
-  -- if two rows swapped values.
+  -- Postgres hashes a row as a weighted sum of its columns. Hash that result again, because otherwise the checksum
+  -- of a group of rows would not change if two rows swapped values.
   format('hashint4extended(0, hash_record_extended(ROW(%s), 0))',
     CASE WHEN has_updates OR key_list IS NULL THEN hashed_row ELSE hashed_key END) AS hash;
 CREATE UNIQUE INDEX ON tables (name);
 
--- The keys or rows of one table, for the statement that runs next. Only this session can see them.
+-- A staging table for the keys or rows that the next statement reads or writes. The grant lets that statement run
+-- as a table's owner, and is safe because only this session can see a temporary table.
 CREATE TEMP TABLE staged (key text[], old_row jsonb, new_row jsonb, copies bigint, origin oid, at timestamptz,
   old_xid bigint);
 GRANT SELECT ON staged TO PUBLIC;
@@ -133,7 +135,7 @@ BEGIN
   RETURN t;
 END $$;
 
--- Builds the condition that finds the row with a staged key. It compares the keys by value, to use the index,
--- and also as text, because keys such as 1.0 and 1.00 are equal by value.
+-- Builds the SQL condition that matches a table row `t` to the key in `s`, a row of the staging table. It compares
+-- the keys by value, to use the index, and also as text, because keys such as 1.0 and 1.00 are equal by value.
 CREATE FUNCTION pg_temp.match_key(t tables) RETURNS text LANGUAGE sql
 RETURN concat(t.key_match || ' AND ', t.key_text, ' = s.key');

@@ -8,7 +8,8 @@ SELECT remote_origin AS origin, remote_commit_ts AS at, retry_errored_at AS disc
 FROM spock.exception_log;
 
 -- Returns when Spock first discarded a valid transaction because its connection broke, which Spock mistakes for
--- a failure. In the log, every entry of such a transaction refers to an error elsewhere, and none has its own.
+-- a failure. Such a transaction is recognized in spock.exception_log because all of its entries blame another
+-- statement, and none has an error of its own.
 CREATE FUNCTION pg_temp.find_first_interruption(since timestamptz) RETURNS timestamptz LANGUAGE sql AS $$
   SELECT min(retry_errored_at) FROM spock.exception_log GROUP BY remote_origin, remote_commit_ts
   HAVING min(retry_errored_at) > since

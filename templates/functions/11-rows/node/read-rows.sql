@@ -5,7 +5,8 @@ CREATE TYPE pg_temp.checksum AS (key text, hash bigint);
 CREATE TYPE pg_temp.version AS (key text, hash bigint, xid bigint, origin oid, at timestamptz, is_shared boolean,
   copies bigint, tid tid, row_json jsonb);
 
--- The owner's functions get their usual search path once the query has been parsed: see run-as-owner.sql.
+-- Save the default search path. Queries are parsed with a safe path, but functions written by a table's owner must
+-- then run with the default one: see run-as-owner.sql.
 SELECT set_config('plan.usual_path', concat_ws(', ', 'pg_catalog', nullif(reset_val, ''), 'pg_temp'), false)
 FROM pg_settings WHERE name = 'search_path';
 CREATE FUNCTION pg_temp.run_query(anyelement, text) RETURNS SETOF anyelement LANGUAGE plpgsql AS $$
@@ -17,8 +18,8 @@ BEGIN
 END $$;
 
 -- Runs a query as the table's owner, because even planning it can call the owner's functions, which must not
--- run as superuser. Unlike SET ROLE, SECURITY DEFINER cannot be reset by them. Their side effects are rolled
--- back. All reads share one function, because a session never frees the functions that it has compiled.
+-- run as superuser. It uses SECURITY DEFINER, because those functions could undo a SET ROLE, and it rolls back
+-- their side effects. All reads reuse run_query, because a session never frees the functions that it has compiled.
 CREATE FUNCTION pg_temp.read_as_owner(shape anyelement, t tables, query text) RETURNS SETOF anyelement
 LANGUAGE plpgsql AS $$
 BEGIN
@@ -26,7 +27,7 @@ BEGIN
   EXECUTE format('ALTER FUNCTION pg_temp.run_query(anyelement, text) OWNER TO %s', t.owner);
   IF t.has_forced_policy THEN EXECUTE format('ALTER ROLE %s BYPASSRLS', t.owner); END IF;
   PERFORM set_config('transaction_read_only', 'on', true);
-  -- Without statistics, Postgres might read the whole table for each range.
+  -- Force an index scan. Without statistics, Postgres might read the whole table for each range of keys.
   IF t.has_key THEN PERFORM set_config('enable_seqscan', 'off', true); END IF;
   RETURN QUERY SELECT * FROM pg_temp.run_query(shape, query);
   RAISE SQLSTATE 'PR000';
@@ -60,8 +61,9 @@ CREATE FUNCTION pg_temp.find_bound(name text, after text, rows int) RETURNS text
     'SELECT %s::text, 0::bigint FROM (SELECT %s FROM %s ORDER BY %2$s OFFSET %4$s LIMIT 1) AS t',
     t.key_text, t.key_list, pg_temp.select_range(t, ARRAY[after]), rows)) $$;
 
--- Sums the row hashes in each bucket. OFFSET 0 keeps Postgres from sorting whole rows and hashing them twice. A
--- row's bucket depends only on its key, so that list_hashes finds the row there even after an update.
+-- Divides a range of a table's rows into groups ("buckets"), and returns a checksum for each. OFFSET 0 keeps
+-- Postgres from sorting whole rows and hashing them twice. A row's bucket depends only on its key, so that
+-- list_hashes finds the row there even after an update.
 CREATE FUNCTION pg_temp.sum_buckets(name text, bounds text[], buckets int) RETURNS SETOF checksum LANGUAGE sql AS $$
   SELECT sums.* FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::checksum, t, format(
     'SELECT mod(%1$s, %2$s)::text, mod(sum(hash), 9223372036854775807)::bigint
@@ -69,8 +71,8 @@ CREATE FUNCTION pg_temp.sum_buckets(name text, bounds text[], buckets int) RETUR
     CASE WHEN t.has_key THEN 'key_hash' ELSE 'hash' END, buckets, coalesce(t.key_hash, '0'), t.scan_hash,
     pg_temp.select_range(t, bounds), t.is_shared, pg_temp.is_counted(t))) AS sums $$;
 
--- Lists the rows of some buckets: each key with its hash or, in a table without a key, each hash with its
--- count.
+-- Returns the key and hash of each row in the `wanted` buckets, the groups of rows whose checksums differ between
+-- nodes. For a table without a key, returns each row hash with the number of rows that have it.
 CREATE FUNCTION pg_temp.list_hashes(name text, bounds text[], buckets int, wanted bigint[]) RETURNS SETOF checksum
 LANGUAGE sql AS $$
   SELECT hashes.* FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::checksum, t, format(
@@ -79,8 +81,8 @@ LANGUAGE sql AS $$
     pg_temp.is_counted(t), coalesce(t.key_hash, t.hash), buckets, wanted,
     CASE WHEN NOT t.has_key THEN 'GROUP BY 1' END)) AS hashes $$;
 
--- Reads the rows with the staged keys. Without a key, identical rows of one transaction are grouped and
--- counted.
+-- Reads this node's version of the rows whose keys are in the temporary table `staged`. In a table without a key,
+-- identical rows of one transaction are grouped and counted.
 CREATE FUNCTION pg_temp.read_versions(name text, needs_values boolean) RETURNS SETOF version LANGUAGE sql AS $$
   SELECT versions.* FROM pg_temp.get_table(name) AS t, pg_temp.read_as_owner(NULL::version, t, format(
     CASE WHEN t.has_key THEN $sql$
@@ -96,15 +98,15 @@ CREATE FUNCTION pg_temp.read_versions(name text, needs_values boolean) RETURNS S
     t.hash, t.is_shared, CASE WHEN needs_values THEN t.row_json ELSE 'NULL::jsonb' END, t.name,
     pg_temp.match_key(t), pg_temp.is_counted(t))) AS versions $$;
 
--- Returns the earliest commit time that a snapshot did not see. A time counts only if its first transaction was
--- unseen, because Spock repeats an older time when it saves its progress.
+-- Returns the timestamp of the earliest commit that was invisible to a snapshot. Spock reuses an older timestamp
+-- when it saves its progress, so a timestamp counts only if the first transaction that has it was invisible.
 CREATE FUNCTION pg_temp.find_earliest_unseen(snapshot pg_snapshot) RETURNS timestamptz LANGUAGE sql AS $$
   SELECT timestamp FROM (
       SELECT generate_series(greatest(pg_snapshot_xmax(snapshot)::text::bigint - 10000, 3),
         pg_snapshot_xmax(pg_current_snapshot())::text::bigint)::text::xid8
       UNION ALL SELECT pg_snapshot_xip(snapshot)) AS ids (id), pg_xact_commit_timestamp_origin(id::xid)
   GROUP BY roident, timestamp
-  -- A subtransaction looks visible even if its parent is not, so the first id decides.
+  -- A subtransaction looks visible even if its parent is not, so test only the lowest transaction id.
   HAVING NOT pg_visible_in_snapshot(min(id), snapshot) ORDER BY 1 LIMIT 1 $$;
 
 -- A query with which the operator can see the rows that have these keys.
@@ -114,7 +116,8 @@ CREATE FUNCTION pg_temp.describe_lookup(name text, keys text[]) RETURNS text LAN
     FROM unnest(keys) AS key))
   FROM pg_temp.get_table(name) AS t $$;
 
--- Fails if a table has been rewritten since the snapshot, to which it would look empty or entirely new.
+-- Fails if a table has been rewritten since the snapshot was taken. In that snapshot, the table would look empty or
+-- entirely new.
 CREATE FUNCTION pg_temp.require_same_storage(name text) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   IF NOT EXISTS (SELECT FROM pg_class WHERE oid = name::regclass AND relfilenode = pg_relation_filenode(oid)) THEN

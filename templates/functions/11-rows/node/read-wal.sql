@@ -4,11 +4,12 @@
 CREATE TEMP TABLE commits (xid xid, at timestamptz);
 CREATE TEMP TABLE records AS SELECT *, now() AS at FROM pg_temp.list_records(NULL, NULL) WITH NO DATA;
 
--- The subtransactions in which Spock has added a delta to a newer row. Each one carries the origin and time of
--- that row, instead of those of its own commit.
+-- Lists the subtransactions in which Spock has applied a change to a delta-apply column of a row that was newer
+-- than the change. Each has the origin and commit time of that row, instead of those of its own transaction.
 CREATE TEMP VIEW merges AS SELECT xid FROM records WHERE record_type = 'SUBTRANS_TS';
 
--- Fills `commits` with those of an origin between two times, and returns whether it has looked back far enough.
+-- Fills the table `commits` with the transactions that the node `origin` committed between two times. Returns false
+-- if the search reached its limit of 20 million transactions first.
 CREATE FUNCTION pg_temp.find_commits(origin oid, after timestamptz, before timestamptz) RETURNS boolean
 LANGUAGE plpgsql AS $$
 DECLARE
@@ -29,17 +30,18 @@ BEGIN
   RETURN false;
 END $$;
 
--- Fills `commits` with the transactions in a range that repeat the origin and time of an earlier one.
+-- Fills the table `commits` with the transactions that may have been applied twice: those in a range of transaction
+-- ids that have the same origin and commit time as an earlier one.
 CREATE FUNCTION pg_temp.find_replays(first bigint, last bigint) RETURNS boolean LANGUAGE sql AS $$
   INSERT INTO commits SELECT unnest((array_agg(xid ORDER BY id))[2:]), timestamp
   FROM generate_series(first, last) AS id, CAST(id::text::xid8 AS xid) AS xid, pg_xact_commit_timestamp_origin(xid)
   WHERE roident <> 0 GROUP BY roident, timestamp;
   SELECT true $$;
 
--- Fills `records` with the WAL records of the `commits`, and returns whether it has found them all. It starts
--- near the right segment, and reads outward until it has seen a commit record for every commit time, a record
--- from before the first transaction, and a record of the last. It matches by time, which several transactions
--- may share, because a subtransaction has no commit record.
+-- Copies the WAL records of the transactions in `commits` into `records`, and returns whether all were found. The
+-- search starts at the likeliest segment and moves outward. It ends once it has seen a record from before the first
+-- transaction, a record of the last transaction, and a commit record for every commit time. Commit records are
+-- matched by time instead of by transaction id, because a subtransaction has none of its own.
 CREATE FUNCTION pg_temp.find_records(origin oid) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE
   first_age int := max(age(xid)) FROM commits;
@@ -85,8 +87,9 @@ CREATE FUNCTION pg_temp.read_old_key(r records) RETURNS bytea LANGUAGE sql AS $$
     least(r.end_lsn, page + size) AS high
   GROUP BY length HAVING length > 0 $$;
 
--- Returns what the `commits` have done, and when. Each row is a table that they have `written`, the on-disk
--- form of a key that they have `deleted`, or a `doubt`: a reason why this list may be incomplete.
+-- Returns what the transactions in `commits` have changed, and when. The `kind` of each row is `written` (a table
+-- that they wrote), `deleted` (the on-disk form of a key that they deleted), or `doubt` (a reason why this list may
+-- be incomplete).
 CREATE FUNCTION pg_temp.examine_commits(origin oid)
 RETURNS TABLE (kind text, name text, detail text, at timestamptz)
 LANGUAGE plpgsql AS $$
@@ -108,7 +111,8 @@ BEGIN
   SELECT 'written', relation::text, NULL, min((r).at) FROM changes JOIN pg_class ON oid = relation
   WHERE relation IN (SELECT id FROM tables) OR origin <> 0 AND relkind = 'r'
     AND relnamespace::regnamespace::text NOT IN ('pg_catalog', 'spock') GROUP BY relation
-  UNION ALL SELECT 'written', t.name, NULL, min(r.at) FROM tables AS t, records AS r -- any of these may be a merge
+  -- A replicated commit with subtransactions may have changed any table that has delta-apply columns.
+  UNION ALL SELECT 'written', t.name, NULL, min(r.at) FROM tables AS t, records AS r
   WHERE has_deltas AND record_type = 'COMMIT' AND description ~ 'subxacts:.*origin:' GROUP BY t.name
   UNION ALL SELECT 'deleted', (t).name, pg_temp.describe_logged_key(t, tuple), deletes.at FROM deletes
   WHERE (t).has_portable_key

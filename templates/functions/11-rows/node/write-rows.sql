@@ -1,6 +1,6 @@
--- Defines how a node writes the `staged` changes of a table. Each change has a key, the old row as it was read, and the
--- new row. The old row is null for an insert, and the new row is null for a delete. A row that has been written since
--- it was read is left alone, whatever its value.
+-- Defines the functions that apply a repair on a node. They take one table's changes from the temporary table `staged`.
+-- Each change has a key, the old row as it was read, and the new row. The old row is null for an insert, and the new
+-- row is null for a delete. A row that has been written since it was read is left alone, whatever its value.
 -- Writes: INSERT, UPDATE and DELETE in the application's tables, and CREATE SCHEMA plan_recovery for the record of them
 
 -- Gives the repair's transaction a replication origin, so that Spock does not replicate it. Its commit time is set
@@ -19,7 +19,8 @@ BEGIN
   FROM pg_settings WHERE name = 'deadlock_timeout';
 END $$;
 
--- Runs a statement that returns each key with its old and its new row, and records those.
+-- Runs an INSERT, UPDATE or DELETE as the table's owner. The statement must return each key with its old and new
+-- row, which are logged in plan_recovery.changes for --undo.
 CREATE FUNCTION pg_temp.write_as_owner(repair text, t tables, statement text) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
   INSERT INTO plan_recovery.changes SELECT repair, pg_current_xact_id(), now(), t.name, written.*, false
@@ -27,13 +28,14 @@ BEGIN
     AS written (key text[], old_row jsonb, new_row jsonb);
 END $$;
 
--- Builds the SQL lists of the columns in a sample row, and of their values in s.new_row.
+-- Builds two SQL lists for an INSERT or UPDATE: the names of the columns in the JSON row `sample`, and the
+-- expressions that take their new values from s.new_row.
 CREATE FUNCTION pg_temp.list_columns(t tables, sample jsonb, OUT names text, OUT new_values text) LANGUAGE sql AS $$
   SELECT string_agg(quote_ident(name), ', '), string_agg(format('(s.new_row ->> %L)::%s', name, type), ', ')
   FROM columns WHERE id = t.id AND is_writable AND sample ? name $$;
 
--- Builds the condition that a row is unchanged. An undo has no transaction ID to check, only the written
--- values.
+-- Builds the SQL condition that a row has not changed since it was read: it has the same values and the same xmin.
+-- An undo does not know the xmin, so it checks only the values.
 CREATE FUNCTION pg_temp.match_old_row(t tables) RETURNS text LANGUAGE sql
 RETURN format('%s AND %s @> s.old_row AND (s.old_xid IS NULL OR t.xmin::text::bigint = s.old_xid)',
   pg_temp.match_key(t), t.whole_json);
@@ -93,8 +95,8 @@ BEGIN
   END IF;
 END $$;
 
--- Writes a table's staged changes. No trigger may fire, not even one that fires for Spock, because the plan
--- already includes what triggers wrote to other tables. Deletes come first, because they may free a unique
+-- Applies the planned changes to one table. No trigger may fire, not even one that fires for Spock, because the
+-- plan already includes what triggers wrote to other tables. Deletes come first, because they may free a unique
 -- value.
 CREATE FUNCTION pg_temp.write_rows(repair text, name text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE t tables := pg_temp.get_table(name); disable text; enable text;
@@ -115,7 +117,7 @@ END $$;
 CREATE FUNCTION pg_temp.undo_repair(undone text) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE part record; missing text;
 BEGIN
-  PERFORM pg_temp.begin_repair('2000-01-02'); -- so that any change in flight wins a conflict
+  PERFORM pg_temp.begin_repair('2000-01-02'); -- an old commit time, so that any replicated change wins a conflict
   FOR part IN
     SELECT DISTINCT xid, table_name FROM plan_recovery.changes WHERE repair = undone AND NOT is_undone
     ORDER BY xid DESC

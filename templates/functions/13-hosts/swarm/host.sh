@@ -13,7 +13,7 @@ wait_for_restarted_clients() {
   local -a starting=()
   for host in "${CLIENTS[@]}"; do
     if is_listed "${host}" "${lost_hosts}" || ! is_registered "${host}"; then continue; fi
-    replicas=$(probe_replicas "${SERVICE_OF["${host}"]}") || continue # an update checks its hosts itself
+    replicas=$(probe_replicas "${SERVICE_OF["${host}"]}") || continue # a database update checks its hosts again
     if [[ "${replicas}" == 1 ]] && is_machine_answering "${API_URL_OF["${host}"]}"; then starting+=("${host}"); fi
   done
   now=$(date +%s)

@@ -5,8 +5,9 @@ list_instance_directories() {
   done
 }
 
-# Waits for the container of a dropped instance to stop. The removal has deleted the instance's service, so a container
-# that keeps running belongs to a service that the cluster does not know about, and is left to the operator.
+# Waits for the container of a dropped instance to stop. The instance's Swarm service was deleted when this host was
+# removed. So if a container keeps running, it belongs to a service that the cluster does not know about, and the
+# operator must stop it.
 stop_old_instance() {
   local instance="$1"
   if ! poll_until "${DEADLINE_STOP}" "instance ${instance} to stop" stopped probe_instance_container "${instance}"; then
@@ -25,5 +26,5 @@ probe_instance_container() {
 # Nothing to do on Swarm: once its service is deleted, nothing on the host would start an instance again.
 forget_old_instance() { :; }
 
-# Nothing to do on Swarm: the removal has already deleted the host's supporting services.
+# Nothing to do on Swarm: this host's PostgREST, MCP and RAG services were deleted when the host was removed.
 stop_old_services() { :; }

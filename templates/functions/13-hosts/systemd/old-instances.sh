@@ -7,8 +7,8 @@ list_instance_directories() {
   done
 }
 
-# Disables the Patroni unit of a dropped instance. The removal could not do that while this host was down, and the unit
-# would start a writable primary at every boot.
+# Disables the Patroni unit of a dropped instance. That was impossible when this host was removed from the cluster,
+# because the host was down. If it stayed enabled, the unit would start a writable primary at every boot.
 stop_old_instance() {
   local instance="$1"
   # Change: systemctl disable --now patroni-<instance>.service

@@ -1,5 +1,6 @@
-# Tells the operator where to verify each database that has no instance on this host. The other host cannot see this
-# host's repair notes, so the command for a database that needs repair includes --compare.
+# Tells the operator where to verify each database that has no instance on this host. Warnings about missing rows are
+# saved only on this host. So if a database needs a repair, the printed command includes --compare, which makes the
+# other host compare its rows.
 report_remote_verifications() {
   local reports="$1"
   local database host option directory="${SELF%/*}"
