@@ -189,7 +189,7 @@ require_valid_update() {
   fi
   if is_true 'any(.spec.services[]?; .connect_as == "")' "${request_file}"; then
     users=$(jq -r '[.spec.database_users[]?.username] | join(" or ")' "${request_file}") || return
-    die 78 "database ${database} has a service without a database user" "add --connect-as USER: ${users}"
+    die 78 "database ${database} has a service without a database user to connect as" "add --connect-as USER: ${users}"
   fi
   require_spec_images "${database}" "${request_file}"
 }

@@ -37,8 +37,8 @@ def table_gaps: nodes as $node | .profiles[$node].tables as $tables | ($tables |
       ((.sets - $now)[] | "SELECT spock.repset_add_table(\(.set | literal), \($table | literal), include_partitions => false"
         + if .columns then ", columns => ARRAY[\(.columns | map(literal) | join(", "))]" else "" end
         + if .filter then ", row_filter => \(.filter | literal));" else ");" end)] | join(" "))}
-  + if .sets == [] then {text: "\($node) replicates \($table), which should be local"}
-    elif .is_certain == false then {text: "no backup has recorded the row filter of \($table) on \($node), and other nodes have this one"}
+  + if .sets == [] then {text: "\($node) replicates \($table), which should be local to that node"}
+    elif .is_certain == false then {text: "no backup has recorded the row filter of \($table) on \($node), and other nodes have the filter in this statement"}
     else {text: "\($node) does not replicate \($table) (\($names)) as it should"} end
   + if $now == [] then {repair: "other nodes may be missing rows of \($node), which did not replicate \($table)"} else {} end;
 
@@ -84,7 +84,7 @@ def sequence_gaps: rebuilt_nodes as $node | (.profiles[$node].sequences | to_ent
   | {$node, kind: "sequence"}
   + if $before then
       select(($now | is_behind($before)) or (($now.is_called | not) and $now.definition != $before.definition))
-      | {text: "the sequence \($name) on \($node) has restarted. This skips a million values after the last backup",
+      | {text: "the sequence \($name) on \($node) has restarted. This statement moves it a million values past its position at the last backup",
         sql: ("ALTER SEQUENCE \($name) \($before.definition) RESTART; "
           + "SELECT setval(\($name | literal), \($before.next) + \($before.increment) * 1000000::bigint);" | locally)}
     else
@@ -92,7 +92,7 @@ def sequence_gaps: rebuilt_nodes as $node | (.profiles[$node].sequences | to_ent
       | select(.profiles[$node].tables[$now.table // ""] != [])
       | ([nodes] | index([$node]) + 1) as $rank
       | ([($now | select(.table) | "(SELECT max(\(.column)) FROM \(.table))"), $used[], "0"] | join(", ")) as $highest
-      | {text: "the sequence \($name) on \($node) has restarted, and no backup has recorded its range. This starts a new one",
+      | {text: "the sequence \($name) on \($node) has restarted, and no backup has recorded its range. This statement starts a new range",
         sql: ("ALTER SEQUENCE \($name) NO MAXVALUE; "
           + "SELECT setval(\($name | literal), greatest(\($highest))::bigint + \($rank)00000000);" | locally)}
     end;

@@ -35,7 +35,7 @@ wait_for_jobs() {
     status=$(<"${directory}/status")
     if [[ "${status}" == 0 ]]; then continue; fi
     if ! is_reported "${status/killed/137}"; then
-      report_error "could not finish the work on ${database}, whose process has ended unexpectedly" 'run this script again'
+      report_error "could not finish the work on ${database}: its background job has ended unexpectedly" 'run this script again'
     fi
     failed+="${failed:+, }${database}"
     if ! is_one_of "${status}" 75 78; then result=70; fi # `die` explains the exit statuses

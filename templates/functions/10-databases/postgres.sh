@@ -81,7 +81,7 @@ describe_open_transactions() {
   local instances
   instances=$(get_database "${database}" | jq -r '.instances[]?.id') || return 0
   ask_instances 30 "${database}" postgres "${instances}" open "${SQL_LIST_OPEN_TRANSACTIONS}" | jq -r '[to_entries[]
-    | "\(.value.open[]?) on \(.key)"] | select(. != []) | ". A copy cannot begin until you end \(join(", and "))"'
+    | "\(.value.open[]?) on \(.key)"] | select(. != []) | ". Copying a node cannot begin until you end \(join(", and "))"'
 }
 
 # Flushes each instance's files to disk, and prints the instances where that has failed. The Control Plane never syncs

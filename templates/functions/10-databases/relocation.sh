@@ -8,7 +8,7 @@ require_free_address() {
   owner=$(jq -r --arg host "${HOST}" --arg address "${ADDRESS}" \
     'first(.[] | select(.id != $host and IN(.peer_addresses[]?; $address)).id)' <<<"${HOST_ENTRIES}")
   if [[ -n "${owner}" && "${FORMER_ADDRESS_OF["${owner}"]:-}" != "${FORMER_ADDRESS_OF["${HOST}"]}" ]]; then
-    die 78 "${ADDRESS} is the address of ${owner}" "give ${HOST} an address of its own"
+    die 78 "${ADDRESS} is already the address of ${owner}" "give ${HOST} an address of its own"
   fi
 }
 

@@ -141,7 +141,7 @@ change_nodes() {
   sql+=$(sql_change_nodes repair="${repair}" nodes_to_undo="${nodes_to_undo}")
   if ! call_comparison "${database}" "${prelude}" "${sql}" "${SCRATCH}/changed.json" "${DEADLINE_TRANSFER}"; then
     die 75 "could not tell whether the rows of database ${database} have been changed" \
-      'run this script again. Each node has all of its changes, or none, in its table plan_recovery.changes'
+      'run this script again. Each node has applied either all of its changes or none, and lists them in its table plan_recovery.changes'
   fi
   jq_describe_outcome -c "${SCRATCH}/changed.json" >"${SCRATCH}/outcome.json"
 }

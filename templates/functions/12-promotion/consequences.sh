@@ -5,7 +5,7 @@ announce_held_nodes() {
   local holds="$1"
   local scope
   for scope in ${holds}; do
-    announce_consequence "${scope}" 'has no primary. Its most advanced instance is promoted, unless it has to wait for one'
+    announce_consequence "${scope}" 'has no primary. Its most advanced instance is promoted, unless an absent instance may have newer commits'
   done
   if [[ -n "${holds}" ]]; then add_irreversible 'promoting a replica'; fi
 }
@@ -28,7 +28,7 @@ announce_unfinished_promotions() {
     scope="${key##*/}"
     announce_consequence "${scope}" 'resumes replication with any other node that is back'
   done
-  if [[ -n "${keys}" ]]; then add_irreversible 'moving the subscriptions to where they resume'; fi
+  if [[ -n "${keys}" ]]; then add_irreversible 'repositioning the Spock subscriptions'; fi
 }
 
 announce_promotion_work() {
@@ -38,6 +38,6 @@ announce_promotion_work() {
   announce_held_nodes "${holds}"
   announce_unfinished_promotions
   rejoining=$(jq -r --arg host "${HOST}" '.quarantine[] | select(.host == $host) | .scope
-    | "\(.) gets its replica on \($host) back. If that has commits of its own, its data is set aside"' <<<"${records}")
+    | "\(.) gets its replica on \($host) back. If it has commits that the primary lacks, its data is set aside"' <<<"${records}")
   announce_consequences "${rejoining}"
 }

@@ -24,15 +24,15 @@ elif .outcome == "diverged" then
   "Choose one, for example: bash recover.sh --promote \(.winner.id)",
   "  \(.outdated | describe_loss)"
 elif .outcome == "lost" then
-  "\(.scope) has no instance left, and leaves its database with its hosts"
+  "\(.scope) has no instance left, and is dropped from its database when its hosts are removed"
 elif .outcome == "paused" then
   "WARNING: \(.scope) stays read-only, because its Patroni is paused, and so promotes nothing",
   "  Run patronictl resume for \(.scope) on one of its instances, then run bash recover.sh again"
 elif .outcome == "replaying" then
   (.scope as $scope | .missing[]
     | "WARNING: \($scope) stays read-only, because \([.] | names) may have WAL left to apply: \(describe_wait)",
-    "  Run bash recover.sh again when that is over. To have it apply all that it has, and promote it: bash recover.sh --promote \(.id)"),
-  (select(.answered != []) | "  To promote another: bash recover.sh --promote \(.answered[0].id)",
+    "  Run bash recover.sh again when its replay has finished. To make it apply all of its WAL now and promote it: bash recover.sh --promote \(.id)"),
+  (select(.answered != []) | "  To promote another instance: bash recover.sh --promote \(.answered[0].id)",
     "  \(.missing | describe_loss)")
 elif .outcome == "elsewhere" then
   "WARNING: \(.scope) stays read-only, because \($host) has no instance of \(.database), and so cannot query it",
@@ -58,7 +58,7 @@ else
   end,
   (select(.was_paused) | "  Patroni was paused, so a primary there may still accept writes. Make sure that it is off"),
   (select(.synchronous and .fenced != [])
-    | "  With this synchronous_mode, every acknowledged commit is sure to be only on \(.synchronous | join(" and "))"),
+    | "  With this synchronous_mode, the only instances that are sure to have every acknowledged commit are: \(.synchronous | join(" and "))"),
   (.missing | map(select(.host | . != $recovery_host and IN($replaceable / "\n" | .[]))) | select(. != [])
     | "  If its disk is lost for good, run on \($recovery_host): bash recover.sh --replace \(hosts)"),
   (select(.missing != .returning or .answered != [])

@@ -39,6 +39,6 @@ advance_subscriptions() {
   ask_instances 60 "${database}" "${name}" "${primaries}" missed "${sql}" \
     | jq -r 'to_entries[] | "\(.key) \(.value.missed // ["the other nodes"] | select(. != []) | join(", "))"' \
     | while read -r instance missed; do
-      info "Could not correct where ${instance} resumes replication from ${missed}. Verification looks for commits applied twice"
+      info "Could not correct the position at which ${instance} resumes replication from ${missed}. Verification will look for commits that were applied twice"
     done
 }

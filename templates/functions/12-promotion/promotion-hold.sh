@@ -79,7 +79,7 @@ del --prefix /patroni/${scope}/members/
 
 
 END
-  info "Holding ${scope}: it has no primary until its instances have been compared. Those that are up serve reads"
+  info "Holding ${scope}: it has no primary until its instances have been compared. Its running instances still serve reads"
 }
 
 # Records in a local file that a node's promotion is blocked, so that triage.sh and watch.sh can report that even while

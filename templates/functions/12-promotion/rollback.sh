@@ -29,7 +29,7 @@ require_stoppable_instances() {
   local scope instance host
   if [[ -z "${OUTDATED}" ]]; then return 0; fi
   while read -r scope instance host; do
-    warn "${scope} may have a new primary, but the original etcd data could promote ${instance}, so that is stopped"
+    warn "${scope} may have a new primary, but the original etcd data could promote ${instance}, so that instance has to be stopped"
     if ! is_listed "${instance}" "${OPTIONS[--stopped]:-}"; then require_instance_control "${instance}" "${host}"; fi
   done <<<"${OUTDATED}"
 }

@@ -38,7 +38,7 @@ park_slots() {
   fields=$(jq -r '"\(.obstacle);\(.peers);\(.progress)"' <<<"${facts}") || abort
   IFS=';' read -r obstacle peers progress <<<"${fields}"
   if [[ -n "${obstacle}" ]]; then
-    warn "these scripts cannot check the slots of ${instance}, because ${obstacle}"
+    warn "these scripts cannot check the replication slots of ${instance}, because ${obstacle}"
     return 1
   fi
   if [[ "${peers}" == '{}' ]]; then return 0; fi
@@ -56,7 +56,7 @@ park_slots() {
   # Change: psql SELECT pg_copy_logical_replication_slot(...) (copies each Spock slot to plan_recovery_<subscriber>)
   # Irreversible: psql SELECT pg_drop_replication_slot(...) (each original, even one that is invalid or too far ahead to be copied)
   peers=$(retry_once ask_instance "${database}" "${instance}" "${name}" "${sql}") \
-    || die_unanswered "${instance}" "its slots may be parked, and ${scope} has no primary yet"
+    || die_unanswered "${instance}" "its replication slots may have been left renamed, and ${scope} has no primary yet"
   record=$(jq_record_promotion -nc --arg instance "${instance}" --argjson may_lag "${may_lag}" \
     <<<"${earlier} ${peers} ${progress}") || abort
   save_promotion "${scope}" "${record}" || abort

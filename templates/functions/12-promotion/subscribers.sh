@@ -117,7 +117,7 @@ check_subscriber() {
   losses=$(jq -c '.losses[]' <<<"${state}")
   for loss in ${losses}; do record_loss "${database}" "${loss}"; done
   if is_true .is_ahead <<<"${state}"; then
-    info "${peer} has the last commits of the old primary of ${scope}. They will be copied back when all nodes are up"
+    info "${peer} has the last commits of the old primary of ${scope}. They will be copied to the new primary when all nodes are up"
   fi
   move_subscription "${database}" "${peer}" "${name}" "${own}" "${theirs}" "${state}"
 }
@@ -131,7 +131,7 @@ move_subscription() {
     sql=$(sql_find_resume_position peer="${peer}" time="${time}")
     # Change: psql SELECT pg_current_xact_id() (an empty transaction)
     exact=$(retry_once ask_instance "${database}" "${own}" "${name}" "${sql}") \
-      || die_unanswered "${own}" "the subscription of ${peer} has not been moved, and still waits"
+      || die_unanswered "${own}" "the subscription of ${peer} has not been repositioned, and is not replicating yet"
   fi
   if [[ "${exact}" != 'null' ]]; then position="${exact}"; fi
   sql=$(sql_move_subscription slot="${slot}" position="${position}")
@@ -149,7 +149,7 @@ check_gaps() {
   local database="${scope%%:*}" node="${scope#*:}" record directions losses loss status=0
   record=$(get_promotion "${scope}")
   if [[ "${theirs}" != 'removed' ]]; then
-    info "Checking the replication between ${scope} and ${peer} for gaps"
+    info "Checking the replication between ${scope} and ${peer} for gaps (skipped commits)"
     directions=$(jq -r --arg peer "${peer}" --arg here "${node},${own}" --arg there "${peer},${theirs}" '.peers[$peer]
       | "\($here),\($there),\(.sent_until | values)", "\($there),\($here),\(.received_until)"' <<<"${record}")
     losses=$(ask_each "${directions}" find_loss "${database}" "${name}") || status=$?

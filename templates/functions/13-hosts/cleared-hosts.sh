@@ -55,7 +55,7 @@ announce_dropped_instances() {
   if [[ -z "${work}" ]]; then return 0; fi
   directories=$(list_dropped_directories "${records}")
   announce_old_instances "${directories}"
-  announce_consequence "${HOST}" 'is recorded as ready for new copies of its dropped instances, which is a later step'
+  announce_consequence "${HOST}" 'is recorded as ready for new copies of its dropped instances. A later step makes those copies'
 }
 
 clear_dropped_instances() {

@@ -8,4 +8,4 @@ sort_by(.id) | map(select(.has_uncompared_rows)) as $uncompared
 | (.[] | [range(5) as $i | .[$i] + " " * ($widths[$i] - (.[$i] | length))] + [.[5]] | add),
   ($uncompared[] | "Database \(.id): \(.verdict.remarks[1:][]?)"),
   ($uncompared | map(select(.status == "ok").id) | select(. != [])
-    | "Nothing shows a missed commit, so no rows were compared in this step. To compare them, run: bash recover.sh --compare \(join(","))")
+    | "There is no sign of a missed commit, so no rows were compared in this step. To compare them, run: bash recover.sh --compare \(join(","))")

@@ -21,7 +21,7 @@ require_healthy_databases() {
   lists=$(jq -sr 'def having(finding): map(select(any(.findings[]; finding)).id) | sort | join(",");
     [having(.status == "broken"), having(.status == "unknown"), having(true)] | join(";")' <<<"${reports}")
   IFS=';' read -r broken unverified unfinished <<<"${lists}"
-  if [[ -n "${broken}${unverified}" ]]; then log "The facts behind that table: ${reports//$'\n'/ }"; fi
+  if [[ -n "${broken}${unverified}" ]]; then log "The facts behind the table of databases: ${reports//$'\n'/ }"; fi
   if [[ -n "${broken}" ]]; then
     die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken//,/, }" \
       'follow the table above, then run this script again'

@@ -20,11 +20,11 @@ def had_failed: .state == "failed" and (.run.failed_before as $ids | IN(.id; $id
 def obstacle_rules:
   rule("skipped"; "excused"; .obstacle == "skipped"; "skipped with --skip-verification"; empty),
   rule("elsewhere"; "unknown"; .obstacle == "elsewhere";
-    "\(.run.host) has no instance of it, so Postgres accepts no query from there"; empty) + {is_final: true},
+    "\(.run.host) has no instance of this database, so Postgres accepts no query from that host"; empty) + {is_final: true},
   rule("unreadable"; "unknown"; .obstacle == "unreadable";
     "could not read it from the API"; "check the Control Plane log"),
   rule("inspection-failed"; "unknown"; .obstacle == "failed";
-    "this script could not gather or judge its facts"; "plan-recovery/log has them. Run this script again"),
+    "this script could not inspect the database"; "plan-recovery/log has the details. Run this script again"),
   rule("not-in-backup"; "broken"; .obstacle == "not in backup"; .advice; empty);
 
 # Since Control Plane 0.11, a stopped instance makes its database degraded.
@@ -136,10 +136,10 @@ def subscription_rules($db; $provider):
       + run_on($from; "ALTER SYSTEM SET \(.setting) = \(.others); SELECT pg_reload_conf();"))),
     rule("dead-connection"; "broken";
       $is_behind and all(.progress, .received; .[$from].is_listening) and IN($slot; $provider.spock.idle_slots[]?);
-      "\($it) is waiting on a connection that \($from) has lost"; "run bash recover.sh, which ends it")
+      "\($it) is waiting on a connection that \($from) has lost"; "run bash recover.sh, which restarts the Spock worker")
       + {is_final: true, action: "restart \(.id) \($slot) \($db.name)"},
     rule("behind-without-standby"; "broken"; $is_behind and $provider.state.awaited_standbys;
-      "\($it) is behind while \($from) has no synchronous standby"; "bring one back, or see no-primary.md"),
+      "\($it) is behind while \($from) has no synchronous standby"; "bring a standby back, or see no-primary.md"),
     rule("behind"; "broken"; $is_behind;
       "\($it) is down or behind"; "a test message has not arrived. Check the Postgres logs of \($to) and \($from)"));
 
@@ -238,13 +238,13 @@ def list_reasons_to_compare($primaries; $notes): .id as $id
 # The rules for the result of a row comparison. Only the first that applies is reported, with all of its messages.
 def verdict_rules($primaries; $reasons): [.verdict.findings[]?] as $findings | first(
   [rule("losses-unknown"; "unknown"; any($primaries[]; .irregularities == null);
-    "could not tell whether its nodes have missed anything"; empty)],
+    "could not tell whether its nodes have missed any commits"; empty)],
   [$findings[] as $text | rule("comparison-unfinished"; "unknown"; .verdict.is_unfinished; $text; empty)],
   [rule("comparison-failed"; "unknown"; .comparison.mode == "apply" and (is_compared | not);
     "its rows could not be compared"; "see the error above")],
   [$findings[] | rule("rows-differ"; "repair"; true; .; empty)],
   [rule("comparison-previewed"; "unknown"; .comparison.mode == "preview" and $reasons != [];
-    "a dry run records no verdict on its rows"; "see the comparison above")],
+    "a dry run does not save the result of comparing its rows"; "see the comparison above")],
   [$reasons[] as $text | rule("not-compared"; "unknown"; is_compared | not; $text; "run bash recover.sh")]
   | select(. != []))[];
 

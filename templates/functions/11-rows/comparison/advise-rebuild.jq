@@ -4,5 +4,5 @@ include "plan-words";
 
 .lagging // [] | min_by(.rows) | values
 | "have recover.sh dump \(.node), which lacks commits, and copy it again: add --rebuild \($database)=\(.node). "
-  + "Only the dump would keep its local tables"
+  + "After that, only the dump would have its unreplicated tables"
   + if .rows > 0 then ", and its version of \(.rows | count("row")) of \(.tables | list)" else "" end

@@ -52,7 +52,7 @@ BEGIN
     EXCEPTION WHEN lock_not_available THEN
       PERFORM pg_temp.execute(target, 'ROLLBACK');
       IF clock_timestamp() > deadline THEN
-        RAISE 'another transaction keeps a lock on a row or table of the plan%',
+        RAISE 'another transaction keeps a lock on a row or table that the repair has to change%',
           coalesce(pg_temp.describe_blockers(target), '');
       END IF;
       PERFORM pg_temp.perform(target, 'pg_replication_origin_session_reset()');

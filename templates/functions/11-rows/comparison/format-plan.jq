@@ -16,7 +16,7 @@ def describe_first_choice: .complete as $complete | .proposal
     (.open_copies[]? | "give the new copy \(.), which is open to clients, the rows of its source")] | join(", and ");
 def describe_open_end: select(.proposal.is_open_ended)
   | "This choice is open-ended, because Spock may discard more rows until then. "
-    + "It covers those too, but only with the kinds of change shown above for their node and table";
+    + "Your approval covers those rows too, but only for the nodes, tables and kinds of change shown above";
 def describe_completeness: select(.gaps | length > 0)
   | (.gaps | map("\(.node) \(.cause)") | unique | join("; ")) as $gaps
   | if .complete then "  No missed or discarded commit is on record for \(.complete); \($gaps)"
@@ -27,20 +27,20 @@ def describe_completeness: select(.gaps | length > 0)
   + map([.node, .table, .inserts, .updates, .deletes, .evidence]) | table),
 (select(needs_approval and ($is_final | not)) | "  The plan is to \(describe_first_choice)", "  \(describe_open_end)"),
 (select(.questions and ($is_final | not)) | open_questions | select(. != [])
-  | "  Left as they are, with choices to follow: \(map(.table) | list)"),
+  | "  These tables stay unchanged for now, and their choices are shown afterwards: \(map(.table) | list)"),
 (select($is_final) | (
   (select(needs_approval) | "    --approve \(.proposal.id)   \(describe_first_choice)", "    \(describe_open_end)"),
   (select(open_questions != []) | .doubts[]
     | "  The commits that \(.node) has \(if .origin then "missed from \(.origin)" else "discarded" end) \(.text)"),
   (open_questions[]
     | "  Undecided: \(describe_question)\(if .obstacle then "" else ", and \(.reason // "nothing proves which is right")" end)",
-      (.busy | values | "    Applications keep writing \(.) of these rows. If you name a node, you will be asked to pause the writes briefly"),
-      (select(.unseen > 0) | "    Rows that changed too often may be equal. To find out, pause their writes, and run the same command again"),
+      (.busy | values | "    Applications keep writing \(.) of these rows. If you choose a node as the right one, you will be asked to pause the writes briefly"),
+      (select(.unseen > 0) | "    Some rows changed too often to be compared, and may be equal on all nodes. To find out, pause their writes, and run the same command again"),
       (.choices[] | describe_choice)),
   (select(.joint_choices[0].tables == (open_questions | map(select(.obstacle | not)) | length))
     | "  Or answer for all \(.joint_choices[0].tables) tables at once, which keeps their foreign keys intact:",
       ([open_questions[].choices[] | select(.is_open_ended).source] as $open_ended | .joint_choices[]
         | "    --approve \(.id)   " + if .source then "\(.source) is right in all of them" else "leave them as they are" end
         + if IN(.source; $open_ended[]) then " (open-ended where marked above)" else "" end)),
-  (select(is_held and .changes != []) | "  The changes at the top of this plan wait for these answers too, and are the same whichever node you choose"),
-  (select(open_questions != [] or needs_approval) | "  To take choices, add them to the same command: --approve ID,ID")))
+  (select(is_held and .changes != []) | "  The changes at the top of this plan are not applied until you have decided on these tables. They are the same whichever node you choose"),
+  (select(open_questions != [] or needs_approval) | "  To approve choices, run the same command again with their IDs: --approve ID,ID")))

@@ -65,8 +65,8 @@ BEGIN
     CAST(CASE origin_id WHEN holder.id THEN 0 ELSE origin_id END AS oid) AS local_id,
     pg_temp.examine(holder.node, local_id, format('pg_temp.find_commits(%s, %L, %L)', local_id, after, before)) AS found;
   INSERT INTO plan_comparison.evidence
-  SELECT node, origin, 'doubt', NULL, 'are of a node that has been removed' FROM plan_comparison.losses WHERE origin_id IS NULL
-  UNION SELECT loss.node, origin, 'doubt', NULL, format('may have made %s discard others, which it does not log', other.node)
+  SELECT node, origin, 'doubt', NULL, 'came from a node that has been removed' FROM plan_comparison.losses WHERE origin_id IS NULL
+  UNION SELECT loss.node, origin, 'doubt', NULL, format('may have made %s discard other transactions, which that node does not log', other.node)
   FROM plan_comparison.losses AS loss, nodes AS other WHERE NOT pg_temp.is_logging_discards(other.node);
 
   -- A commit that was applied twice does not prove that rows differ, but shows which tables to compare.
