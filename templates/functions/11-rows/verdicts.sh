@@ -20,7 +20,8 @@ observe_rows() {
   local database="$1" database_name="$2" primaries="$3"
   local verdict losses age listing instance checked sql answers notes=''
   local -a questions=()
-  verdict=$(get_verdict "${database}") && losses=$(get_losses "${database}") && age=$(get_incident_age) || return
+  verdict=$(get_verdict "${database}") && losses=$(get_losses "${database}") || return
+  age=$(get_incident_age) || return
   if [[ -e "plan-recovery/repairs/${database}" ]]; then
     notes=$(sort -u -- "plan-recovery/repairs/${database}") || return
   fi
