@@ -48,7 +48,7 @@ restore_off_host_copy() {
   bash "${WORK}/${BUNDLE}/02-restore-on-host-1.sh" --apply </dev/null
 }
 
-get_verdict() { if ((status == 0)); then echo passes; else echo fails; fi; }
+describe_status() { if ((status == 0)); then echo passes; else echo fails; fi; }
 
 assert_agreement() {
   local name="$1" before_backup="$2" after_backup="$3" expected="$4" reason="$5" key='key' rehearsal error
@@ -59,12 +59,12 @@ assert_agreement() {
   eval "${after_backup}"
   run bash "${WORK}/${BUNDLE}/before/rehearse-on-host-1.sh" --apply --identity "${WORK}/${key}"
   assert_output --partial -- "${reason}"
-  rehearsal=$(get_verdict)
+  rehearsal=$(describe_status)
   replace_machine
   run restore_off_host_copy
   error=$(sed -n "s,${WORK},,g; s/^[0-9:]*  ERROR//p" <<<"${output}")
-  echo "# | ${name} | ${rehearsal} | $(get_verdict)${error} |" >&3
-  assert_equal "rehearsal ${rehearsal}, restore $(get_verdict)" "rehearsal ${expected}, restore ${expected}"
+  echo "# | ${name} | ${rehearsal} | $(describe_status)${error} |" >&3
+  assert_equal "rehearsal ${rehearsal}, restore $(describe_status)" "rehearsal ${expected}, restore ${expected}"
   if [[ "${expected}" == 'passes' ]]; then
     start_control_plane
     assert_equal "$(ctl get --print-value-only /databases/db1)" 'known value'

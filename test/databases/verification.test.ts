@@ -228,7 +228,7 @@ test('a database whose rows could not be compared is not verified', async () => 
 });
 
 test.each([
-  [{ irregularities: null }, 'could not tell whether its nodes have missed anything'],
+  [{ irregularities: null }, 'could not tell whether its nodes have missed any commits'],
   [{ schema: null }, 'the schemas of its nodes could not be read'],
 ])('a node that answers %j is not verified', async (answers, message) => {
   const { cluster, verify } = await startWith('healthy-three-nodes');
