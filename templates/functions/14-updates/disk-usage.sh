@@ -1,4 +1,5 @@
-# Prints the result of SQL_DISK_USAGE with the `id` of each primary that answers, as an array.
+# Measures the size, free disk space and WAL rate of each of a database's primaries. Prints a JSON array with the result
+# of SQL_DISK_USAGE and the instance `id` of each primary that answers.
 get_disk_usage() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"

@@ -9,8 +9,9 @@ WITH members AS (
     WHERE set_name IN ('default', 'default_insert_only', 'ddl_sql') GROUP BY 1, 2),
   -- Spock copies partitions only through their root.
   copied AS (SELECT id, has_filter FROM members WHERE id = root),
-  -- Spock creates the foreign keys right after copying these tables, which fails if a referenced row was not
-  -- copied. If both tables have row filters, the filters may select matching rows, so the key may still hold.
+  -- Finds the foreign keys whose referenced table is not copied in full. Spock creates the keys right after the
+  -- copy, which fails if a referenced row is missing. If both tables have row filters, the filters may select
+  -- matching rows, so the key may still be valid.
   open_keys AS (
     SELECT format('the foreign key %I of %s refers to %s, which is not copied whole: add all of that table to the set '
       'default, or create the key as NOT VALID', conname, conrelid::regclass, confrelid::regclass) AS text,
@@ -47,7 +48,7 @@ WITH members AS (
     UNION SELECT text FROM open_keys WHERE may_hold
     UNION SELECT format('%s is not copied, because %s is in no default set: add it', id::regclass, root::regclass)
     FROM members WHERE root NOT IN (SELECT id FROM copied)
-    -- The copy checks each row against its constraints again, but under different conditions: at a later time,
+    -- Copying a table evaluates its CHECK constraints again, but under different conditions: at a later time,
     -- without the settings of the database, and while other tables are still empty.
     UNION SELECT format('the constraint %I of %s calls %s, and may reject rows while they are copied: create it as NOT VALID',
       conname, coalesce(nullif(conrelid, 0)::regclass::text, contypid::regtype::text), pg_proc.oid::regproc)

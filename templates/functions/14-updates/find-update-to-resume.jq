@@ -1,5 +1,6 @@
-# Reads a database's current spec and a new request. $update describes the last update that these scripts sent. Prints
-# that update's task if it has not failed, is of the same $kind, and the spec already has the request's placement.
+# Finds an update that an earlier run has already sent. Reads a database's current spec and a new request. $update
+# describes the last update that these scripts sent. Prints that update's task id if the task has not failed, the update
+# is of the same $kind, and the spec already has its nodes and services on the requested hosts.
 include "placement";
 
 select((input | placement) == (input | placement))

@@ -1,4 +1,5 @@
-# Reads a removal record, and a database or a request. Prints the closed nodes, separated by commas.
+# Prints the nodes that are closed to clients, separated by commas. Reads the database's removal record (the state
+# of its host replacement, from etcd), and then the database or an API request.
 include "closing-rule";
 
 input as $record | input | list_closed_nodes($record) | join(",")

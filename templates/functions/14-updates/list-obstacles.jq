@@ -1,6 +1,7 @@
-# Reads a database, the host entries, and each instance's result of SQL_FIND_OBSTACLES. Prints the combined obstacles to
-# adding a node to that database while it has $survivors other nodes, including obstacles that come from its spec and
-# its hosts. $has_scripts is false before Control Plane 0.8, and $offset is the UTC offset of the Control Plane.
+# Lists everything that could prevent adding a node to a database that has $survivors other nodes. Reads the database,
+# the API's list of hosts, and each instance's result of SQL_FIND_OBSTACLES. Combines the problems that the instances
+# have found with those of the spec and of the hosts.
+# $has_scripts is false before Control Plane 0.8, and $offset is the UTC offset of the Control Plane.
 include "slot-names";
 
 def blocking($text): {$text, is_blocking: true};
@@ -22,9 +23,9 @@ input as {$id, $spec} | input as $hosts | [input[].result] as $results | [$resul
   def judge_control_plane: select($has_scripts == false)
     | risk("before 0.8, the Control Plane copies only the roles in database_users, and restores no partitioned table or row filter: upgrade it");
 
-  # With two or more survivors, the Control Plane uses a timestamp to say where replication from each further
-  # node to the new node begins. That timestamp has no time zone, so Postgres misreads it if its own zone
-  # differs.
+  # A new node is copied from one survivor. For each other survivor, the Control Plane uses a timestamp to say
+  # where replication to the new node begins. That timestamp has no time zone, so Postgres misreads it if Postgres
+  # and the Control Plane use different zones.
   def judge_time_zone: select($survivors > 1) | $answers[].offset | select(. != null and . != $offset)
     | risk("the time zone of Postgres is \(.) and that of the Control Plane \($offset), so a copy can wait for hours: "
       + "give all hosts one time zone, and run ALTER ROLE pgedge SET timezone to it on each node");

@@ -1,7 +1,8 @@
 # Checks whether a node of a database could be rebuilt by copying another node. The check runs in the rehearsal (a
 # restore test before any incident), before a node is dropped, and before a new node is copied.
 
-# Prints {obstacles, needs}: see SQL_FIND_OBSTACLES. Only the existing instances that the request keeps are queried.
+# Prints {obstacles, needs}: the problems that could make the copy of a node fail, and the software versions that a new
+# host needs (see SQL_FIND_OBSTACLES). Queries only the existing instances that the update request keeps.
 get_obstacles() {
   local database_file="$1" request_file="$2" survivors="$3"
   local database name instances='' has_scripts offset accepts_any_name
@@ -23,7 +24,7 @@ get_obstacles() {
     --arg offset "${offset}" --arg host "${HOST}" --argjson accepts_any_name "${accepts_any_name}"
 }
 
-# Reads the result of get_obstacles, and prints a warning for each of the first ten obstacles.
+# Warns about the first ten problems that could make the copy of a node fail. Reads the result of get_obstacles.
 warn_of_obstacles() {
   local database="$1"
   local text

@@ -1,4 +1,4 @@
-# Records which new nodes are still closed to clients, so that monitoring can report an unfinished replacement.
+# Records which new nodes are still closed to clients, so that monitoring can report an unfinished host replacement.
 
 # Writes a database's closed nodes to a local file, or removes the file if there are none. triage.sh and watch.sh read
 # that file, so they can report closed nodes without etcd.

@@ -9,7 +9,8 @@ def describe_update($request; $query):
       | (.nodes[] | "\(.name) on \(.host_ids | join(" and "))" + if has_closing_rule then " (closed)" else "" end),
         (.services[]? | "service \(.service_id) on \(.host_ids | join(" and "))")] | join(", "))];
 
-# Returns the line of the plan that announces what correct_slots will do for these nodes, if anything.
+# Returns the line of the plan that says that misnamed replication slots of $nodes will be renamed or dropped (see
+# correct_slots). Returns no line if the database's name causes no such slots.
 def describe_slot_correction($nodes):
   [select($nodes != [] and (.request.spec.database_name | is_respelled_by_spock))
     | "! Renames or drops the slots of \($nodes | join(", ")) that the Control Plane has misnamed"];

@@ -6,9 +6,10 @@ update_database() {
   require_completed_task "the update of ${database}"
 }
 
-# Sends the update request in KIND.json and waits for its task. KIND is removal, addition, withdrawal or opening.
-# An update can outlast the script, so it is recorded in the database's removal record, and the next run waits for the
-# same task instead of sending the request again. The caller deletes that entry when it is no longer needed.
+# Sends the database update in KIND.json to the API, and waits for its task. KIND is removal, addition, withdrawal or
+# opening. An update can outlast the script, so the script saves it in etcd, as `update` in the database's removal
+# record. The next run then waits for the same task instead of sending the request again. The caller deletes `update`
+# when it is no longer needed.
 attempt_update() {
   local database="$1" kind="$2" query="$3" watcher="${4:-}"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -35,8 +36,8 @@ attempt_update() {
   edit_removal_record "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
 }
 
-# Exits if a node in the request is held. An update fails unless each of its nodes has a primary, and waiting would not
-# help, because a held node gets a primary only when these scripts promote one.
+# Exits if a node in the update request is held, that is, blocked from promoting an instance. An update fails unless
+# each node has a primary. Waiting would not help, because only these scripts can give a held node a primary.
 require_no_hold() {
   local database="$1" request_file="$2"
   local held
@@ -61,8 +62,9 @@ require_unchanged_spec() {
   fi
 }
 
-# Records an update before its request is sent, because the response with the task's id may never arrive. The record has
-# the id of the latest existing task. Task ids sort by time, so a later run can find the first update after it.
+# Records a database update in etcd before the request is sent, because the response with the task's id may never
+# arrive. The record has the id of the database's latest task so far. Task ids sort by time, so a later run can identify
+# the update as the first one with a higher id.
 note_update() {
   local database="$1" kind="$2"
   local latest cancelling=false
@@ -73,8 +75,8 @@ note_update() {
     '.update = {$kind, $after, released: $cancelling}'
 }
 
-# Prints the record of the last update that these scripts sent, or nothing if that update has no task. Adds the task's
-# id and one of these outcomes:
+# Prints what is saved in etcd about the last database update that these scripts sent, or nothing if that update has no
+# API task. Adds the task's id and one of these outcomes:
 #   running, completed   the update does not have to be sent again
 #   failed               the update failed, or --cancel-task is about to cancel it. An update that was itself sent with
 #                        --cancel-task is left to run
@@ -96,8 +98,8 @@ get_noted_update() {
       --argjson is_superseded "${is_superseded}" --argjson cancelling "${cancelling}"
 }
 
-# Prints the task of an earlier run that sent the same request, unless that task has failed. The API stores a spec as
-# soon as it accepts the request, so the current spec shows what the earlier run has sent.
+# Prints the API task with which an earlier run sent the same database update, unless that task has failed. The API
+# stores a spec as soon as it accepts the request, so the current spec shows what the earlier run has sent.
 find_update_to_resume() {
   local database="$1" kind="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"

@@ -1,4 +1,4 @@
-# Holds every decision that depends on the Control Plane's version number. The manual's versions.md also lists the
+# Contains every decision that depends on the Control Plane's version number. The manual's versions.md also lists the
 # differences between versions that are detected in other ways.
 
 # Prints true if the running Control Plane is recent enough to have the named behaviour, or else false. A development

@@ -1,6 +1,7 @@
-# Describes what a removal does, for the confirmation prompt. Reads a database and the plan of its removal. Prints
-# `consequences`, as lines of SUBJECT OUTCOME, and the nodes and replicas that are `dropped`. Both the spec and the list
-# of instances are read, because an unfinished update has already taken the lost hosts out of the spec.
+# Describes the effects of removing hosts from a database, for the confirmation prompt. Reads the database and the plan
+# of the removal. Prints `consequences`, as lines that begin with the affected database or node, and the nodes and
+# replicas that are `dropped`. Reads both the spec and the list of instances, because an unfinished update has already
+# taken the lost hosts out of the spec.
 def names: unique | join(", ");
 
 input as {$id, $spec, $instances} | input as $plan

@@ -6,9 +6,9 @@
 #   findings      a sentence for each lost node about which the survivors differ or could not be compared
 def names: map(.node) | join(", ");
 def last_commit: (.last_applied | values | tonumber | floor | todate) // .committed_at;
-# Selects the survivors that have received the most from a lost node. Commit times are used if all survivors
-# know them. LSNs are less exact, because sync events and transactions without replicated rows also advance
-# them.
+# Selects the surviving nodes that have received the most commits from a lost node. Compares commit timestamps if
+# every survivor has one, and otherwise LSNs. LSNs are less exact, because they also advance with Spock's sync
+# events and with transactions that replicate no rows.
 def find_complete:
   if all(.last_applied) then
     (map(.last_applied | tonumber) | max) as $last | map(select(.last_applied | tonumber == $last))

@@ -1,5 +1,5 @@
-# Describes what a removal destroys, for the confirmation prompt. Each lost host has its own removal script, but the
-# first one to run takes all lost hosts out of the databases, so its prompt names them all.
+# Describes what removing the lost hosts destroys, for the confirmation prompt. Each lost host has its own removal
+# script, but the first script to run takes all lost hosts out of the databases, so its prompt names every lost host.
 
 announce_lost_hosts() {
   local subject="$1" lost_hosts="$2"
@@ -39,15 +39,16 @@ announce_removals() {
   if [[ -n "${names}" ]]; then add_irreversible "dropping ${names}"; fi
 }
 
-# Prints the result of a jq filter on the output of jq_assess_removal for a database.
+# Prints part of the description of what removing the lost hosts does to a database. The jq filter selects
+# `.consequences` or `.dropped` from the output of jq_assess_removal.
 assess_removal() {
   local database="$1" filter="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   jq_assess_removal -nc "${directory}"/{database,removal-plan}.json | jq -r "${filter}"
 }
 
-# Warns about each host that is to be removed although its machine still answers. A gate can keep a host's Control Plane
-# stopped while the machine is up, and that machine may still have its data.
+# Warns about each host that is to be removed although its machine still answers. The recovery itself can keep a host's
+# Control Plane stopped while the machine is up, so that machine may still have its data.
 report_signs_of_life() {
   local hosts="$1"
   local signs host sign

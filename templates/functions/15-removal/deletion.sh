@@ -120,9 +120,9 @@ delete_database_entry() {
   fi
 }
 
-# Edits the Control Plane's state of a database in etcd, so that its deletion does not wait for lost hosts. Only the
-# resources that can still be deleted remain: the network, the backup schedules, Patroni's keys in etcd, and the
-# monitors on hosts that are up. No directory is among them, so no data is deleted.
+# Edits the Control Plane's list of a database's resources in etcd, so that deleting the database does not wait for lost
+# hosts. Keeps only the resources that can still be deleted: the network, the backup schedules, Patroni's keys in etcd,
+# and the monitors on hosts that are up. None of these is a directory, so no data is deleted.
 forget_instance_resources() {
   local database="$1"
   local healthy stored
@@ -135,7 +135,8 @@ forget_instance_resources() {
 }
 
 # Saves what is needed to restore a database from its backups. The record stays in etcd, under
-# plan-recovery/restore/DATABASE, until the database is back. The restore adds the last two fields later:
+# plan-recovery/restore/DATABASE, until the database is back. It has these fields, of which the restore adds the last
+# two:
 #   request        the complete old spec
 #   source_node    the node to restore: the one with the latest backup that the Control Plane knows of
 #   attempt        the id of the new repository in the last restore request, by which a rerun recognizes its database

@@ -1,4 +1,4 @@
-# Reads a database, and prints it as it will be without $hosts and the node $rebuilt.
+# Reads a database from the API, and prints it as it will be once $hosts and the node named $rebuilt are removed.
 include "remove-hosts";
 
 ($hosts / ",") as $hosts | remove_hosts($hosts; $rebuilt)

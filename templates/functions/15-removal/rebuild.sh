@@ -24,8 +24,8 @@ warn_if_rebuilt() {
 rm ${DATA_DIR}/${RUN_DIR}/dropped.${database}.${node}"
 }
 
-# Succeeds if a node has been dumped, and its removal has been sent, which takes it out of the spec. A dump alone is not
-# enough: until the removal is sent, the node may have received changes that the dump lacks.
+# Succeeds if a node that --rebuild names has been dumped to a file, and is no longer in the database's spec. A dump
+# alone is not enough: until the node is removed from the spec, it may receive changes that the dump lacks.
 is_set_aside() {
   local database="$1" node="$2"
   local hosts
@@ -68,7 +68,8 @@ require_room_for_dump() {
   fi
 }
 
-# Stops the writes on a node, lets the others receive its last commits, and dumps it.
+# Makes the node that --rebuild names read-only, waits until the other nodes have its last commits, and dumps it to a
+# file.
 set_node_aside() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -108,8 +109,8 @@ get_node_hosts() {
   jq -r --arg node "${node}" '[.spec.nodes[] | select(.name == $node).host_ids[]] | join(",")' "${directory}/request.json"
 }
 
-# Prints the nodes that are in the first spec but not in the second, separated by commas. A node that is being rebuilt
-# is left out, because it is not lost.
+# Prints the lost nodes, separated by commas: those that are in the spec before a removal, but not in the spec after it.
+# A node that --rebuild names is left out, because it is not lost.
 get_lost_nodes() {
   local database="$1" before_file="$2" after_file="$3"
   local rebuilt

@@ -78,8 +78,8 @@ exit_if_removed() {
   if [[ "${state}" == 'absent' && -z "${members}" ]]; then exit_already_done; fi
 }
 
-# Prints the named hosts, separated by commas, except for any that the cluster lists as up. A host that is up is not
-# treated as lost, even if the operator has named it.
+# Filters a comma-separated list of hosts that the operator has declared lost, and omits any that the API lists as up. A
+# host that is up is never treated as lost.
 select_lost_hosts() {
   local named_hosts="$1"
   jq -r --arg named "${named_hosts}" '
@@ -120,7 +120,7 @@ plan_removals() {
   require_consent_to_delete "${DELETIONS[@]}"
   for database in "${REMOVALS[@]}"; do wait_for_primaries "${database}"; done
   require_comparable_survivors "${REMOVALS[@]}"
-  REMOVALS+=("${promoting[@]}") # These lack a primary, so they are waited for and compared later.
+  REMOVALS+=("${promoting[@]}") # Databases that still lack a primary are waited for and compared later.
 }
 
 # Exits if only some of this host's instances of a database have lost their data. Removing a host from a database drops
@@ -177,8 +177,9 @@ get_removed_hosts() {
   read_removal "${database}" '.hosts | join(",")'
 }
 
-# Exits if a node that is to be dropped could not be copied again from a surviving node, because dropping it is
-# irreversible. The check is skipped if all the hosts are retired and no node is being rebuilt, since no copy is needed.
+# Exits if a node that is to be dropped could not be copied again from a surviving node, because dropping a node is
+# irreversible. The check is skipped if no copy will be needed: --retire says that no machine will replace the hosts,
+# and --rebuild names no node.
 require_way_back() {
   local database="$1" hosts="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -202,8 +203,9 @@ is_awaiting_promotion() {
   [[ "${state}" != 'ready' ]]
 }
 
-# Waits until every remaining node has a primary, because an update fails otherwise. There is no wait for a database
-# that is neither available nor degraded, or whose task is being cancelled: its nodes may never get a primary.
+# Waits until every node that remains after the removal has a primary, because a database update fails otherwise. Does
+# not wait if the database is neither available nor degraded, or if its task is being cancelled, because its nodes may
+# then never get a primary.
 wait_for_primaries() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -238,8 +240,8 @@ require_removable_host() {
   done
 }
 
-# Adds an entry for each leaving host to record.json, the database's removal record. The entry says what the host had,
-# so that its nodes and services can be added again later.
+# Lists the nodes and services of each host that is about to leave a database, so that they can be added again later.
+# Writes the list to record.json, the local copy of the database's removal record in etcd.
 plan_removal_record() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -255,8 +257,8 @@ plan_removal_record() {
   echo "${record}" >"${directory}/record.json"
 }
 
-# Prints request.json with each automatically assigned port filled in. The Control Plane forgets those ports when it
-# deletes the instances, and a node that is added again should listen on the same port.
+# Prints a database's spec as an API request, with each automatically assigned port filled in. The Control Plane forgets
+# those ports when it deletes the instances, and a node that is added again should listen on the same port.
 get_request_with_ports() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -356,8 +358,9 @@ revoke_logins() {
   done
 }
 
-# Clears the pending update from each removal record if that update has completed. Such an entry remains when a script
-# is interrupted while the update runs, and it would make a later removal look finished too.
+# Deletes the saved `update` entry from each database's removal record in etcd, if that update has finished removing
+# hosts. The entry is left behind when a script is interrupted during the update, and would make a later removal look
+# finished too.
 forget_finished_removals() {
   local database update
   for database in "${DATABASES[@]}"; do
@@ -400,9 +403,9 @@ exit_as_temporary() {
   exit 75
 }
 
-# Records which etcd voting members remain after a host is removed. Control Plane 1.0 then writes only those members
-# into every patroni.yaml, and does not add a server that joins later. The record shows which databases need another
-# update for that.
+# Records which etcd voting members remain after a host is removed. On a removal, Control Plane 1.0 writes only the
+# remaining members into every patroni.yaml, and does not add a server that joins later. With this record, a later
+# script can tell which databases need another update to add that server.
 record_remaining_voters() {
   local host="$1"
   local updates_databases voters database

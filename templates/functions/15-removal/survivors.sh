@@ -6,8 +6,8 @@
 # possible, the node stays until the operator accepts the difference.
 # Reason: dropping the node destroys the evidence that is needed to find those rows.
 
-# Prints {node, progress} for each given node, where progress says how much the node has received from each provider. It
-# is null if the node could not be queried.
+# Prints {node, progress} for each given Spock node. `progress` says how far the node has replicated from each provider,
+# and is null if the node could not be queried.
 get_survivor_progress() {
   local database="$1" database_file="$2" nodes=("${@:3}")
   local name node primary progress
@@ -28,8 +28,8 @@ get_survivor_progress() {
 }
 
 # Queries the replication progress of a primary, with retries, because the API can list a restarted primary before its
-# host name resolves again. The retries only serve to avoid a needless refusal. So there are none if the operator has
-# accepted divergence, or if another survivor has already timed out.
+# host name resolves again. The retries only keep the removal from being refused needlessly. They are therefore skipped
+# with --accept-divergence, or if another surviving node has already timed out.
 poll_progress() {
   local database="$1" instance="$2"
   local subject="${instance} to answer"
@@ -47,7 +47,8 @@ probe_progress() {
     >"${SCRATCH}/query-result" 2>"${SCRATCH}/query-error" && echo yes || echo no
 }
 
-# Compares the nodes that remain in removal.json, and writes the result of jq_compare_progress to progress.json.
+# Compares how much each surviving node has received from the lost nodes, and writes the result to progress.json (see
+# jq_compare_progress). The survivors are the nodes in removal.json, the request that removes the lost hosts.
 compare_survivors() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -98,8 +99,8 @@ is_divergence_accepted() {
   is_listed "${database}" "${OPTIONS['--accept-divergence']:-}"
 }
 
-# In a dry run, shows the row changes that repair_survivors would apply, or the differences that the operator is
-# accepting.
+# In a dry run, shows which rows differ between the surviving nodes: either the changes that the repair would apply, or
+# the differences that --accept-divergence would leave.
 preview_convergence() {
   local database="$1"
   local hosts status=0
@@ -108,9 +109,9 @@ preview_convergence() {
   if ((status == 78)) && ! is_divergence_accepted "${database}"; then die_diverged "${database}"; fi
 }
 
-# Copies the commits that a surviving node has missed, by running the repair script. This has to precede the removal:
-# the repair needs the lost node's entry in Spock to tell which rows came from that node, and the WAL that its slot
-# retains to tell which rows it has deleted.
+# Copies the commits that a surviving node has missed, by running the repair script. The repair must run before the lost
+# node is removed. It needs the lost node's entry in Spock to tell which rows came from that node. It also needs the WAL
+# that the lost node's slot retains, to tell which rows that node has deleted.
 repair_survivors() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -130,9 +131,9 @@ repair_survivors() {
   fi
 }
 
-# Leaves the surviving nodes as they are, and saves any differences as a note for verification. The records of missed
-# commits are deleted: a node that is copied from a survivor later would lack the same commits without having such a
-# record, so the records would be misleading.
+# Leaves the rows of the surviving nodes as they are, and saves any differences in etcd for verification to report.
+# Deletes the records of which node has missed which commits. Those would be misleading, because a node that is later
+# copied from a survivor would lack the same commits without having such a record.
 accept_survivors() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -142,7 +143,8 @@ accept_survivors() {
   forget_losses "${database}"
 }
 
-# Exits because a database has not been repaired. The repair script has already printed the reason.
+# Exits because the surviving nodes of a database still have different rows. The repair script has already printed the
+# reason.
 die_diverged() {
   local database="$1"
   info "Database ${database} has not been repaired, so its lost nodes stay. To remove them and leave the rows as they are, add --accept-divergence ${database}"

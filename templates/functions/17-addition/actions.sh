@@ -1,7 +1,8 @@
 # Applies the plan that adds hosts back to a database, with one function for each action. These functions run in the
 # database's background job, where SCRATCH is the database's own directory.
 
-# Applies the first action, observes the database again, and plans again, until nothing is left.
+# Gives a database its replaced hosts back. Applies the first action of the plan, reads the database's state again, and
+# plans again, until no action is left.
 extend_database() {
   local database="$1"
   local action is_update known
@@ -11,8 +12,8 @@ extend_database() {
     apply_action "${database}" "${action}"
     known=$(jq -nc 'input | .last_transition = input.actions[0].transition' \
       "${SCRATCH}"/{observation,addition-plan}.json)
-    # Reload the spec only after an update by this run. Reloading after every action would absorb a change that
-    # somebody else has made, and such a change must stop the next update.
+    # Reload the spec only if this action has updated the database. Otherwise a reload could pick up a change that
+    # somebody else has made to the spec, and the next update would not detect that change and stop.
     is_update=$(read_action 'has("request")')
     if [[ "${is_update}" == 'true' ]]; then load_database "${database}"; fi
     observe_addition "${database}" "${known}"
@@ -56,14 +57,14 @@ apply_action() {
   esac
 }
 
-# Prints the result of a jq filter on the action that is being applied, which is the first in the plan.
+# Prints the result of a jq filter on the current action, which is the first in the plan for adding hosts to a database.
 read_action() {
   local filter="$1"
   jq -rc ".actions[0] | ${filter}" "${SCRATCH}/addition-plan.json"
 }
 
-# Saves one of the removal records that the current action contains: `record_before` applies while the action's update
-# is running, and `record` afterwards.
+# Saves the progress of adding hosts to a database, by replacing the database's removal record in etcd. The new record
+# comes from a field of the current action: `record_before` before the action's update is sent, or `record` afterwards.
 save_record() {
   local database="$1" field="$2"
   # shellcheck disable=SC2016  # jq variables
@@ -83,7 +84,7 @@ add_hosts() {
   local database="$1"
   local hosts closed resumed query=''
   save_request "${database}" addition
-  # The plan has been recomputed since the preflight checks, so the source node is checked again.
+  # The plan has been recomputed since the preflight checks, so check again that there is a node to copy from.
   if has_nodes_to_copy "${database}"; then require_source_node "${database}" "${SCRATCH}/addition.json"; fi
   hosts=$(read_action '.unfinished_hosts | join(",")')
   if [[ -n "${hosts}" ]]; then
@@ -116,8 +117,8 @@ prepare_sources() {
 # Marks each patroni.yaml as outdated in the Control Plane's records, so that the next update rewrites the file with the
 # current etcd members. The API's force_update would do that too, but it first changes Patroni's etcd passwords, so the
 # primaries step down if the update then stalls.
-# Fails if force_update is needed after all: an instance that has moved needs new certificates, a running task would
-# overwrite the marks, and Control Plane 0.6 has no field for them.
+# Fails in three cases, in which the caller has to use force_update: an instance has a new address and needs new
+# certificates, a running task would overwrite the edited records, or the Control Plane is 0.6 and lacks the field.
 mark_patroni_configs() {
   local database="$1"
   local state has_moved marked
@@ -125,7 +126,7 @@ mark_patroni_configs() {
   has_moved=$(read_action .has_moved_instances) || abort
   if [[ "${has_moved}" != 'false' ]] || [[ "${state}" == 'modifying' ]]; then return 1; fi
   # Rarely: the last update was cancelled
-  save_cancelled_work "${database}" || abort # must come first: it ignores history older than the marks
+  save_cancelled_work "${database}" || abort # first, as it ignores history older than the edit below
   marked=$(get_stored_value "/resource_state/${database}" | jq_mark_patroni_configs -c) || abort
   if [[ -z "${marked}" ]]; then return 1; fi
   require_unchanged_spec "${database}" || abort

@@ -1,6 +1,6 @@
-# Adds $hosts back to the nodes and services of a request, wherever the removal $record says that they were. A node
-# that no longer exists is copied from the $chosen node, or else from the survivor that was most complete at the
-# removal.
+# Adds $hosts back to an API request, in the nodes and services that they had before their removal, which $record lists.
+# A node that no longer exists is copied from the $chosen node, or else from the surviving node that had the most
+# commits at the time of the removal.
 def add_host($host; $saved; key):
   reduce ($saved[]? | select(IN(.host_ids[]; $host))) as $item (.;
     if any(.[]?; key == ($item | key)) then
@@ -13,15 +13,15 @@ def add_hosts($hosts; $record; $chosen; $here):
   | reduce $entries[] as {$host, $nodes, $services} (.;
     .spec.nodes |= add_host($host; $nodes; .name) | .spec.services |= add_host($host; $services; .service_id))
   | [.spec.nodes[].name] as $nodes | ($nodes - $existing) as $new
-  # The record names a source node for each removed host. If hosts that were removed at different times name
-  # different sources, no source is set here, and the operator has to choose one.
+  # For each removed host, $record names the node to copy from. If hosts that were removed at different times name
+  # different nodes, no source is set here, and the operator has to choose with --source-node.
   | ([$entries[].source_node | select(. == null or IN($existing[]))] | unique) as $recorded
   | (if $chosen != "" then $chosen elif $existing[1] == null then $existing[0]
     elif $recorded[1] == null then $recorded[0] else null end) as $source
   | (.spec.nodes[] | select(IN(.name; $new[]))) |= (.source_node = $source | del(.restore_config)
-    # The first host in the list becomes the primary, so the old order is restored. But if the database has no
-    # instance on this host ($here) yet, this host comes first, because queries are slow without a local
-    # instance.
+    # The first host of a node becomes its primary, so the old order of the hosts is restored. But if the database
+    # has no instance on this host ($here) yet, this host comes first, because these scripts' queries are slow
+    # without a local instance.
     | .name as $name | ($preferred + first($entries[].nodes[]? | select(.name == $name).host_ids)) as $order
     | .host_ids |= sort_by(. as $host | $order | index([$host])))
   # A new node would inherit restore_config, and would be restored from an old backup instead of being copied.

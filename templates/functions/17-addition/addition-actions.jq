@@ -2,7 +2,7 @@
 # an object with everything that is needed to show the action in the plan and to apply it:
 #   action, text, details   its name, and what the plan shows
 #   kind, request           the update that it sends, if any
-#   record_before           the removal record while that update is under way
+#   record_before           the database's removal record (its progress, in etcd) while that update is under way
 #   record                  the removal record afterwards
 include "addition-facts";
 include "addition-requests";
@@ -27,8 +27,8 @@ def describe_parts($hosts):
 def list_reset_services($hosts):
   [.spec.services[]? | select(.service_type == "mcp") | "\(.service_id) on \(.host_ids[] | select(IN($hosts[])))"];
 
-# Updates the lists of copied nodes, closed nodes and nodes without a backup in a removal record, for a
-# $request.
+# Updates the database's progress record for the nodes that $request adds. The record lists which nodes are
+# copied, which are closed to clients, and which still need a first backup.
 def note_new_nodes($request):
   $request.spec.nodes as $nodes | ($nodes | map(select(.source_node))) as $new
   | def earlier: (. // []) - [$new[].name] | map(select(IN($nodes[].name)));
@@ -45,7 +45,8 @@ def describe_sending($kind; $request; $preparations):
   if is_sent($kind; $request) then ["Waits for the update that an earlier run has sent"]
   else $preparations + describe_update($request; "") end;
 
-# Describes what prepare_sources and mark_patroni_configs will do before the update is sent.
+# Returns the lines of the plan that describe the changes to Spock's catalogs and to etcd that precede the update.
+# prepare_sources and mark_patroni_configs make those changes.
 def describe_preparations($copies):
   [($copies | select(. != []) | "Edits Spock's catalogs: extends each node's own address, and leaves out the "
       + "generated columns of \(map(.source) | unique | names) during the copy"),
@@ -62,9 +63,10 @@ def withdrawal:
     kind: "withdrawal", $request, withdrawn: $hosts, details: describe_sending("withdrawal"; $request; []),
     record: (.record | del(.update))};
 
-# If this update leaves any replicas or services for later, its hosts are marked as postponed, and get the rest
-# when the new nodes are opened. Only hosts that are not in the spec yet are marked as being added: if the
-# update fails and is withdrawn, a host that somebody else has put back must stay.
+# Plans the update that adds hosts to the database. If the update leaves any replicas or services for later, its
+# hosts get is_postponed, and receive the rest when the new nodes are opened to clients.
+# Only hosts that are not in the spec yet get is_being_added. Those hosts are removed again if the update fails,
+# and that must not happen to a host that somebody else has put back.
 def addition:
   . as {$id, $voters, $moves} | hosts_to_add as $hosts | build_goal($hosts) as $goal
   | build_first_update($goal) as $request | ($request | describe_parts($hosts)) as $parts

@@ -11,7 +11,8 @@ def closed_nodes: .record as $record | .request | list_closed_nodes($record);
 def returned_hosts:
   .candidates as $candidates | recorded_hosts(.is_postponed | not) | map(select(IN($candidates[])));
 
-# The hosts that are up, and get their remaining replicas and services when the new nodes are opened.
+# The hosts that are up, and are still waiting for replicas or services. They get those in the update that opens
+# the new nodes to clients.
 def postponed_hosts: .up as $up | recorded_hosts(.is_postponed) | map(select(IN($up[])));
 
 # The hosts on which a failed addition has left instances. Those must be deleted before another attempt, because
@@ -20,9 +21,9 @@ def half_added_hosts:
   if .update | .kind == "withdrawal" or (.kind == "addition" and .outcome == "failed")
   then recorded_hosts(.is_being_added) else [] end;
 
-# If the name of the database is not valid in a slot name, older Control Planes can add nodes only next to a
-# single survivor, so all lost nodes have to be added in one update: see jq_list_obstacles. Returns the hosts
-# that this update is still waiting for.
+# Returns the hosts that must rejoin before any lost node can be added. That applies only if the database's name
+# is not valid in a slot name. Older Control Planes can then add nodes only while the database has a single node,
+# so all lost nodes have to be added in one update: see jq_list_obstacles.
 def awaited_hosts:
   .request.spec as $spec | half_added_hosts as $half_added
   | def has_lost_node($host): any(.nodes[]?; IN(.host_ids[]; $host) and (IN(.name; $spec.nodes[].name) | not));
@@ -40,8 +41,9 @@ def has_outdated_etcd_members:
 def needs_addition: hosts_to_add != [] or has_outdated_etcd_members;
 def needs_opening: closed_nodes + postponed_hosts != [];
 
-# Closed nodes are not verified again once the update that opens them has been sent. They were verified before
-# it was sent, and the database does not look healthy until that update has succeeded.
+# Whether the new nodes, which are closed to clients, still have to be verified. They are not verified again once
+# the update that opens them has been sent: they have already passed, and the database does not look healthy until
+# that update has succeeded.
 def needs_verification: closed_nodes != [] and .record.update.kind != "opening";
 
 # Whether a $request would give a replica to a new node that has no backup yet. That backup has to be taken

@@ -8,13 +8,14 @@ include "closing";
 include "closing-rule";
 include "new-repositories";
 
-# The request that gives $hosts back all of their nodes, replicas and services, and keeps the rest of the spec.
+# Returns the API request for the final state: $hosts have all of their nodes, replicas and services back, and the
+# rest of the spec is unchanged.
 def build_goal($hosts):
   . as {$record, $chosen_source, $host, $now}
   | .request | add_hosts($hosts; $record; $chosen_source; $host) | assign_new_repositories($now);
 
-# The first update towards the $goal. It leaves out the replicas of nodes that are closed or have no backup yet,
-# and adds no services while any node is closed.
+# Returns the first of the API requests that lead to the final spec, $goal. This request leaves out the replicas
+# of nodes that are closed to clients or have no backup yet, and adds no services while any node is closed.
 def build_first_update($goal):
   . as {$record, $is_closing} | .request.spec as $current | $goal
   | .spec.nodes |= map(.name as $name

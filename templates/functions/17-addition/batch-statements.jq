@@ -1,6 +1,7 @@
-# Reads the gaps in the nodes' replication metadata, and prints the fixes for those that are of $kinds, concern $node,
-# and need no operator's decision. Each line has the node on which to run the fix, and the SQL as a JSON string.
-# Fixes for tables are batched, up to 50 at a time. Any other fix runs alone, because it may be slow or fail.
+# Prints the SQL that gives a rebuilt $node what it lacks, such as replication sets or their tables. Reads the list of
+# differences from jq_find_gaps, and selects those that are of $kinds and need no operator's decision. Each output line
+# has the node on which to run the SQL, and the SQL as a JSON string.
+# Statements for tables are batched, up to 50 at a time. Any other statement runs alone, because it may be slow or fail.
 # Each batch restores the user's search path, which row filters and extensions need. That is safe, because the
 # statements themselves call functions only by schema-qualified names.
 map(select(.is_certain and any(.node, .provider; . == $node) and IN(.kind; $kinds / "," | .[])))

@@ -11,8 +11,9 @@ def open_node:
     if $port then .port = $port else del(.port) end)
   | (.pg_hba_conf | arrays) |= map(select(. != closing_rule and (startswith(port_comment) | not)));
 
-# Whether a node can be moved to a random port. When the API checks for duplicate ports, it takes port 0 to mean
-# the database-wide port. If there is such a port, the node can move only if no other node shares its host.
+# Whether a node can be moved to a random port (port 0) while it is closed to clients. The API's check for
+# duplicate ports treats port 0 as the database-wide port. So if the database has such a port, the node can move
+# only if no other node shares its host.
 def can_move($spec): (.port // $spec.port // 0) > 0
   and ($spec.port == null
     or (.host_ids[0] as $host | [$spec.nodes[] | select(IN(.host_ids[]; $host))] | length == 1));

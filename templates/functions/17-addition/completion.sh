@@ -6,8 +6,9 @@
 # Each step starts from the current state of Postgres, so it is safe to repeat. Verification reports whatever is still
 # missing afterwards.
 
-# Completes each node, and then compares the rows of the copied nodes with their sources. --skip-verification skips all
-# of this, so that the operator can continue with a node that cannot be completed.
+# Gives each new node the replication sets, sequences and settings of the node that it replaces. Then compares the rows
+# of each copied node with the node that it was copied from. --skip-verification skips all of this, so that the operator
+# can continue if a step keeps failing.
 complete_nodes() {
   local database="$1" nodes="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -46,7 +47,7 @@ wait_for_profiles() {
 }
 
 # Prints ready if the primary of every node answers, and the rebuilt node has finished copying its tables. Also saves
-# the nodes' profiles (their replication metadata) to a file.
+# each node's replication sets, subscriptions and sequences to profiles-NODE.json.
 probe_profiles() {
   local database="$1" node="$2"
   local profiles_file="${SCRATCH}/profiles-${node}.json"
@@ -55,14 +56,15 @@ probe_profiles() {
     && jq_describe_readiness -nr "${SCRATCH}/completion.json" "${profiles_file}"
 }
 
-# Prints the result of a jq filter on the profiles that probe_profiles has saved while completing a node.
+# Prints the result of a jq filter on profiles-NODE.json, where probe_profiles has saved the replication sets,
+# subscriptions and sequences of all nodes of the database.
 read_profiles() {
   local node="$1" filter="$2"
   jq -r "${filter}" "${SCRATCH}/profiles-${node}.json"
 }
 
-# Runs statements on the primary of the `target` node. `node` is the node that is being completed, whose saved profiles
-# identify that primary. The time limit is long, because refreshing a view or restoring a sequence can be slow.
+# Runs SQL on the primary of the `target` node. That primary is looked up in the metadata that was saved for `node`, the
+# node that is being rebuilt. The time limit is long, because refreshing a view or restoring a sequence can be slow.
 change_node() {
   local database="$1" node="$2" target="$3" sql="$4"
   local name instance
@@ -71,8 +73,9 @@ change_node() {
   run query_within "${DEADLINE_TRANSFER}" "${database}" "${instance}" "${name}" "${sql}" </dev/null
 }
 
-# Adds a placeholder for the rebuilt node to the baseline, if the node has no entry there. Otherwise the next backup
-# would record the incomplete node as the expected state.
+# Adds a placeholder for the rebuilt node to the baseline (each node's replication sets and sequences, as of the last
+# backup), if the node has no entry there. Otherwise the next backup would record the incomplete node as the expected
+# state.
 mark_as_rebuilt() {
   local database="$1" node="$2"
   local baseline
@@ -82,8 +85,9 @@ mark_as_rebuilt() {
   wait_for_profiles "${database}" "${node}" ready
 }
 
-# Fixes the gaps of the given kinds in a node's replication metadata, except those that need an operator's decision. A
-# statement that fails only causes a warning, because verification will report the remaining gap.
+# Creates what a rebuilt node lacks of the given kinds (such as extension, set, table or subscription), unless that
+# needs an operator's decision. A statement that fails only causes a warning, because verification will report whatever
+# is still missing.
 fill_gaps() {
   local database="$1" node="$2" kinds="$3"
   local batches target sql
@@ -139,7 +143,8 @@ copy_own_sets() {
   for provider in ${providers}; do wait_until_received "${database}" "${node}" "${node}" "${provider}"; done
 }
 
-# Waits for as long as the copies make progress, and for a day at most.
+# Waits until Spock has copied the tables to the rebuilt node. Gives up if the copy stops making progress, or after a
+# day.
 wait_for_table_copies() {
   local database="$1" node="$2"
   local subject="the tables of ${node} in ${database}" deadline progress=''
@@ -231,10 +236,11 @@ report_uncopied_data() {
   done <<<"${findings}"
 }
 
-# Compares the rows of each copied node with its source before the copy is accepted. Under load, the Control Plane's
-# copy overlaps with the first changes from a third node, and conflict resolution can then discard an update in favour
-# of the row that has just been copied. The repair script corrects a closed node without asking. It asks for approval if
-# the node is open to clients, as it is with --writes-paused.
+# Compares the rows of each copied node with the node that it was copied from, and repairs any differences. Under load,
+# the Control Plane's copy overlaps with the first changes from a third node. Conflict resolution can then discard an
+# update in favour of the row that has just been copied.
+# The repair script corrects a node that is closed to clients without asking. It asks for approval if the node is open,
+# as it is with --writes-paused.
 repair_copies() {
   local database="$1" copied="$2"
   local node sources status=0

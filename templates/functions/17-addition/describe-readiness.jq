@@ -1,4 +1,5 @@
-# Reads a database and then the profiles of its nodes. Prints ready, or what complete_node has to wait for.
+# Prints ready if every node's primary has answered and the rebuilt node has finished copying its tables, or else
+# what is still awaited. Reads a database, and then the replication metadata of its nodes.
 input as $database | input as {$profiles, $rebuilt}
 | ([$database.spec.nodes[].name] - ($profiles | keys)) as $silent
 | if $silent != [] then "no primary of \($silent | join(", ")) answers"

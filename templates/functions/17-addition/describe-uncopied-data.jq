@@ -1,5 +1,6 @@
-# Reads the nodes' profiles, and prints a line for each kind of data that a copied node did not receive. A line starts
-# with `repair` if the operator has to restore that data, or with `note` if it is only a warning.
+# Prints a line for each kind of data that a copied node did not receive: unreplicated tables and large objects. Reads
+# the replication metadata of all nodes. A line starts with `repair` if the operator has to restore that data, or with
+# `note` if the line is only a warning.
 def list: (.[:3] | join(", ")) + if length > 3 then " and \(length - 3) more" else "" end;
 
 .rebuilt as $node | .baseline[$node] as $before | .profiles as $profiles | $profiles[$node] | select(.source)

@@ -1,7 +1,8 @@
 # Spock cannot copy a generated column to a new node. For the duration of the copy, the source node's replication sets
 # therefore get column lists that leave the generated columns out.
 
-# Sets these temporary column lists on the given nodes (a JSON array) and removes them from all other nodes, or fails.
+# Makes Spock leave out generated columns on the given nodes (a JSON array), by setting temporary column lists in their
+# replication sets. Removes those lists from all other nodes. Fails if that cannot be done on every node.
 set_column_lists() {
   local database="$1" sources="$2"
   local sql
@@ -16,8 +17,9 @@ omit_generated_columns() {
     || warn "could not leave out the generated columns of database ${database}, so its copy may fail: plan-recovery/log says why"
 }
 
-# Removes the temporary column lists, and exits if that fails. A list that stayed behind would keep any column that is
-# added later from replicating, and verification ignores these lists, so nothing else would report it.
+# Removes the temporary column lists that kept generated columns out of a node's copy, and exits if that fails. A list
+# that stayed behind would keep any column that is added later from replicating. Verification ignores these lists, so
+# nothing else would report the problem.
 remove_column_lists() {
   local database="$1"
   local problem="could not remove the temporary column lists of database ${database}: plan-recovery/log says why"

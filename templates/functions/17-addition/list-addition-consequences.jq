@@ -1,5 +1,5 @@
-# Reads the plan for database $id, and prints a line for each effect that the operator is asked to confirm. The first
-# word of a line is the database or node that is affected.
+# Reads the plan for adding hosts to database $id, and prints a line for each effect that the operator is asked to
+# confirm. The first word of a line is the database or node that is affected.
 def names: join(", ");
 
 .actions[] | . as {$request}

@@ -1,5 +1,6 @@
-# Reads the profiles and the baseline. If the copied node has no entry in the baseline, prints the baseline with a
-# placeholder whose system identifier matches no node, so that the node keeps counting as rebuilt. The node's source
-# gets an entry too, because a baseline is ignored unless some node's system identifier matches it.
+# Makes sure that a copied node is still recognized as rebuilt later on. Reads the nodes' replication metadata and the
+# baseline (that metadata as of the last backup). If the copied node has no entry in the baseline, prints the baseline
+# with a placeholder whose Postgres system identifier matches no node. The node that it was copied from gets an entry
+# too, because a baseline is ignored unless some node's system identifier matches.
 .profiles[.rebuilt].source as $source | select($source and .baseline[.rebuilt] == null)
 | {($source): (.profiles[$source] | {system})} + .baseline + {(.rebuilt): {system: "unknown"}}

@@ -1,6 +1,7 @@
-# Reads the nodes' current profiles with the old baseline, and then their gaps. Prints the new baseline.
-# Prints nothing while a node in the old baseline has been rebuilt but is still incomplete, because its gaps would
-# become the expected state.
+# Prints a database's new baseline: the replication sets, sequences and objects that each node should get if it is ever
+# rebuilt. Reads the nodes' current metadata with the old baseline, and then the list of what each node lacks.
+# Prints nothing while a node in the old baseline has been rebuilt but is still incomplete, because its incomplete state
+# would become the expected state.
 # The entry of a node that is currently absent is kept for its rebuild, and so are the subscriptions to that node. If an
 # object has changed on the surviving nodes, the absent node's entry gets the new definition too: once the survivors'
 # old entries are overwritten, nothing else would show that the change was deliberate.

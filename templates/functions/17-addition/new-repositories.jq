@@ -9,7 +9,8 @@ def rename($id):
     else .value |= (sub("(-rebuilt-[-0-9]+)?/*$"; "") | if . == "" then "/" else . end) + "-\($id)" end);
 
 # Gives each node that a request copies or restores its own backup settings, with new repository ids. The ids
-# contain the time $now, because a failed attempt leaves its pgBackRest stanza behind under the id that it used.
+# contain the time $now, because a failed attempt leaves its pgBackRest stanza behind, so a retry needs another
+# id.
 def assign_new_repositories($now):
   .spec.backup_config as $inherited | has("id") as $is_creation
   | (.spec.nodes[] | select($is_creation or has("source_node"))) |= (

@@ -2,7 +2,8 @@
 # the lost node had, and whatever is outside that schema, such as the database's settings and grants, and other
 # databases. These functions find all such differences with one comparison, restore the safe ones, and report the rest.
 
-# Reads profiles as {NODE: PROFILE}, and adds the `objects` of each, or fails. See SQL_DESCRIBE_INSTANCE.
+# Reads the replication metadata of a database's nodes, as a JSON object keyed by node. Adds each node's `objects`,
+# which describe its schema, settings and grants (see SQL_DESCRIBE_INSTANCE). Fails if a node does not answer.
 add_objects() {
   local database="$1" database_name="$2"
   local profiles instances
@@ -14,7 +15,8 @@ add_objects() {
       | $profiles[0] | map_values(.objects = $objects[.instance])' 4<<<"${profiles}"
 }
 
-# Prints a line for each object in which a copied node differs: see jq_compare_objects.
+# Prints a line for each schema object, setting or grant that is missing or different on a copied node: see
+# jq_compare_objects.
 compare_objects() {
   local database="$1" node="$2"
   local name
@@ -44,8 +46,9 @@ restore_settings_and_grants() {
   done <<<"${statements}"
 }
 
-# Reports the objects that still differ on a copied node. Restoring those needs an operator's decision or a secret, so
-# they become warnings and repair notes, and do not keep the node closed.
+# Reports the database objects that are still missing or different on a copied node. Restoring them needs an operator's
+# decision or a secret. So they only cause warnings, which are also saved for verification to report, and the node is
+# opened to clients regardless.
 report_missing_objects() {
   local database="$1" node="$2"
   local findings text
@@ -59,8 +62,9 @@ report_missing_objects() {
   done <<<"${findings}"
 }
 
-# Saves each node's replication sets, sequences and objects as the baseline. Saves nothing while a rebuilt node is
-# incomplete, because that node would count as an original from then on, and its gaps would become the expected state.
+# Saves each node's replication sets, sequences and objects as the baseline, the state that the node should get if it is
+# ever rebuilt. Saves nothing while a rebuilt node is incomplete, because its incomplete state would become the expected
+# state.
 record_baseline() {
   local database="$1"
   local database_file="${SCRATCH}/baseline-database.json" name profiles gaps baseline
@@ -74,8 +78,8 @@ record_baseline() {
   baseline=$(jq_merge_baseline -nc <<<"${profiles} ${gaps}") || return
   if [[ -z "${baseline}" ]]; then return 0; fi
   save_baseline "${database}" <<<"${baseline}" || return
-  # Flags the baseline as changed, unless the only difference is the position of sequences that feed a column. Those
-  # advance all the time, and their position can be recovered from the values in the column.
+  # Tell the backup script that the saved metadata has changed, unless only sequences that feed a column have advanced.
+  # Such sequences advance all the time, and their position can be recovered from the values in the column.
   if is_true -n '[input.baseline, input] | del(.[][].sequences[]? | select(.table).next) | first != last' \
     <<<"${profiles} ${baseline}"; then
     : >"${SCRATCH}/changed-baseline"

@@ -1,5 +1,6 @@
-# Reads the facts that are known so far, and then a database's current spec (as an update request), its description from
-# the API and its removal record. Prints them as one object, from which the addition is planned.
+# Combines the inputs for planning how hosts are added to a database into one object. Reads the facts that are known so
+# far, the database's current spec (as an update request), its description from the API, and the record in etcd of its
+# removed hosts.
 input as $known | input as $request | input as {$id, $state} | input as $record
 | def is_named($option): $id | IN($option / "," | .[]);
 $known + {$id, $request, $state, $record,

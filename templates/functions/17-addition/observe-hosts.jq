@@ -1,4 +1,5 @@
-# Prints what an addition needs to know about the hosts and the options. Each list argument has one item per line.
+# Prints the facts about the hosts and the operator's options that are needed to plan adding hosts to databases.
+# Each list argument has one item per line.
 def lines: . / "\n" - [""];
 
 {$api, $host, $now, candidates: ($candidates | lines), up: ($up | lines), voters: ($voters | lines),

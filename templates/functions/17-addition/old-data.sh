@@ -3,7 +3,7 @@
 # never finish. A host therefore gets an instance back only after it has recorded that its old data is set aside. If a
 # new node turns out to have started on old data anyway, its update is cancelled.
 
-# Exits unless each host has set aside the data of its dropped instances.
+# Exits unless each of the hosts has moved aside the data directories of the instances that were dropped from it.
 require_cleared_hosts() {
   local database="$1" hosts="$2"
   local cleared host
@@ -19,9 +19,9 @@ require_cleared_hosts() {
   done
 }
 
-# Checks for old data on each host that gets an instance from the next action. Two cases need no check: a node that was
-# dropped from a running host to be rebuilt, because the Control Plane has deleted its data, and an update that an
-# earlier run has already sent, because this run can only wait for it.
+# Exits if a host that gets an instance from the next action may still have the data of a dropped instance. Two cases
+# need no check. If --rebuild dropped the node from a running host, the Control Plane has deleted its data. If an
+# earlier run has already sent the update, this run can only wait for that update.
 require_no_old_data() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -42,7 +42,7 @@ require_no_old_data() {
 cancel_copy_on_old_data() {
   local path="$1" database="$2"
   local current copies node host initialized created
-  current=$(get_database "${database}" 3>/dev/null) || return 0 # the next report of progress looks again
+  current=$(get_database "${database}" 3>/dev/null) || return 0 # retried at the next progress report
   copies=$(jq -nr 'input as $copies | input as {$instances} | $copies[] | select(.initialized_at) as $copy
     | [$instances[]? | select(.node_name == $copy.node)] | min_by(.created_at) | values
     | "\(.node_name) \(.host_id) \($copy.initialized_at) \(.created_at)"' "${SCRATCH}/copies.json" - <<<"${current}")

@@ -17,8 +17,8 @@ extend_own_addresses() {
   done
 }
 
-# Updates one node's own connection string. Only the primary accepts the statement, so each instance is tried in turn.
-# Fails if none accepts it.
+# Adds a node's current instances to the connection string with which Spock connects to that node itself. Only the
+# primary accepts the statement, so each instance is tried in turn. Fails if none accepts it.
 extend_own_address() {
   local database="$1" database_name="$2" instances="$3"
   local instance addresses sql answer

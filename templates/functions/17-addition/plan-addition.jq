@@ -1,6 +1,7 @@
-# Reads the observed state of a database, and prints the `actions` that are left to give it its hosts back. The table at
-# the end lists the possible transitions in order. Each condition is evaluated against the state that the earlier
-# actions will leave. A run takes the transitions from top to bottom, and never goes back to an earlier one.
+# Plans how a database gets its replaced hosts back. Reads the observed state of the database, and prints the `actions`
+# that are left. The table at the end lists the possible actions in order, each with its condition. A condition is
+# evaluated against the state that the earlier actions will leave. A run goes through the table from top to bottom, and
+# never returns to an earlier row.
 include "addition-facts";
 include "addition-actions";
 
@@ -13,8 +14,8 @@ def transition($stage; condition; action):
       (action + {$stage, transition}) as $action | .actions += [$action] | after($action)
     else . end;
 
-# A node is dropped only if it can be added again in the same run. Otherwise no action at all is planned. The
-# same goes for a half-added node, while other hosts have to join before the next attempt.
+# Plan no action at all if a node would be dropped but could not be added again in the same run. Likewise, do not
+# delete the instances of a failed attempt while other hosts still have to join before the next attempt.
 (if .removal then after(removal) else . end) as $remaining
 | ($remaining | awaited_hosts) as $awaited_hosts
 | (.removal != null and ($remaining | hosts_to_add == [])) as $cannot_add_again

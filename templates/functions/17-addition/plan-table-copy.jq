@@ -1,5 +1,6 @@
-# Reads the nodes' profiles and then their gaps. If the rebuilt node should subscribe to further replication sets of the
-# node that it was copied from, prints what has to be copied:
+# Plans the copy of the tables that a rebuilt node lacks because it does not subscribe to all the replication sets that
+# it should. Reads the nodes' replication metadata, and then the list of what each node lacks. Prints nothing if no set
+# is missing, or else:
 #   source, others       the node that it was copied from, and its other providers
 #   subscription, sets   its subscription to the source, and the sets that this subscription lacks
 #   tables               the tables that only those sets replicate. Partitions are copied with their parent

@@ -1,4 +1,4 @@
-# Observes each database, plans its actions, and checks them before anything changes.
+# Plans how each database gets its replaced hosts back, and checks those plans before anything changes.
 
 # Requires that the instances whose data is missing here can be removed, and that an option names any database that would
 # be deleted.
@@ -36,8 +36,9 @@ plan_lost_instance_removals() {
   for database in "${REMOVALS[@]}"; do plan_removal_record "${database}"; done
 }
 
-# Sets ADDITIONS to the databases that get one of the candidate hosts back, whose Patroni is missing an etcd member, or
-# whose addition an earlier run has not finished.
+# Plans the update of each database, and sets ADDITIONS to the databases that need one. A database needs an update if
+# one of the candidate hosts was removed from it, if its Patroni configuration lacks an etcd member, or if an earlier
+# run has not finished adding hosts to it.
 plan_additions() {
   local candidates="$1"
   local observation database actions
@@ -50,7 +51,8 @@ plan_additions() {
   done
 }
 
-# Prints the facts about hosts and options that the plans of all databases share.
+# Prints, as JSON, the facts about the hosts and the operator's options that are needed to plan the update of any
+# database.
 observe_hosts() {
   local candidates="$1"
   local now up voters moves retired accepts_any_name
@@ -89,8 +91,8 @@ plan_addition() {
   require_no_old_data "${database}"
 }
 
-# Prints true if any instance's patroni.yaml lacks a voting member of etcd. The files themselves are read, because the
-# removal record does not show what an update by somebody else has written to them.
+# Prints true if any instance's patroni.yaml lacks a voting member of etcd. Reads the files themselves, because these
+# scripts' records in etcd do not show what an update by somebody else has written to the files.
 probe_outdated_patroni() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -101,11 +103,12 @@ probe_outdated_patroni() {
     | jq_lacks_etcd_server --arg voters "${voters}"
 }
 
-# Writes observation.json, the input of the planner, from the files of load_database and the facts in `known`:
+# Writes observation.json, from which adding hosts to a database is planned. It combines the files of load_database with
+# the facts in `known`, and has these fields:
 #   request, state, record   the database as it is now
 #   update                   the last update that these scripts had sent when this run began: see get_noted_update
 #   removal                  the plan for instances that must be removed first: see jq_plan_removal
-#   last_transition          the number of the last transition that this run has taken in the planner's table
+#   last_transition          the last row of the table in jq_plan_addition that this run has applied
 #   the hosts and options    see jq_observe_hosts
 observe_addition() {
   local database="$1" known="$2"
@@ -143,7 +146,8 @@ announce_additions() {
   if [[ -n "${withdrawn}" ]]; then add_irreversible 'deleting what a failed attempt has added'; fi
 }
 
-# Writes the request of the planned addition, withdrawal or opening to KIND.json, if there is one.
+# Writes the body of a planned database update to KIND.json. KIND is addition, withdrawal (which undoes a failed
+# addition) or opening (which admits clients). The file is empty if no such update is planned.
 save_request() {
   local database="$1" kind="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
@@ -181,7 +185,7 @@ require_source_node() {
 
 # Requires that new nodes can be closed to clients, or that writes are paused.
 # A new node accepts writes before its peers subscribe to it, and those rows never replicate. The argument lists the
-# restored databases that get further nodes.
+# databases that are restored from a backup and then get further nodes.
 require_safe_copies() {
   local restored="$1"
   local database copied=''
@@ -212,8 +216,9 @@ can_close_nodes() {
   [[ "${answer}" == 'true' ]]
 }
 
-# Warns about closed nodes that cannot be moved to another port: see can_move in closing.jq. The pg_hba.conf rule alone
-# does not stop clients on the node's own host, and it makes libpq fail instead of trying its next host.
+# Warns about new nodes that keep their usual port while they are closed to clients (see can_move in closing.jq). Only a
+# pg_hba.conf rule then keeps clients out. That rule does not stop clients on the node's own host, and it makes libpq
+# fail instead of trying its next host.
 warn_of_kept_ports() {
   local database="$1"
   local nodes

@@ -1,8 +1,9 @@
--- Gives a sequence on a rebuilt node the definition that the baseline recorded, and moves it past the last key that the
--- lost node generated. The lost node kept generating keys after the backup, so that key has to be found in the column.
--- The candidates are the keys at or beyond the recorded position that differ from it by a multiple of the increment.
+-- Gives a sequence on a rebuilt node the definition that was recorded at the last backup, and moves the sequence past
+-- the last key that the lost node generated.
+-- The lost node kept generating keys after the backup, so its last key has to be found in the table's column. The
+-- candidates are the keys at or beyond the recorded position that differ from it by a multiple of the increment.
 -- Normally the last candidate is taken. If another node's sequence has a position in that same series, some candidates
--- belong to that node, and the widest gap before its position is taken as the boundary between the two ranges.
+-- belong to that node. The widest gap before that node's position is then taken as the boundary between the two ranges.
 -- A sequence that was unused at the backup is advanced only if a candidate exists and is followed by a gap of at least
 -- 1000 steps.
 -- Writes: ALTER SEQUENCE and setval, on this node only

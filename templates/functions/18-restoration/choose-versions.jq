@@ -1,7 +1,7 @@
-# Reads the stored request to restore a database, and the host entries. A host accepts only the exact Postgres versions
-# that it lists, and a new machine may have a later minor version than the database had. Prints the request with the
-# lowest version, no older than the original and of the same major version, that all of the database's hosts have.
-# Prints {problem} if there is no such version.
+# Chooses the Postgres version with which to restore a database. A host accepts only the exact versions that it lists,
+# and a new machine may have a later minor version than the database had. Reads the stored restore request and the API's
+# list of hosts. Prints the request with the lowest version that all of the database's hosts have, of the same major
+# version and no older than the original. Prints {problem} if there is no such version.
 def parts: split(".") | map(tonumber? // 0);
 
 # From these minor versions on, logical decoding accepts only the output plugins that are listed in a setting,

@@ -1,8 +1,8 @@
 # Requires that each database to be restored has backups of its source node.
 # Sets RESTORATIONS to the databases that can be restored now, and writes these files for each:
-#   order.json      see request_restoration
-#   attempts.json   one revision of the old spec per line, to be tried in this order
-#   creation.json   the request for the first of them
+#   order.json      the restore request from etcd: see request_restoration
+#   attempts.json   variants of the old spec with different repositories, one per line, in the order to try them
+#   creation.json   the API request that restores the first variant
 plan_restorations() {
   local requested database directory
   requested=$(list_requested_restorations) || die 75 'could not list the databases to restore' 'run this script again'
@@ -66,8 +66,8 @@ build_creation_request() {
     --arg now "${now}" --argjson is_closing "${is_closing}"
 }
 
-# Prints the request with a post_init script added. Without that script, the Control Plane would fail to recreate
-# replication sets that contain partitions or row filters.
+# Adds a post_init script to the API request that restores a database, and prints the request. Without that script, the
+# Control Plane would fail to recreate replication sets that contain partitions or row filters.
 add_restore_script() {
   local request_file="$1"
   local name statements settings
@@ -128,15 +128,15 @@ open_restored_node() {
   local database="$1" observation="$2"
   local node known
   node=$(jq -r '.spec.nodes[0].name' "${SCRATCH}/request.json")
-  # Skipped if an earlier run has sent the update that opens the node: completing a node resets its sequences, and
-  # clients may be using those sequences by now.
+  # Do not restore the replication sets and sequences if an earlier run has sent the update that opens the node to
+  # clients. That would reset the sequences, which clients may be using by now.
   if ! is_true '.update.kind == "opening"' "${SCRATCH}/record.json"; then
     complete_nodes "${database}" "${node}"
   fi
   known=$(jq -c '.is_restoring = true' <<<"${observation}")
   plan_addition "${database}" "${known}"
   extend_database "${database}"
-  show_closed_nodes "${database}" '' # an older Control Plane ignores the rule, so there was nothing to open
+  show_closed_nodes "${database}" '' # an older Control Plane ignores pg_hba_conf, so it never closed the node
 }
 
 # Tries to restore from each repository in turn, until one works. If this run has resumed an earlier attempt and that
@@ -214,8 +214,8 @@ end_restoration() {
   run etcdctl_timed del "plan-recovery/restore/${database}"
 }
 
-# Prints the databases whose restore will be followed in this run by copying other nodes, because a host of such a node
-# has already joined.
+# Prints the databases that this run will restore from a backup and then extend with copies of the restored node. Those
+# are the databases for which a host of another node has already joined the cluster.
 list_restorations_with_copies() {
   local database directory
   for database in "${RESTORATIONS[@]}"; do
@@ -281,8 +281,9 @@ report_restore_point() {
   fi
 }
 
-# Lists the database's other hosts in its removal record, so that they are added like any host that was removed. The
-# restored node's own host is listed too, if it also had other nodes or services.
+# After one node of a database has been restored, records the database's other hosts in etcd as removed, so that they
+# are added like any replaced host. The restored node's own host is recorded too, if it also had other nodes or
+# services.
 record_missing_hosts() {
   local database="$1" observation="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"

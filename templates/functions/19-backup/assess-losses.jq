@@ -1,5 +1,6 @@
-# Adds readOnly and lastCopy to a row, given the hosts that are $down and the $voters. Each is the smallest set of
-# further host failures that stops all writes, or destroys the last copy of the data.
+# Computes how many more host failures a database, etcd or the Swarm can take, given the hosts that are $down and
+# the $voters. Adds two fields to the input: readOnly, the smallest set of failures that stops all writes, and
+# lastCopy, the smallest set that destroys the last copy of the data.
 # A database is read-only once none of its nodes has a primary. Without etcd, a node with a single instance keeps
 # accepting writes, but a node with replicas does not. So writes stop after the loss of either every instance, or etcd's
 # quorum together with the instances of all single-instance nodes.

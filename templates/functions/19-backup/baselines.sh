@@ -1,8 +1,9 @@
 # Records each database node's baseline, such as its replication sets and sequences, so that a node that is rebuilt
 # after a loss gets the same configuration.
 
-# Records the baselines in the background, and waits at most 15 s, so that a slow database does not delay the off-host
-# copy of the archive that has just been saved. Baselines that are recorded later go into the next backup.
+# Starts saving each database's replication sets and sequences to etcd in the background, and waits at most 15 s. A slow
+# database must not delay the off-host copy of the archive that has just been written. Whatever is saved later goes into
+# the next backup.
 start_recording_baselines() {
   mkdir -p -- "${SCRATCH}/databases/all"
   SCRATCH="${SCRATCH}/databases/all" record_baselines &
@@ -14,8 +15,9 @@ start_recording_baselines() {
 
 has_changed_baselines() { [[ -e "${SCRATCH}/databases/all/changed-baseline" ]]; }
 
-# Saves the archive again, to include changed baselines. If that fails, the first archive is still valid, and is kept.
-# The backup runs as a background job, because within a condition bash would not stop at its first error.
+# Takes the backup again, to include database metadata (replication sets and sequences) that has just changed in etcd.
+# If that fails, the first archive is still valid, and is kept.
+# The backup runs as a background job, because inside an `if` condition bash would not stop at the first error.
 repeat_backup() {
   {
     create_backup "$@"
@@ -31,7 +33,8 @@ repeat_backup() {
 
 wait_for_baselines() { wait "${BASELINE_JOB}" || warn 'could not record every database, for the reason above'; }
 
-# Records the databases in random order, so that each gets its turn if one backup does not have time for all.
+# Saves the replication sets and sequences of the databases to etcd. The order is random, so that every database gets
+# its turn even if one backup does not have time for all of them.
 record_baselines() {
   local databases database deadline
   deadline=$(get_deadline "${DEADLINE_FRESH}")
@@ -47,8 +50,8 @@ record_baselines() {
   done
 }
 
-# Prints the replicated databases that have an instance on this server. The first server also records the databases that
-# run only on client hosts.
+# Prints the multi-node databases whose metadata this server saves during a backup: those with an instance here. The
+# first server also takes the databases that run only on client hosts.
 list_databases_to_record() {
   local databases restoring
   databases=$(get_databases) || return

@@ -1,6 +1,8 @@
-# Off-host copies. Hosts hold no private key, so the local archive stays unencrypted for rehearsals and restores.
+# Encrypts backups, and copies them off the host. Hosts have no private key, so the local archive stays unencrypted for
+# restores and restore tests.
 
-# Replaces the file in snapshots/encrypted with a copy of BACKUP_FILE for these recipients. Sets ENCRYPTED_FILE.
+# Encrypts BACKUP_FILE to the given age recipients, and sets ENCRYPTED_FILE to the result. The new file replaces the
+# previous one in snapshots/encrypted.
 encrypt_backup() {
   local directory="${BACKUP_FILE%/*}/encrypted" draft="${STAGING_DIR}/archive.tar.age" flusher
   require_valid_recipients "$@"
@@ -58,7 +60,7 @@ try_copy() {
   problem=$(get_target_problem "${program}" "${target}" "${proxy}") || abort
   if [[ -n "${problem}" ]]; then
     info "${target} is not an off-host target: ${problem}. Mount the share, or name a remote target as HOST:PATH"
-    run rm -f -- plan-recovery/off-host-copy || abort # earlier releases counted such copies
+    run rm -f -- plan-recovery/off-host-copy || abort # earlier releases recorded such a copy as off-host
     return 1
   fi
   if ! try_transfer "$@"; then
@@ -79,7 +81,7 @@ explain_failed_copy() {
   fi
 }
 
-# Copies a file into a directory with rsync or rclone. Either of them may be remote.
+# Copies a file into a directory with rsync or rclone. Either the file or the directory may be remote.
 try_transfer() {
   local program="$1" file="$2" directory="$3" proxy="$4"
   local status=0 output
@@ -96,9 +98,9 @@ try_transfer() {
   fi
 }
 
-# A bucket's key may only be allowed to write objects, so the first attempt to upload does not list, read or create
-# anything else. The server still verifies the checksum. The settings are environment variables, because old releases of
-# rclone ignore unknown variables but reject unknown flags.
+# Copies a file with rclone. The credentials for a bucket may only allow writing objects, so the first attempt to upload
+# does not list, read or create anything else. The server still verifies the checksum. The settings are environment
+# variables, because old releases of rclone ignore unknown variables but reject unknown flags.
 copy_with_rclone() {
   local proxy="$1" file="$2" directory="$3"
   local status=0 timed_out=124
@@ -136,7 +138,8 @@ is_write_only_target() {
     && grep -qE 'AccessDenied|Forbidden|Error 403|AuthorizationPermissionMismatch|write.only' -- "${SCRATCH}/output"
 }
 
-# Checks that the operator's key decrypts the backup. Hosts store no private key, so a scheduled rehearsal cannot.
+# Checks that the private key in --identity decrypts the backup. Hosts store no private key, so the scheduled restore
+# test cannot make this check.
 verify_identity() {
   local encrypted="${BACKUP_FILE%/*}/encrypted/${BACKUP_FILE##*/}.age"
   if ! decode_backup 'age' <"${encrypted}" 2>/dev/null | cmp -s -- - "${BACKUP_FILE}"; then

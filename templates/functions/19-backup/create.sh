@@ -1,6 +1,7 @@
-# Writing backups. An archive is built in snapshots/.partial, and gets its name once it is verified and on disk.
+# Writes backups. An archive is built in snapshots/.partial, and gets its final name once it is verified and on disk.
 
-# Requires that this host's etcd member has a leader. Without one, nobody can log in. Points etcdctl at that member.
+# Requires that this host's etcd member has a leader. Without a leader, etcd accepts no login. Also points etcdctl at
+# that member.
 require_live_etcd() {
   export ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${HOST}"]}"
   if ! poll_until 5 'an etcd leader' yes probe_leader "${ETCDCTL_ENDPOINTS}"; then
@@ -9,8 +10,8 @@ require_live_etcd() {
   fi
 }
 
-# A backup briefly needs room for two copies of the database. If backups share a disk with the data, this also reserves
-# room for the three copies that a recovery needs.
+# Exits unless there is room for a backup, which briefly needs two copies of the etcd database. If backups share a disk
+# with etcd's data, this also reserves room for the three copies that a recovery needs.
 require_backup_space() {
   local directory="${DATA_DIR}/plan-recovery/snapshots"
   local devices size available
@@ -44,8 +45,8 @@ require_backup_disk() {
   require_responding "${DATA_DIR}/plan-recovery/snapshots" 'start its server, then run this script again'
 }
 
-# Requires that no other backup or rehearsal is running here. Keeps them out from now on. On a host's very first backup,
-# there is nothing to lock yet.
+# Requires that no other backup or rehearsal is running here. Takes a lock that keeps other backups and rehearsals
+# (restore tests) from starting. On a host's very first backup, the directory to lock does not exist yet.
 lock_backups() {
   if [[ -n "${BACKUP_LOCK_FD:-}" || ! -d plan-recovery ]]; then return; fi
   exec {BACKUP_LOCK_FD}<plan-recovery
@@ -54,8 +55,8 @@ lock_backups() {
   fi
 }
 
-# Releases the main lock and keeps only the backup lock, so that a recovery can start while a backup is running. A share
-# or a transfer can hang at any moment, and must not block a recovery.
+# Releases the lock that all scripts share, and keeps only the backup lock, so that a recovery can start while a backup
+# is running. A network share or a transfer can hang at any moment, and must not block a recovery.
 admit_recovery() {
   lock_backups
   flock --unlock "${LOCK_FD}"
@@ -110,7 +111,7 @@ note_missing() {
   MISSING+="${MISSING:+; }${item}"
 }
 
-# Copies everything except the snapshot into a directory.
+# Copies everything that a backup contains, except the etcd snapshot, into a directory.
 collect_configuration() {
   local directory="$1"
   local size
@@ -150,7 +151,7 @@ collect_files() {
   done
 }
 
-# Describes the snapshot and the files in a directory, in manifest.json there.
+# Writes manifest.json into the directory. The manifest describes the etcd snapshot, and has a checksum for each file.
 write_manifest() {
   local directory="$1" snapshot="$2"
   local hashing created voters facts snapshot_ca own_ca checksums
@@ -184,7 +185,7 @@ get_next_archive_path() {
   printf '%s\n' "${DATA_DIR}/plan-recovery/snapshots/${CLUSTER}-${HOST}-${timestamp}-${sequence}.tar"
 }
 
-# watch.sh reads this record.
+# Saves the time, file name, revision and completeness of the new backup in plan-recovery/backup, which watch.sh reads.
 record_backup() {
   local manifest="$1"
   local record

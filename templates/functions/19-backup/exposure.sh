@@ -1,7 +1,7 @@
 # Reports the fewest host failures that would stop writes or destroy the last copy of the data. Hosts that are already
 # down count as failed.
 
-# Prints the table, and records its figures for watch.sh.
+# Prints a table of the fewest host failures that would stop writes or lose data, and saves its figures for watch.sh.
 report_exposure() {
   local rows line
   rows=$(list_exposure)
@@ -10,8 +10,10 @@ report_exposure() {
   jq_format_exposure -rs <<<"${rows}" | while IFS= read -r line; do info "${line}"; done
 }
 
-# Prints a JSON object for each quorum and each database: kind, name, readOnly and lastCopy (each the smallest
-# loss that has this effect, as a count and in words), offHost (yes, no or unknown), and the age of the newest backup.
+# Prints a JSON object that describes the fault tolerance of etcd, of the Swarm if there is one, and of each database.
+# Besides kind and name, it has readOnly and lastCopy (the fewest host failures that stop writes or destroy the last
+# copy, as a count and in words), offHost (whether there is an off-host backup: yes, no or unknown), and the age of the
+# newest backup.
 list_exposure() {
   local hosts down voters key
   if ! hosts=$(api_request 15 -f "${API_URL}/v1/hosts" | jq -nc 'input.hosts' 2>/dev/null); then
@@ -31,7 +33,8 @@ assess_losses() {
   jq_assess_losses -c --argjson down "${down}" --argjson voters "${voters}"
 }
 
-# Prints the table row for a quorum. The row's backup is this host's last off-host copy of an archive.
+# Prints the row for etcd or the Swarm in the fault tolerance table, as JSON. The backup that it reports is the last
+# archive that this host has copied off the host.
 describe_quorum() {
   local name="$1"
   local copied_at='' now off_host='no' age='"none"'
@@ -45,7 +48,7 @@ describe_quorum() {
   printf '{"kind": "quorum", "name": "%s", "offHost": "%s", "age": %s}\n' "${name}" "${off_host}" "${age}"
 }
 
-# Prints the row of a database, with the hosts of each of its nodes.
+# Prints the row for a database in the fault tolerance table, as JSON, with the hosts of each of its nodes.
 describe_database() {
   local database="$1"
   local entry repository age='none'
@@ -60,8 +63,9 @@ describe_database() {
     age: ($age | tonumber? // $age), nodes: [.instances // [] | group_by(.node_name)[] | map(.host_id)]}' <<<"${entry}"
 }
 
-# Prints "yes NODE NUMBER" for a pgBackRest repository that would survive the loss of the database's hosts, preferably
-# that of a node on this host. Otherwise prints "no", or "unknown" if this host cannot see which file system has it.
+# Looks for a pgBackRest repository that would survive the loss of the database's hosts, and prints "yes NODE NUMBER" if
+# there is one. Prefers the repository of a node on this host. Otherwise prints "no", or "unknown" if this host cannot
+# see which file system a repository is on.
 find_off_host_repository() {
   local entry="$1"
   local repositories hosts node number is_local place server result='no' has_seen_path=''

@@ -1,4 +1,4 @@
-# Packing the staged snapshot and the files in a directory into the staged archive.
+# Packs the new etcd snapshot and the configuration files into a tar archive in the staging directory.
 
 pack_archive() {
   local directory="$1"
@@ -13,7 +13,8 @@ pack_archive() {
   fi
 }
 
-# Calls tar on an archive with the manifest in a directory, the files that it lists, and the named staged files.
+# Runs tar --create or --compare on a backup archive. The members are the manifest in the directory, the configuration
+# files that the manifest lists, and any files in STAGING_DIR that further arguments name.
 call_tar() {
   local operation="$1" archive="$2" directory="$3"
   local listing
@@ -37,8 +38,9 @@ write_archive_head() {
   [[ -n "${block}" ]] && truncate --size "$(((block + 1) * 512))" -- "${target}"
 } 2>/dev/null
 
-# ext4 and XFS can insert whole blocks at the start of a file, which turns the snapshot into the archive without
-# writing it a second time. Elsewhere this fails, and leaves the snapshot as it is.
+# Turns the snapshot file into the tar archive by inserting the archive's first part in front of it, so that the
+# snapshot is not written a second time. ext4 and XFS can insert whole blocks at the start of a file. On other file
+# systems this function fails, and leaves the snapshot as it is.
 pack_in_place() {
   local directory="$1"
   local head="${SCRATCH}/head.tar" snapshot="${STAGING_DIR}/snapshot.db" block=4096 record=81920 length size

@@ -1,9 +1,8 @@
-# The rehearsal's check that lost database nodes could be rebuilt. It only warns, because the Control Plane can be
-# recovered regardless.
+# Checks, as part of the restore test, that lost database nodes could be rebuilt. A problem only causes a warning,
+# because the Control Plane can be recovered regardless.
 
 # Sets UNREBUILDABLE to the databases in which a lost node could not be rebuilt, and DOUBTFUL to those in which that is
-# uncertain.
-# Records the figures for watch.sh.
+# uncertain. Saves the number of problems in each database for watch.sh.
 check_rebuilds() {
   local key database result needs figures=''
   UNREBUILDABLE='' DOUBTFUL=''
@@ -35,7 +34,8 @@ check_rebuilds() {
   printf '%s' "${figures}" | run write_file plan-recovery/obstacles
 }
 
-# Prints the result of get_obstacles for the loss of any one node, or fails.
+# Prints the problems that could prevent rebuilding any one node of a database from the others (see get_obstacles), or
+# fails.
 get_obstacles_of_any_loss() {
   local database="$1"
   local database_file="${SCRATCH}/rehearsed.json" survivors

@@ -1,4 +1,5 @@
-# The rehearsal: restore the newest archive in a directory of its own, and compare it with the running cluster.
+# The rehearsal is a restore test: it restores the newest archive in a separate directory, and compares the result with
+# the running cluster.
 
 # Requires that no other backup or rehearsal is running here, and that the disk for backups responds.
 # From here on, any failure is recorded, because watch.sh would otherwise keep reporting the last success.
@@ -10,7 +11,8 @@ begin_rehearsal() {
   BACKUP_FILE=$(list_archives | sed -n 1p)
 }
 
-# An exit hook that records the result and removes the restored data. After a failure, the temporary etcd's log stays.
+# An exit hook that records the result of the restore test, and removes the restored data. After a failure, the log of
+# the temporary etcd is kept.
 end_rehearsal() {
   local now
   if [[ ! -d plan-recovery ]]; then return; fi
@@ -56,8 +58,8 @@ load_live_keys() {
   done
 }
 
-# Runs phase 1's checks as on a new machine that has only the archive. From here on, etcd and etcdctl use only
-# the archive's credentials.
+# Runs the preflight checks of a real recovery (phase 1) on the backup, as if this were a new machine that has only the
+# archive. From here on, etcd and etcdctl use only the credentials in the archive.
 verify_rehearsed_backup() {
   local missing voter
   admit_recovery
@@ -78,7 +80,8 @@ verify_rehearsed_backup() {
   require_room_to_restore
 }
 
-# The arguments are further options for etcdutl.
+# Restores the backup into a temporary directory, and starts etcd on it, on loopback. The arguments are further options
+# for etcdutl.
 restore_rehearsed_backup() {
   local started failure
   started=$(get_uptime)
@@ -87,7 +90,7 @@ restore_rehearsed_backup() {
   run extract_snapshot "${BACKUP_FILE}" "${SCRATCH}/backup" "${RUN_DIR}/snapshot.db"
   # Change: etcdutl snapshot restore ${RUN_DIR}/snapshot.db --data-dir ${RUN_DIR}/copy ...
   restore_snapshot "${RUN_DIR}/snapshot.db" "${RUN_DIR}/copy" "$@"
-  if ! flock --timeout 10 "${LOCK_FD}"; then # it would need the same ports
+  if ! flock --timeout 10 "${LOCK_FD}"; then # a running recovery would need the same ports
     die 75 'a recovery script is running on this machine' 'wait for it, then run this script again'
   fi
   # Change: etcd --data-dir ${RUN_DIR}/copy ... --force-new-cluster ... (on loopback only)
@@ -114,8 +117,9 @@ compare_with_cluster() {
   done
 }
 
-# Checks that the backup is recent, and reports the result. A recovery raises etcd's revision by the revision bump, so a
-# backup that is at least that far behind the cluster is treated as older than the last recovery.
+# Checks that the backup is recent, and reports the result of the restore test. A recovery raises etcd's revision by
+# `revision_bump`. A backup that is at least that far behind the cluster is therefore taken to predate the last
+# recovery.
 finish_rehearsal() {
   local token_window="$1" revision_bump="$2"
   local created now elapsed loss needs subject='This cluster' writes=$((LIVE_REVISION - BACKUP_REVISION))

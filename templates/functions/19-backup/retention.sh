@@ -1,5 +1,5 @@
-# Removes the oldest backups beyond a number, or beyond a percentage of their disk. The newest one and the newest
-# complete one always stay, and so does every file that these scripts did not name.
+# Removes the oldest backups, until at most `keep` are left and they use at most `share` percent of their disk. The
+# newest backup and the newest complete backup always stay, and so does every file that these scripts did not name.
 prune_backups() {
   local keep="$1" share="$2"
   local directory="${BACKUP_FILE%/*}/" count=0 used=0
@@ -17,7 +17,7 @@ prune_backups() {
     # Irreversible: rm ${DATA_DIR}/plan-recovery/snapshots/<backup> (beyond the newest ${keep}, or ${share}% of the disk)
     if ((count > keep || used * 100 > disk_size * share)); then run rm -- "${file}"; fi
   done <<<"${files}"
-  run rm -f -- "${directory}"2???????T??????Z.db.part # an earlier release was interrupted
+  run rm -f -- "${directory}"2???????T??????Z.db.part # left by an interrupted backup of an earlier release
 }
 
 is_log_large() {
@@ -37,8 +37,8 @@ trim_log() {
     | run write_file "${LOG_FILE}"
 }
 
-# Prints the newest archive that lacks no file, or nothing. A damaged archive is passed over. Any other failure to read
-# one stops the script, because otherwise the only complete backup could be deleted.
+# Prints the newest backup archive that lacks no file, or nothing. A damaged archive is skipped. Any other failure to
+# read an archive stops the script, because otherwise the only complete backup could be deleted.
 get_newest_complete_archive() {
   local files file manifest
   files=$(list_archives)

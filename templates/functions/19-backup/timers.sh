@@ -1,4 +1,5 @@
-# The systemd timers for backups and rehearsals. Their units and their directory share one name.
+# Installs the systemd timers for backups and rehearsals (restore tests). The units are named after the directory in
+# which the scripts are installed.
 
 # Requires that one of /usr/local/lib, /opt and /var/lib is writable.
 # Prints the directory for the installed scripts. On an immutable operating system, all of /usr is read-only.
@@ -30,7 +31,8 @@ require_timer_scripts() {
   done
 }
 
-# Files are replaced one at a time, so that existing timers keep working if this is interrupted.
+# Copies the backup scripts and their tools to the directory from which the timers run them. Files are replaced one at a
+# time, so that existing timers keep working if this is interrupted.
 install_timer_scripts() {
   local directory="$1"
   local script
@@ -101,7 +103,7 @@ END
   run systemctl enable --now "${name}-snapshot.timer" "${name}-rehearse.timer"
 }
 
-# The random delay keeps the servers from all running the job at the same time.
+# Writes the timer unit for a job. Its random delay keeps the servers from all running the job at the same time.
 write_timer() {
   local name="$1" job="$2" calendar="$3"
   write_unit "${name}-${job}.timer" <<END
@@ -119,7 +121,7 @@ WantedBy=timers.target
 END
 }
 
-# Runs the installed copy, which also verifies that it finds its tools.
+# Takes the first backup with the installed copy of the script, which also verifies that this copy finds its tools.
 take_first_backup() {
   local directory="$1"
   local script="${directory}/before/snapshot-on-${HOST}.sh"

@@ -1,4 +1,4 @@
-# The systemd timer that runs watch.sh every minute. Its units are named after those of the backups.
+# Installs the systemd timer that runs watch.sh every minute. Its units have the same prefix as the backup units.
 
 install_watch_timer() {
   local name="$1" directory="$2"

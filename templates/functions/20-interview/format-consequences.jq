@@ -1,5 +1,6 @@
-# Reads lines of SUBJECT OUTCOME, where a subject is a host, a database or a node, and prints them as a table. If there
-# are more than 14 rows, subjects with the same outcome are merged into one row, unless $all is true.
+# Formats the consequences of a script as a table for the confirmation prompt. Each input line has a host, a database or
+# a node, followed by what happens to it. If there are more than 14 rows, the rows with the same consequence are merged,
+# unless $all is true.
 def in_order_by(key): to_entries | group_by(.value | key) | sort_by(.[0].key) | map(map(.value));
 def abridge: if length == 1 then first
   elif length > 3 then "each of \(.[:2] | join(", ")) and \(length - 2) more" else "each of \(join(", "))" end;

@@ -56,9 +56,9 @@ list_silent_hosts() {
   done
 }
 
-# Asks whether each unreachable host will return, be replaced or be retired. A host that the inventory already declares
-# destroyed is skipped, unless it is still a voting member of a cluster with quorum: the inventory describes a loss of
-# quorum, so it does not apply to that case.
+# Asks whether each unreachable host will return, be replaced, or be retired (removed without a replacement). A host
+# that the inventory already declares destroyed is skipped, unless it is still a voting member of a cluster with quorum.
+# The inventory describes a loss of quorum, so it does not apply to such a cluster.
 ask_about_hosts() {
   local silent="$1" reattachable="$2" voters="${3:-}"
   local host fate earlier

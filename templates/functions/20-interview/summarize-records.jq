@@ -1,9 +1,9 @@
 # Summarizes the recovery's records in etcd for recover.sh. Reads the result of read_records, and prints seven fields,
 # separated by semicolons:
 #   1   the client hosts that have a quarantined instance
-#   2   the retired hosts
+#   2   the retired hosts, which no machine will replace
 #   3   the databases that are waiting to be restored
-#   4   the held nodes
+#   4   the held nodes, whose promotion is blocked
 #   5   whether earlier removals have left work for the re-add script: yes, maybe or no
 #   6   the ID of the latest recovery
 #   7   the incident record, which says how far that recovery has come
@@ -12,8 +12,8 @@ def has_work: .copied[0] or .closed[0] or .first_backups[0] or (.hosts | keys | 
   or (.voters and ($servers / " " - .voters | has_registered));
 
 [([.quarantine[].host] - $servers / " " | unique), (.retired, .restore, .holds | keys),
-  # The spec of a deleted database stays on record in case the operator wants to restore it later, so a deleted
-  # database counts as "maybe".
+  # Whether the re-add script has work. A deleted database counts as "maybe", because its spec is kept in etcd in
+  # case the operator wants to restore the database later.
   [if any(.removed[]; has_work) or .restore != {} then "yes" elif any(.removed[]; .deleted) then "maybe" else "no" end],
   [.recovery], [.incident]]
 | map(join(" ")) | join(";")

@@ -1,3 +1,3 @@
-# There is nothing to retry on Swarm. A node gets its own port back when it is opened, and Swarm always replaces a
-# container whose published port changes, so the restart cannot be missed.
+# Does nothing on Swarm. A new node needs a restart to get its usual port back when it is opened to clients. Swarm
+# always replaces a container whose published port changes, so that restart cannot be missed.
 retry_opening_after_restart() { :; }

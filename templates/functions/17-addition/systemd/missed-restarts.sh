@@ -2,8 +2,9 @@
 # skips that restart if it asks Patroni before Patroni has read the new port, and Patroni refuses the restart unless
 # localhost resolves to ::1. In both cases, every later update fails to connect to the node.
 
-# If the update that opens the nodes has failed, restarts the instances that still need it and repeats the update. An
-# update stops at the first node that it cannot reach, so there may be one attempt for each node.
+# If the update that opens the new nodes to clients has failed, restarts the instances that are still on their temporary
+# port, and repeats the update. An update stops at the first node that it cannot reach, so there may be one attempt for
+# each node.
 retry_opening_after_restart() {
   local database="$1"
   local node_count attempt

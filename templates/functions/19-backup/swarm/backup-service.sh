@@ -1,4 +1,4 @@
-# What a backup needs in order to recreate the Control Plane's services in a new Swarm.
+# Collects what a backup needs in order to recreate the Control Plane's services in a new Swarm.
 
 # Prints a stack file for the services that are deployed now. Only a manager can do this.
 export_stack_file() {
@@ -10,7 +10,7 @@ export_stack_file() {
   docker_once service inspect "${services[@]}" | jq_render_stack_file -r --arg stack "${STACK}"
 }
 
-# Prints the paths on this host that the container mounts, or that its variables name.
+# Prints the paths on this host that the container mounts, or that its environment variables name.
 list_container_paths() {
   local container="$1"
   local mounts
@@ -19,8 +19,8 @@ list_container_paths() {
   jq -r '.Config.Env[]? | capture("^[^=]+=(?<path>/.*)").path' <<<"${container}" | map_container_paths "${mounts}"
 }
 
-# Prints the files on this host that the Control Plane's container needs in order to start. A large file is a program
-# rather than configuration.
+# Prints the files on this host that the Control Plane's container needs in order to start. Mounted files over 1 MiB are
+# left out, because they are taken to be programs rather than configuration.
 list_service_files() {
   local container paths path
   container=$(inspect_own_container) || return
@@ -50,7 +50,8 @@ list_version_manifests() {
   done
 }
 
-# Prints one of the Control Plane's docker_swarm settings, from its variables or else its configuration file, or nothing.
+# Prints one of the Control Plane's docker_swarm settings, or nothing if it is not set. An environment variable takes
+# precedence over the configuration file.
 get_orchestrator_setting() {
   local container="$1" key="$2"
   local value config
@@ -63,8 +64,8 @@ get_orchestrator_setting() {
   printf '%s\n' "${value}"
 }
 
-# Prints the image, the variables and the mounted directories of the Control Plane's container, and the settings of
-# the Swarm, as JSON.
+# Prints the image, the environment variables and the mounted directories of the Control Plane's container, and the
+# settings of the Swarm, as JSON.
 describe_service() {
   local container paths path docker_version swarm DOCKER_INFO
   local -a directories=()
@@ -108,8 +109,8 @@ collect_stack_dependencies() {
   fi
 }
 
-# Copies the inventory's stack file, or else exports the running services. A Swarm worker cannot export them, so it
-# needs a file.
+# Adds the Docker stack file to the backup: the file that the inventory names, or else an export of the running
+# services. A Swarm worker cannot export services, so it needs a file.
 collect_stack_file() {
   local target="$1"
   local exported is_worker
@@ -159,8 +160,8 @@ require_revivable_swarm() {
   require_safe_revival
 }
 
-# Prints the Swarm's row of list_exposure, given the API's host entries. A manager that is not a Control Plane host is
-# shown by its address.
+# Prints the Swarm's row in the fault tolerance table (see list_exposure), given the API's list of hosts. A manager that
+# is not a Control Plane host is shown by its address.
 assess_orchestrator_losses() {
   local down="$1" hosts="$2"
   local managers

@@ -51,13 +51,15 @@ list_built_in_images() {
     'input | (.hosts? // .)[] | select(.id == $host).default_pgedge_version.postgres_version | strings') || return
   pattern=$(jq -r --arg default "${default}" '[$default, (.[] | strings)] | join("|") | gsub("[.]"; "[.]")' <<<"${versions}") || return
   program=$(jq -er 'select(.Path) | "\(.Id):\(.Path)"' <<<"${container}") || return
-  # Since 0.10 the list is JSON, where a quote ends the tag. In earlier programs, any other text can follow it directly.
+  # Since Control Plane 0.10, the built-in image list is JSON, where a quote ends the tag. In earlier binaries, any
+  # other text can follow the tag directly.
   tags=$(with_timeout "${DEADLINE_TRANSFER}" 'docker' cp --follow-link "${program}" - \
     | LC_ALL=C grep -aoE "(${pattern})-spock[0-9.]+-standard-([0-9]+\"|[0-9])" | tr -d '"' | sed 's/^/pgedge-postgres:/') || return
   [[ "${tags}" == *":${default}-"* ]] && printf '%s\n' "${tags}"
 }
 
-# A revived manager elects itself at once only if its Raft log since the last snapshot is short.
+# Succeeds if the Swarm takes Raft snapshots so rarely that a recovery would be slow. After --force-new-cluster, a
+# manager elects itself at once only if its Raft log since the last snapshot is short.
 has_slow_revival() { is_true '.Swarm.Cluster.Spec.Raft.SnapshotInterval > 5' <<<"${DOCKER_INFO}"; }
 
 offer_quick_revival() {

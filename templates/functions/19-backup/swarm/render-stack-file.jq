@@ -5,13 +5,14 @@ def field($indent; $name): values | select(. != [] and . != {}) | "\($indent)\($
 def list($indent; $name): select(length > 0) | "\($indent)\($name):", (.[] | "\($indent)  - \(quote)");
 def own_labels: (. // {}) | with_entries(select(.key | startswith("com.docker.stack.") | not));
 
-# Uses the running image, because the label only records the last deploy and "docker service update" does not
-# change it. A digest that Docker has appended is removed, because an image from "docker load" would not match
-# it. A tag without a version, such as latest, keeps its digest.
+# Returns the image that the service is running. The stack's label only records the last deploy, and "docker
+# service update" does not change that label. A digest that Docker has appended is removed, because an image from
+# "docker load" would not match the digest. A tag without a version, such as latest, keeps its digest.
 def image: .Labels."com.docker.stack.image" as $deployed | .TaskTemplate.ContainerSpec.Image
   | if . == $deployed then . else sub("(?<tag>:[^:/@]*[0-9][^:/@]*)@.*"; .tag) end;
 
-# The mount of a gate is omitted, because it applies to only one recovery.
+# The /plan-recovery mount is omitted. A recovery adds it to keep a server from starting with its old data, so it
+# applies to only that recovery.
 def volume: select(.Target != "/plan-recovery")
   | {type: .Type, source: .Source, target: .Target, read_only: .ReadOnly}
     + if .BindOptions.Propagation then {bind: {propagation: .BindOptions.Propagation}} else {} end

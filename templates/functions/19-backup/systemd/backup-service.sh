@@ -1,4 +1,4 @@
-# What a backup needs in order to recreate the Control Plane's service on a new machine.
+# Collects what a backup needs in order to recreate the Control Plane's service on a new machine.
 
 list_service_files() {
   printf '%s\n' "${CONFIG_FILE}"
@@ -7,7 +7,7 @@ list_service_files() {
   list_tls_files
 }
 
-# Prints the pgEdge packages, which a new machine needs too, as JSON.
+# Prints the installed pgEdge packages and their versions as JSON, because a new machine needs the same packages.
 describe_service() {
   local packages
   packages=$(get_installed_packages 2>/dev/null) || packages=''
@@ -29,11 +29,12 @@ require_service_in_backup() {
   if [[ ! -s "${directory}/files${CONFIG_FILE}" ]]; then fail_rehearsal "does not contain ${CONFIG_FILE}"; fi
 }
 
-# systemd has no quorum of its own.
+# Prints nothing, because unlike Swarm, systemd has no quorum that host failures could cost.
 assess_orchestrator_losses() { :; }
 
-# Prints what pgBackRest says about a repository of an instance on this host, as JSON. Its configuration is next to
-# Patroni's, and only their owner is sure to have access to the repository.
+# Prints the output of pgbackrest info for a repository of an instance on this host, as JSON. pgBackRest's configuration
+# file is next to Patroni's. The command runs as the owner of that file, because other users may have no access to the
+# repository.
 get_repository_info() {
   local instance="$1" number="$2"
   local config owner
