@@ -13,7 +13,7 @@ WITH members AS (
   -- copy, which fails if a referenced row is missing. If both tables have row filters, the filters may select
   -- matching rows, so the key may still be valid.
   open_keys AS (
-    SELECT format('the foreign key %I of %s refers to %s, which is not copied whole: add all of that table to the set '
+    SELECT format('the foreign key %I of %s refers to %s, which is not copied in full: add all of that table to the replication set '
       'default, or create the key as NOT VALID', conname, conrelid::regclass, confrelid::regclass) AS text,
       child.has_filter AND parent.id IS NOT NULL AS may_hold
     FROM pg_constraint JOIN copied AS child ON child.id = coalesce(pg_partition_root(conrelid), conrelid)
@@ -46,7 +46,7 @@ WITH members AS (
     FROM pg_settings WHERE reset_val <> '0'
       AND name IN ('statement_timeout', 'transaction_timeout', 'idle_in_transaction_session_timeout')
     UNION SELECT text FROM open_keys WHERE may_hold
-    UNION SELECT format('%s is not copied, because %s is in no default set: add it', id::regclass, root::regclass)
+    UNION SELECT format('%s is not copied, because %s is in no default replication set: add that parent table to one', id::regclass, root::regclass)
     FROM members WHERE root NOT IN (SELECT id FROM copied)
     -- Copying a table evaluates its CHECK constraints again, but under different conditions: at a later time,
     -- without the settings of the database, and while other tables are still empty.
@@ -63,9 +63,9 @@ WITH members AS (
     UNION SELECT 'with spock.exception_behaviour = sub_disable, a missed row stops replication, and with it the repair: '
       'set it to transdiscard in postgresql_conf'
     WHERE current_setting('spock.exception_behaviour', true) = 'sub_disable'
-    UNION SELECT 'Postgres synchronizes the slots of its replicas, so none of them can be promoted with a check for lost rows'
+    UNION SELECT 'Postgres synchronizes the slots of its replicas, so these scripts cannot check a replica for lost rows before promoting it'
     WHERE current_setting('sync_replication_slots', true) = 'on'
-    UNION SELECT format('with Spock %s, no replica can be promoted with a check for lost rows', extversion)
+    UNION SELECT format('with Spock %s, these scripts cannot check a replica for lost rows before promoting it', extversion)
     FROM pg_extension WHERE extname = 'spock' AND extversion !~ '^[1-5][.]'
     -- The lolor extension is exempt: it creates its tables empty, and needs them to be replicated.
     UNION SELECT format('%s cannot be copied if creating the extension %I puts rows into it: check that in an empty database',

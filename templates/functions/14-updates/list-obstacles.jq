@@ -31,7 +31,7 @@ input as {$id, $spec} | input as $hosts | [input[].result] as $results | [$resul
       + "give all hosts one time zone, and run ALTER ROLE pgedge SET timezone to it on each node");
 
   def judge_silence: select($survivors > 0 and $answers == [])
-    | risk("its schema could not be checked, because no instance answers \($host)");
+    | risk("its schema could not be checked, because no instance answers queries from \($host)");
 
 {obstacles: ([judge_name, judge_versions, judge_control_plane, judge_time_zone, judge_silence,
   $answers[].obstacles[]]

@@ -29,5 +29,5 @@ correct_slots() {
   sql=$(sql_correct_slots peers="${peers}")
   # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a new node's slots the names that Spock asks for)
   # Irreversible: psql SELECT pg_drop_replication_slot(...) (those that the Control Plane has left for these nodes)
-  change_primaries "${database}" "${sql}" || warn "could not correct the slots of database ${database}: plan-recovery/log says why"
+  change_primaries "${database}" "${sql}" || warn "could not correct the replication slots of database ${database}: plan-recovery/log says why"
 }

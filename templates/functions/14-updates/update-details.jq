@@ -13,4 +13,4 @@ def describe_update($request; $query):
 # correct_slots). Returns no line if the database's name causes no such slots.
 def describe_slot_correction($nodes):
   [select($nodes != [] and (.request.spec.database_name | is_respelled_by_spock))
-    | "! Renames or drops the slots of \($nodes | join(", ")) that the Control Plane has misnamed"];
+    | "! Renames or drops the replication slots of \($nodes | join(", ")) that the Control Plane has misnamed"];

@@ -13,8 +13,8 @@ input as {$id, $spec, $instances} | input as $plan
     | (if .kept == [] then "" else "the instance of " end) + "\($id):\(.name) on \(.lost | unique | join(" and "))"),
   consequences: [(.[] | "\($id):\(.name) " +
       if .name == $plan.rebuilt then "is made read-only, dumped to a file, and DROPPED on \(.lost | names)"
-      elif .kept == [] then "is DROPPED, with any rows that have not left \(.lost | names)"
-      elif .lost != [] then "loses its instance on \(.lost | names), and goes on with \(.kept | names)"
+      elif .kept == [] then "is DROPPED, with any rows not yet replicated from \(.lost | names)"
+      elif .lost != [] then "loses its instance on \(.lost | names), and keeps running on \(.kept | names)"
       else "keeps running on \(.kept | names)" end),
     ($spec.services[]? | (.host_ids - (.host_ids - $plan.hosts) | select(. != [])) as $lost
       | "\($id) loses service \(.service_id) on \($lost | names)"),
@@ -22,5 +22,5 @@ input as {$id, $spec, $instances} | input as $plan
         and (.database_connection.target_nodes // [] | . != [] and . - $plan.dropped == []))
       | "\($id) lets service \(.service_id) use ANY node, because all of its target_nodes are dropped"),
     ($plan.actions[] | select($plan.survivors[1]).action
-      | if . == "repair" then "\($id) first gets its rows compared, if a surviving node has missed commits"
+      | if . == "repair" then "\($id) first has its rows compared, if a surviving node has missed commits"
         elif . == "accept" then "\($id) keeps any differences between its surviving nodes" else empty end)]}

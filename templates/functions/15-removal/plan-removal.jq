@@ -21,7 +21,7 @@ def names: join(", ");
     text: "Make \($rebuilt) refuse writes, let the other nodes catch up with it, and dump it to a file"}),
   if $survivors[1] == null then {action: "accept", text: "Keep the rows of \($survivors | names), the only node left"}
   elif .accepts_divergence then {action: "accept",
-    text: "Leave the rows of \($survivors | names) as they are, as --accept-divergence asks, and note any difference"}
+    text: "Leave the rows of \($survivors | names) as they are, as --accept-divergence asks, and record any difference"}
   else {action: "repair", text: "If one of \($survivors | names) has missed commits, start the repair script"} end,
   {action: "remove", is_irreversible: true,
     details: (describe_update($request; $query) + describe_slot_correction($dropped)),

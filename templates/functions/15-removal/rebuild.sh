@@ -20,7 +20,7 @@ warn_if_rebuilt() {
   local node
   node=$(get_named_node --rebuild "${database}")
   if [[ -z "${node}" ]]; then return 0; fi
-  warn "${database}:${node} has been rebuilt before, and stays. To rebuild it again, first run: \
+  warn "${database}:${node} has been rebuilt before, so --rebuild is ignored. To rebuild it again, first run: \
 rm ${DATA_DIR}/${RUN_DIR}/dropped.${database}.${node}"
 }
 
@@ -42,16 +42,16 @@ require_rebuildable_node() {
   if ! is_true -s --arg node "${node}" 'any(.[0].spec.nodes[]; .name == $node) and .[1].spec.nodes != []' \
     "${directory}"/{request,removal}.json; then
     choices=$(jq -r '[.spec.nodes[].name] | join(", ")' "${directory}/request.json")
-    die 64 "${node} is not a node of database ${database} that another one can replace" "its nodes are: ${choices}"
+    die 64 "${node} is not a node of database ${database}, or no other node would be left to copy it from" "its nodes are: ${choices}"
   fi
   hosts=$(get_node_hosts "${database}" "${node}")
   if ! can_query_database "${directory}/database.json"; then
     die 78 "${HOST} cannot dump node ${node}, because it has no instance of database ${database}" \
-      "run pg_dump on ${hosts%%,*}, and go on as A database on other hosts in systemd.md says"
+      "run pg_dump on ${hosts%%,*}, then see A database on other hosts in systemd.md"
   fi
   require_room_for_dump "${database}"
   require_node_images "${database}" "${hosts}"
-  warn "${database}:${node} will refuse writes, and is then dropped. What only it has stays in \
+  warn "${database}:${node} will refuse writes, and is then dropped. Any data that only this node has is saved in \
 ${DATA_DIR}/${RUN_DIR}/${database}.${node}.dump"
 }
 

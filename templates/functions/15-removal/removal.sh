@@ -107,7 +107,7 @@ plan_removals() {
     lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
     if [[ -n "${lost}" ]]; then
       require_all_instances_lost "${database}" "${lost}"
-      warn "database ${database} has no data on ${HOST}, so ${HOST} leaves it too. If a disk is only unmounted, mount it first"
+      warn "database ${database} has no data on ${HOST}, so ${HOST} is removed from that database too. If a disk is only unmounted, mount it first"
       hosts+="${hosts:+,}${HOST}"
     fi
     if is_being_deleted "${database}" || ! has_node_outside "${database}" "${hosts}"; then
@@ -132,7 +132,7 @@ require_all_instances_lost() {
   intact=$(jq -r --arg host "${HOST}" --arg lost "${lost}" \
     '[.instances[]? | select(.host_id == $host).id] - $lost / "\n" | join(", ")' "${directory}/database.json")
   if [[ -n "${intact}" ]]; then
-    die 78 "the data of ${lost} is missing on ${HOST}, but that of ${intact} is not" \
+    die 78 "the data of ${lost} is missing on ${HOST}, but the data of ${intact} is still there" \
       'mount the missing disk, then run this script again'
   fi
 }

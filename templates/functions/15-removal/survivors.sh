@@ -126,7 +126,7 @@ repair_survivors() {
   if ((status == 78)); then
     die_diverged "${database}"
   elif ((status != 0)); then
-    die 75 "could not compare the rows of database ${database}, so its lost nodes stay" \
+    die 75 "could not compare the rows of database ${database}, so its lost nodes stay in the database" \
       'see the error above, then run this script again'
   fi
 }

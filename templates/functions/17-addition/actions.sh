@@ -196,7 +196,7 @@ accept_copies() {
   local nodes
   nodes=$(read_action '.nodes[]')
   if [[ -n "${nodes}" ]] && ! retry_once record_baseline "${database}" >/dev/null; then
-    warn "could not record the new nodes of database ${database} as complete. Take a backup, which does that"
+    warn "could not record the new nodes of database ${database} as complete. Take a backup, which records them"
   fi
   save_record "${database}" record
 }

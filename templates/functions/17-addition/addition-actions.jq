@@ -48,7 +48,7 @@ def describe_sending($kind; $request; $preparations):
 # Returns the lines of the plan that describe the changes to Spock's catalogs and to etcd that precede the update.
 # prepare_sources and mark_patroni_configs make those changes.
 def describe_preparations($copies):
-  [($copies | select(. != []) | "Edits Spock's catalogs: extends each node's own address, and leaves out the "
+  [($copies | select(. != []) | "Edits Spock's catalogs: adds each node's instances to its own connection string, and leaves out the "
       + "generated columns of \(map(.source) | unique | names) during the copy"),
     if needs_forced_update then
       "Uses force_update, which changes Patroni's etcd passwords. If it stalls, the primaries step down"
@@ -89,16 +89,16 @@ def addition:
       | del(.update, .hosts[$complete[]]) | .voters = $voters | .moved = $moves)};
 
 def completion: copied_nodes as $nodes | {action: "complete", $nodes,
-  details: (describe_slot_correction($nodes) + ["Lets its source replicate generated columns again"]),
+  details: (describe_slot_correction($nodes) + ["Lets the source node replicate generated columns again"]),
   text: (if .skips_verification then "Leave the data of \($nodes | names) as it was copied, as --skip-verification asks"
-    else "Give \($nodes | names) its replication sets, sequences, views and settings, and make its rows equal to its source's" end)};
+    else "Give \($nodes | names) its replication sets, sequences, views and settings, and make its rows match the node that it was copied from" end)};
 
 def verification: closed_nodes as $nodes | {action: "verify", $nodes,
   text: (if .skips_verification then "Leave \($nodes | names) unverified, as --skip-verification asks"
     else "Verify that \($nodes | names) replicates in both directions" end)};
 
 def acceptance: copied_nodes as $nodes | {action: "accept", $nodes, record: (.record | del(.copied)),
-  text: (if $nodes == [] then "Forget the copy of \(.record.copied | names), which has been lost again"
+  text: (if $nodes == [] then "Delete the record of the copied node \(.record.copied | names), which has been lost again"
     else "Record \($nodes | names) as complete" end)};
 
 def opening:
@@ -109,7 +109,7 @@ def opening:
     details: describe_sending("opening"; $request; []), reset_services: ($request | list_reset_services($hosts)),
     record: (.record | del(.closed, .update, .hosts[$hosts[]]))};
 
-def forgetting: {action: "forget", text: "Forget the closed node \(.record.closed | names), which has been lost again",
+def forgetting: {action: "forget", text: "Delete the record of the closed node \(.record.closed | names), which has been lost again",
   record: (.record | del(.closed, (select(.update.kind == "opening") | .update)))};
 
 def backup: {action: "back-up", text: "Take the first backups of \(.record.first_backups | names)",

@@ -247,7 +247,7 @@ repair_copies() {
   sources=$(for node in ${copied}; do read_profiles "${node}" '.profiles[.rebuilt].source | values'; done)
   if [[ -n "${sources}" ]]; then run_repair_script "${database}" --apply || status=$?; fi
   if ((status == 78)); then # the repair script has said what it is waiting for
-    info "Node ${copied//$'\n'/, } of database ${database} is not accepted yet, and a closed node stays closed. To go on with it as it is, add --skip-verification ${database}"
+    info "Node ${copied//$'\n'/, } of database ${database} is not accepted yet, because its rows may differ from the source node's. If it is closed to clients, it stays closed. To continue without a repair, add --skip-verification ${database}"
     exit 75
   elif ((status != 0)); then
     die 75 "could not show that node ${copied//$'\n'/, } of database ${database} has the rows of its source" \

@@ -14,7 +14,7 @@ def names: join(", ");
   elif .action == "open" then
     "\($id):\(.nodes[]) is closed to clients until it is complete",
     (select(.hosts != []) | "\($id) gets back the instances and services that it had on \(.hosts | names)")
-  elif .action == "complete" then "\($id):\(.nodes[]) gets its sequences and settings, and the rows of its source"
+  elif .action == "complete" then "\($id):\(.nodes[]) gets its sequences and settings, and the rows of the node that it is copied from"
   elif .action == "back-up" then "\($id) takes the first backups of its new nodes"
   else empty end,
   (.reset_services[]? | "\($id) loses the tokens and users of service \(.)")

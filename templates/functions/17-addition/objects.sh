@@ -37,7 +37,7 @@ restore_settings_and_grants() {
   if ! is_copy "${node}"; then return 0; fi
   statements=$(compare_objects "${database}" "${node}" | jq -c '.sql | values')
   if [[ -z "${statements}" ]]; then return 0; fi
-  info "Giving ${node} in database ${database} the settings and grants of its database back"
+  info "Restoring the database-level settings and grants on ${node} in database ${database}"
   while read -r sql; do
     sql=$(jq -r . <<<"${sql}")
     # Change: psql ALTER {DATABASE,ROLE} ... SET ... (on the rebuilt node: the settings of its database, and of roles in it)

@@ -14,7 +14,7 @@ require_cleared_hosts() {
   fi
   for host in ${hosts}; do
     if is_listed "${host}" "${cleared}"; then continue; fi
-    die 78 "${host} may still have the data of a dropped instance of database ${database}, on which the new one would start" \
+    die 78 "${host} may still have the data of a dropped instance of database ${database}, on which the new instance would start" \
       "on ${host}, run bash recover.sh, which sets that data aside. Then continue here"
   done
 }

@@ -82,7 +82,7 @@ plan_addition() {
   plan_actions "${database}"
   awaited=$(read_plan "${database}" '.awaited_hosts | join(", ")')
   if [[ -n "${awaited}" ]]; then
-    info "Database ${database} gets its nodes back once ${awaited} has joined too: with its name, they can only be added together"
+    info "Database ${database} gets its nodes back once ${awaited} has joined too: because of the database's name, the Control Plane can only add them together"
   elif is_true .cannot_add_again "${directory}/addition-plan.json"; then
     die 78 "the node of database ${database} that --rebuild names would not be added again" \
       'make sure that its hosts are up, and add --all'
@@ -203,7 +203,7 @@ require_safe_copies() {
   fi
   warn "pause writes to ${copied} until this script finishes: rows written while a node is added may never replicate"
   if [[ -z "${OPTIONS['--writes-paused']:-}" ]]; then
-    die 78 "cannot close the new nodes of ${copied} to clients: the API shows no pg_hba_conf, which came with 0.9" \
+    die 78 "cannot close the new nodes of ${copied} to clients: the API shows no pg_hba_conf, which needs Control Plane 0.9" \
       'pause the applications, then add --writes-paused'
   fi
 }

@@ -195,7 +195,7 @@ report_dropped_repositories() {
     (.request | repositories) - (.revised // .request | repositories) | map(.id // .type) | unique | join(", ")' \
     "${directory}/order.json")
   if [[ -n "${dropped}" ]]; then
-    warn "database ${database} no longer backs up to repository ${dropped}. Once that works, add it with a new id"
+    warn "database ${database} no longer backs up to repository ${dropped}. Once that repository is reachable, add it again with a new id"
   fi
 }
 
@@ -275,7 +275,7 @@ report_restore_point() {
   sql=$(sql_last_restored_commit created_at="${created_at}")
   time=$(retry_once query_instance "${database}" "${instance}" "${name}" "${sql}" 2>/dev/null) || time=''
   if [[ -n "${time}" ]]; then
-    info "Data loss: database ${database} is restored to ${time}, its last commit in the repository. Later ones are lost"
+    info "Data loss: database ${database} is restored to ${time}, its last commit in the repository. Later commits are lost"
   else
     warn "database ${database} is restored, but the time of its last commit could not be read. Check its newest rows"
   fi

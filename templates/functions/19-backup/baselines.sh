@@ -9,7 +9,7 @@ start_recording_baselines() {
   SCRATCH="${SCRATCH}/databases/all" record_baselines &
   BASELINE_JOB="$!"
   if ! timeout --foreground 15 tail --pid "${BASELINE_JOB}" --sleep-interval 0.1 --follow /dev/null; then
-    info 'Some databases have not answered yet. The next backup will have their records'
+    info 'Some databases have not answered yet. The next backup will include their replication sets and sequences'
   fi
 }
 
@@ -27,11 +27,11 @@ repeat_backup() {
     MISSING=$(<"${SCRATCH}/missing")
   else
     remove_partial_backup
-    warn "keeping ${BACKUP_FILE} as it was first saved. The next backup will have the records"
+    warn "keeping ${BACKUP_FILE} as it was first saved. The next backup will include the databases' latest replication sets and sequences"
   fi
 }
 
-wait_for_baselines() { wait "${BASELINE_JOB}" || warn 'could not record every database, for the reason above'; }
+wait_for_baselines() { wait "${BASELINE_JOB}" || warn 'could not save the replication sets and sequences of some databases; see the error above'; }
 
 # Saves the replication sets and sequences of the databases to etcd. The order is random, so that every database gets
 # its turn even if one backup does not have time for all of them.
@@ -39,7 +39,7 @@ record_baselines() {
   local databases database deadline
   deadline=$(get_deadline "${DEADLINE_FRESH}")
   if ! databases=$(list_databases_to_record | sort -R); then
-    warn "could not list the databases, so this backup has their replication sets and sequences as of the last one"
+    warn "could not list the databases, so this backup has their replication sets and sequences as of the previous backup"
     return 0
   fi
   for database in ${databases}; do

@@ -122,7 +122,7 @@ verify_off_host_copy() {
   run mkdir -p -- "${fetched}"
   # Change: ${program} ... ${target}<backup> ${RUN_DIR}/copy/
   if ! try_transfer "${program}" "${target}${name}" "${fetched}/" "${proxy}" && is_write_only_target "${name}"; then
-    warn "the copy in ${target} is not verified: the target accepted it, but does not let this host read. Fetch ${name} with another key now and then"
+    warn "the copy in ${target} is not verified: the target accepted it, but does not let this host read. Check it regularly by downloading ${name} with credentials that can read"
   elif [[ ! -e "${fetched}/${name}" ]]; then
     fail_rehearsal "has no copy that can be read back from ${target}"
   elif ! cmp -s -- "${sent}" "${fetched}/${name}"; then
@@ -144,6 +144,6 @@ verify_identity() {
   local encrypted="${BACKUP_FILE%/*}/encrypted/${BACKUP_FILE##*/}.age"
   if ! decode_backup 'age' <"${encrypted}" 2>/dev/null | cmp -s -- - "${BACKUP_FILE}"; then
     die 78 "the key in ${OPTIONS[--identity]} does not decrypt ${encrypted}" \
-      'find the key that matches before.recipients, or put the public key of this one there and compile again'
+      'find the key that matches before.recipients, or add the public half of this key to before.recipients and compile again'
   fi
 }

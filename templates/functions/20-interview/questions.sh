@@ -34,7 +34,7 @@ ask_for_file() (
   while true; do
     path=$(ask "${question}" "${default}")
     if [[ "${path}" == *AGE-SECRET-KEY-* ]]; then
-      info 'That is a key, and it is now on your screen. To paste it unseen, press Enter first.'
+      info 'That is a key, not a path, and it is now on your screen. To paste a key without showing it, press Enter first.'
       continue
     fi
     path="${path/#\~\///root/}"
@@ -71,7 +71,7 @@ ask_about_hosts() {
   info '  return     the machine or its Control Plane is down, but its disk is intact. If unsure, choose this: you can change it later'
   info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
   info '  retire     it stays off for good, and no machine replaces it'
-  if [[ -n "${reattachable}" ]]; then info '  reattach   a server whose etcd data alone is damaged'; fi
+  if [[ -n "${reattachable}" ]]; then info '  reattach   it is a server, and only its etcd data is damaged'; fi
   earlier=$(format_decisions)
   if [[ -n "${earlier}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${earlier// /, }"; fi
   for host in "${open[@]}"; do
@@ -86,9 +86,9 @@ ask_about_partition() {
   local confirmed="${1:-}"
   local typed
   info "Could the other servers have kept running after ${HOST} lost contact with them?"
-  info '  no         they went down at that moment, as in a power cut, and have been off since. Surviving primaries go on'
+  info '  no         they stopped when contact was lost (e.g. a power failure) and stayed off. Surviving primaries remain primary'
   info '  yes        a replica may have taken over there. Nodes with replicas stay read-only until all instances are compared'
-  info '  not sure   the same as yes. It can prolong the outage, but waits for every instance whose host you have not given up'
+  info '  not sure   the same as yes. It can prolong the outage, but waits for every instance, except on hosts that you replace or retire'
   if [[ -n "${confirmed}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${confirmed}"; fi
   typed=$(ask_to_choose 'Could they have kept running?' "${confirmed:-not sure}" no yes 'not sure')
   if [[ "${typed}" != 'no' ]]; then OPTIONS['--hold-promotions']='yes' ANSWERS['--hold-promotions']=''; fi

@@ -12,9 +12,9 @@ report_images_to_keep() {
   run write_file plan-recovery/images <<<"${images}"
   info "Without a registry, a new machine needs these images (see no-registry.md): ${images//$'\n'/ }"
   if [[ "${manifests}" == "${DATA_DIR}/manifests/"* ]]; then
-    info "Offline, it also needs a copy of ${DATA_DIR}/manifests"
+    info "Without internet access, a new machine also needs a copy of ${DATA_DIR}/manifests"
   elif [[ -n "${manifests}" ]]; then
-    info "It also needs a copy of ${manifests}, at the same path"
+    info "A new machine also needs a copy of ${manifests}, at the same path"
   fi
   if [[ "${own}" == *@* ]] && ! has_version_tag "${own}"; then
     warn "only the digest of ${own} says which version it is, and docker load may not restore a digest: give the image a version tag in the stack file"
@@ -64,7 +64,7 @@ has_slow_revival() { is_true '.Swarm.Cluster.Spec.Raft.SnapshotInterval > 5' <<<
 
 offer_quick_revival() {
   if ! has_slow_revival; then return 0; fi
-  info 'Reviving this Swarm would keep its databases down 10 to 20 s longer than necessary. To prevent that, run: bash set-up.sh --apply --quick-revival'
+  info 'Recovering this Swarm from a loss of quorum would keep its databases down 10 to 20 s longer than necessary. To prevent that, run: bash set-up.sh --apply --quick-revival'
 }
 
 shorten_revival() {
