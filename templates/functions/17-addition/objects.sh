@@ -21,8 +21,8 @@ compare_objects() {
   local database="$1" node="$2"
   local name
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
-  read_profiles "${node}" .profiles | add_objects "${database}" "${name}" | add_baseline "${database}" "${node}" \
-    | jq_compare_objects -c \
+  read_profiles "${node}" .profiles | add_objects "${database}" "${name}" \
+    | add_baseline "${database}" "${node}" | jq_compare_objects -c \
     || die 75 "could not compare ${database}:${node} with its source" 'run this script again'
 }
 

@@ -13,7 +13,8 @@ plan_lost_instance_removals() {
     lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
     if [[ -n "${lost}" ]]; then require_all_instances_lost "${database}" "${lost}"; fi
     # shellcheck disable=SC2016  # a jq variable
-    if is_being_deleted "${database}" || { [[ -n "${lost}" ]] && ! has_node_outside "${database}" "${HOST}"; } \
+    if is_being_deleted "${database}" \
+      || { [[ -n "${lost}" ]] && ! has_node_outside "${database}" "${HOST}"; } \
       || { is_deletion_confirmed "${database}" && is_deleted_since_backup "${database}"; }; then
       DELETIONS+=("${database}")
     elif [[ -z "${lost}" ]]; then

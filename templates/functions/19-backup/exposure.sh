@@ -24,7 +24,9 @@ list_exposure() {
   describe_quorum 'etcd' | assess_losses "${down}" "${voters}"
   assess_orchestrator_losses "${down}" "${hosts}"
   for key in ${LIVE_KEYS}; do
-    if [[ "${key}" == /databases/* ]]; then describe_database "${key##*/}" | assess_losses "${down}" "${voters}"; fi
+    if [[ "${key}" == /databases/* ]]; then
+      describe_database "${key##*/}" | assess_losses "${down}" "${voters}"
+    fi
   done
 }
 

@@ -167,7 +167,9 @@ assess_orchestrator_losses() {
   local managers
   managers=$(jq -nc 'input as $hosts | [input.Swarm.RemoteManagers[]? as $manager
     | first($hosts[] | select(.cohort.member_id == $manager.NodeID).id) // $manager.Addr]' <<<"${hosts} ${DOCKER_INFO}")
-  if [[ "${managers}" != '[]' ]]; then describe_quorum Swarm | assess_losses "${down}" "${managers}"; fi
+  if [[ "${managers}" != '[]' ]]; then
+    describe_quorum Swarm | assess_losses "${down}" "${managers}"
+  fi
 }
 
 # Prints what pgBackRest says about a repository of an instance on this host, as JSON.
