@@ -24,7 +24,8 @@ get_obstacles() {
     --arg offset "${offset}" --arg host "${HOST}" --argjson accepts_any_name "${accepts_any_name}"
 }
 
-# Warns about the first ten problems that could make the copy of a node fail. Reads the result of get_obstacles.
+# Warns about the first ten problems that could make the copy of a node fail. Reads the result of
+# get_obstacles.
 warn_of_obstacles() {
   local database="$1"
   local text

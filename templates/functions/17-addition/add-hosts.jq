@@ -1,4 +1,5 @@
-# Adds $hosts back to an API request, in the nodes and services that they had before their removal, which $record lists.
+# Adds $hosts back to an API request, in the nodes and services that they had before their removal, which $record
+# lists.
 # A node that no longer exists is copied from the $chosen node, or else from the surviving node that had the most
 # commits at the time of the removal.
 def add_host($host; $saved; key):

@@ -34,8 +34,8 @@ check_rebuilds() {
   printf '%s' "${figures}" | run write_file plan-recovery/obstacles
 }
 
-# Prints the problems that could prevent rebuilding any one node of a database from the others (see get_obstacles), or
-# fails.
+# Prints the problems that could prevent rebuilding any one node of a database from the others (see
+# get_obstacles), or fails.
 get_obstacles_of_any_loss() {
   local database="$1"
   local database_file="${SCRATCH}/rehearsed.json" survivors

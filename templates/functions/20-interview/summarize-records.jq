@@ -1,5 +1,5 @@
-# Summarizes the recovery's records in etcd for recover.sh. Reads the result of read_records, and prints seven fields,
-# separated by semicolons:
+# Summarizes the recovery's records in etcd for recover.sh. Reads the result of read_records, and prints
+# seven fields, separated by semicolons:
 #   1   the client hosts that have a quarantined instance
 #   2   the retired hosts, which no machine will replace
 #   3   the databases that are waiting to be restored

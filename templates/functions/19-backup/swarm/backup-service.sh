@@ -160,8 +160,8 @@ require_revivable_swarm() {
   require_safe_revival
 }
 
-# Prints the Swarm's row in the fault tolerance table (see list_exposure), given the API's list of hosts. A manager that
-# is not a Control Plane host is shown by its address.
+# Prints the Swarm's row in the fault tolerance table (see list_exposure), given the API's list of hosts. A
+# manager that is not a Control Plane host is shown by its address.
 assess_orchestrator_losses() {
   local down="$1" hosts="$2"
   local managers
