@@ -43,3 +43,11 @@ export const partOfRole: Readonly<Record<Role, PartName>> = {
 export function getPartTitle(part: PartName, repairsRows: boolean): string {
   return part === 'repair' && !repairsRows ? 'Row comparison' : partTitles[part];
 }
+
+const rejoiningRoles: readonly Role[] = ['reattach', 'client-swarm', 'client-restart', 'clients'];
+
+/** What recover.sh prints before a script. Hosts rejoin after quorum is back, but are reviewed with it. */
+export function getPrintedTitle(role: Role, repairsRows: boolean): string {
+  if (rejoiningRoles.includes(role)) return 'Rejoining hosts';
+  return getPartTitle(partOfRole[role], repairsRows);
+}

@@ -25,7 +25,7 @@ interface Use {
 
 /** Its status is its answer. The table of recover.sh has some that also find a row. */
 const isPredicate = (name: string) =>
-  /^(is|are|has|can|may|must|needs|was|covers)_|^find_(reattachment|\w+_(server|client)|other_host|replacement)$/u.test(
+  /^(is|are|has|can|may|must|needs|was|covers)_|^find_(reattachment|\w+_(server|client)|pending_script_elsewhere|host_to_replace)$/u.test(
     name,
   );
 

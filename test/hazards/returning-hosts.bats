@@ -68,7 +68,7 @@ load ../scripts/case
 @test "a host that already votes with another disk is refused" {
   world_before "${reattach}"
   in_world add_member "$(get_state current)" host-2
-  refused 78 'but not with this disk' "${reattach}"
+  refused 78 'but it joined with a different disk' "${reattach}"
 }
 
 @test "a host that cannot reach the restored etcd is told to retry, not to remove itself" {

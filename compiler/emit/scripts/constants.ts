@@ -5,7 +5,7 @@ import type { Host } from '../../cluster/hosts.ts';
 import { apiTls, apiUrl, clientUrl, peerUrl, runName, swarmAddress } from '../../plan/addresses.ts';
 import { digestFamily } from '../../plan/identity.ts';
 import type { Plan, Script } from '../../plan/ir.ts';
-import { getPartTitle, partOfRole } from '../../plan/parts.ts';
+import { getPrintedTitle } from '../../plan/parts.ts';
 import { hasDisk } from '../../plan/scripts.ts';
 import { sh } from '../templates.ts';
 import type { ScriptView } from './view.ts';
@@ -76,7 +76,7 @@ export function getScriptConstants({ cluster }: Plan, script: Script, view: Scri
   const stackPrefix = `${cluster.stack}_`;
   const locate = (path: string) => posix.relative(posix.dirname(`/${script.path}`), `/${path}`);
   return {
-    PART: getPartTitle(partOfRole[script.role], view.repairsRows),
+    PART: getPrintedTitle(script.role, view.repairsRows),
     HOST: host.id,
     ADDRESS: host.address,
     MACHINE_ID: host.machineId ?? '',
