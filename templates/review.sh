@@ -63,7 +63,7 @@ check_missing_files() {
     if [[ -n "${path}" ]]; then report_mismatch "${path}" 'missing or not a regular file'; fi
   done <<<"${missing}"
   for host in "${HOST_OF_SCRIPT[@]}"; do
-    if is_host_left_out "${host}"; then omitted["${host}"]=$((${omitted["${host}"]:-0} + 1)); fi
+    if is_host_omitted_from_bundle "${host}"; then omitted["${host}"]=$((${omitted["${host}"]:-0} + 1)); fi
   done
   for host in "${!omitted[@]}"; do
     echo "Not included, because they run on ${host}: ${omitted["${host}"]} scripts"

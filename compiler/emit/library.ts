@@ -84,7 +84,7 @@ const converters: Readonly<Record<string, (path: string) => string>> = {
     const text = `${indent(code)}\nSQL`;
     // SQL without parameters is a variable, because using that starts no process and cannot fail.
     return /:'\w+'/u.test(code)
-      ? `${comment}sql_${name}() {\n  fill_sql "$@" <<'SQL'\n${text}\n}\n`
+      ? `${comment}sql_${name}() {\n  substitute_sql_parameters "$@" <<'SQL'\n${text}\n}\n`
       : `${comment}IFS= read -rd '' SQL_${name.toUpperCase()} <<'SQL' || true\n${text}\n`;
   },
 };

@@ -20,10 +20,10 @@ start_backup_checks() {
   done
 }
 
-# Like is_responding, but also records a path whose file system hangs, so that the report can name it.
+# Like is_file_system_responding, but also records a path whose file system hangs, so that the report can name it.
 is_backup_reachable() {
   local path="$1"
-  if is_responding "${path}"; then return 0; fi
+  if is_file_system_responding "${path}"; then return 0; fi
   printf '%s\n' "${path}" >>"${SCRATCH}/probes/hanging"
   return 1
 }
@@ -60,7 +60,7 @@ check_backup_file() {
   if is_one_of "${kind}" saved raw; then require_etcd_tools 'etcdutl'; fi
   open_backup "${file}" "${directory}" & # run as a job, because errexit does not apply within a condition
   wait "$!" || status="$?"
-  if ((status == 78)) && [[ "${kind}" == 'saved' ]] && ! has_valid_trailer "${file}"; then
+  if ((status == 78)) && [[ "${kind}" == 'saved' ]] && ! has_valid_snapshot_checksum "${file}"; then
     echo 'checksum bad'
   elif ((status == 78)) && [[ "${kind}" != 'encrypted' ]]; then # else the key may just be wrong
     echo 'kind broken'

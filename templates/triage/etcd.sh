@@ -10,9 +10,9 @@ get_client_urls() {
 
 # Prints "DATABASE:NODE held" for each database node on which a recovery blocks promotion. Reads both the files in
 # plan-recovery/holds and etcd, because etcd has the complete list but answers only while it has a leader.
-collect_holds() {
+collect_blocked_promotions() {
   local endpoints
-  list_hold_files | sed 's/$/ held/'
+  list_blocked_promotions | sed 's/$/ held/'
   endpoints=$(get_client_urls)
   ETCDCTL_ENDPOINTS="${endpoints}" etcdctl_within "${LIMIT}" get --prefix --keys-only plan-recovery/holds/ \
     | sed -n 's,^plan-recovery/holds/\(.*\),\1 held,p'

@@ -13,7 +13,7 @@ start_data_probes() {
   start_probe recoveries collect_recoveries
   if [[ "${MODE}" == 'client' ]]; then return; fi
   start_probe data collect_data_files
-  start_probe holds collect_holds
+  start_probe holds collect_blocked_promotions
   start_probe closed list_closed_nodes
   start_probe alarm collect_alarm
   if [[ -d certificates ]]; then start_check certificates 'the etcd certificates are valid' check_certificates; fi
@@ -51,7 +51,7 @@ check_certificates() {
     if expiry=$(get_earliest_expiry "certificates/${name}.crt"); then echo "${name} ${expiry}"; fi
   done
   require_valid_certificates certificates
-  require_certified_address certificates
+  require_address_in_certificate certificates
 }
 
 # Describes the local etcd data from file metadata only, because a running etcd has its database file locked.
@@ -94,7 +94,7 @@ collect_recoveries() {
   done
 }
 
-create_copy_dir() {
+create_dir_for_etcd_copy() {
   local parent="$1"
   local resolved
   resolved=$(realpath -m -- "${parent}")

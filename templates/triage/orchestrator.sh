@@ -67,7 +67,7 @@ has_reachable_manager() {
   local -a managers
   listing=$(get_docker_info '[.Swarm.RemoteManagers[]?.Addr] | join(" ")')
   read -ra managers <<<"${listing}"
-  listening=$(get_listening "${LIMIT}" "${managers[@]}")
+  listening=$(get_listening_endpoints "${LIMIT}" "${managers[@]}")
   [[ -z "${listing}" || -n "${listening}" ]]
 }
 
@@ -80,13 +80,13 @@ has_expired() {
 
 collect_replicas() { with_timeout "${LIMIT}" docker service ls --format '{{.Name}} {{.Replicas}}'; }
 
-has_guard_drop_in() {
+has_start_guard_drop_in() {
   local unit="$1"
   [[ -s "/etc/systemd/system/${unit}.d/plan-start-guard.conf" ]]
 }
 
-require_installed_guard() {
-  if ! has_guard_drop_in "${SERVICE}"; then
+require_start_guard_installed() {
+  if ! has_start_guard_drop_in "${SERVICE}"; then
     die 78 'the start guard is not installed, so servers may start with old data after a recovery' \
       "power on returning servers one at a time; once the cluster is healthy, run install-timer-on-${HOST}.sh"
   fi

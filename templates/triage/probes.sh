@@ -29,14 +29,14 @@ wait_for_probes() {
   local seconds="$1"
   local started="${SECONDS}" running
   while running=$(jobs -rp) && [[ -n "${running}" ]] && ((SECONDS - started <= seconds)); do
-    if ((SECONDS - started > LIMIT)) && ! has_awaited_probe "${running}"; then break; fi
+    if ((SECONDS - started > LIMIT)) && ! has_required_probe_running "${running}"; then break; fi
     sleep 0.1
   done
   disown -a # or bash would report each killed job
   kill_descendants "$$"
 }
 
-has_awaited_probe() {
+has_required_probe_running() {
   local running="$1"
   local pid
   for pid in "${AWAITED_PROBES[@]}"; do

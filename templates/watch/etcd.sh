@@ -20,7 +20,7 @@ probe_health() {
 
 # Prints the host, health, client URL and peer URL of every server address. Each member is probed directly, because
 # its peers count it as active for minutes after a power cut.
-probe_all_members() { ask_each "${!ENDPOINTS[*]}" probe_endpoint; }
+probe_all_members() { query_each_in_parallel "${!ENDPOINTS[*]}" probe_endpoint; }
 
 probe_endpoint() {
   local index="$1"
@@ -115,10 +115,10 @@ check_quorum() {
     PERFORMANCE_DATA+=" voters=${voters} needed=${quorum}"
   fi
   if [[ "${leader}" == 0 ]]; then
-    add_result "${CRITICAL}" 'etcd has no leader: run triage.sh'
+    add_check_result "${CRITICAL}" 'etcd has no leader: run triage.sh'
     return
   elif [[ "${leader}" == 'unknown' ]] || ((voters == 0)); then
-    add_result "${UNKNOWN}" 'could not determine the state of etcd: run triage.sh'
+    add_check_result "${UNKNOWN}" 'could not determine the state of etcd: run triage.sh'
     return
   fi
   for name in "${VOTERS[@]}"; do
@@ -130,9 +130,9 @@ check_quorum() {
   add_metric etcd_losses_tolerated "${tolerated}" 'Number of further member failures that quorum would survive.'
   PERFORMANCE_DATA+=" tolerated=${tolerated}"
   if ((tolerated > 0)); then
-    add_result "${OK}" "${healthy} of ${voters} voters healthy"
+    add_check_result "${OK}" "${healthy} of ${voters} voters healthy"
   else
-    add_result "${WARNING}" "${healthy} of ${voters} voters healthy, one more failure would lose quorum"
+    add_check_result "${WARNING}" "${healthy} of ${voters} voters healthy, one more failure would lose quorum"
   fi
 }
 
@@ -140,7 +140,7 @@ check_membership() {
   if ((${#VOTERS[@]} == 0)); then return 0; fi # check_quorum has already reported the failure
   add_metric etcd_unknown_members "${#UNKNOWN_MEMBERS[@]}" 'Number of members that are not servers in this bundle.'
   if ((${#UNKNOWN_MEMBERS[@]} > 0)); then
-    add_result "${WARNING}" "etcd members unknown to this bundle (${UNKNOWN_MEMBERS[*]}): update the inventory and recompile"
+    add_check_result "${WARNING}" "etcd members unknown to this bundle (${UNKNOWN_MEMBERS[*]}): update the inventory and recompile"
   fi
 }
 
@@ -151,12 +151,12 @@ check_storage() {
   if [[ -z "${HEALTHY_URL}" ]]; then return 0; fi # check_quorum has already reported the failure
   response=$(fetch_from_member "${HEALTHY_URL}/health?serializable=true")
   if [[ "${response}" =~ \"reason\":\"ALARM\ ([A-Z]+) ]]; then
-    add_result "${CRITICAL}" "etcd has raised the ${BASH_REMATCH[1]} alarm and rejects writes"
+    add_check_result "${CRITICAL}" "etcd has raised the ${BASH_REMATCH[1]} alarm and rejects writes"
     add_metric etcd_alarm_active 1 "${alarm_help}"
   elif [[ "${response}" == '{"health":"true"'* ]]; then
     add_metric etcd_alarm_active 0 "${alarm_help}"
   else
-    add_result "${UNKNOWN}" 'could not read the etcd alarms'
+    add_check_result "${UNKNOWN}" 'could not read the etcd alarms'
   fi
 
   response=$(fetch_from_member "${HEALTHY_URL}/metrics" | awk '
@@ -164,7 +164,7 @@ check_storage() {
     $1 == "etcd_server_quota_backend_bytes" { quota = $2 }
     END { if (size > 0 && quota > 0) printf "%.0f %.0f", size, quota }')
   if [[ -z "${response}" ]]; then
-    add_result "${UNKNOWN}" 'could not read the etcd quota'
+    add_check_result "${UNKNOWN}" 'could not read the etcd quota'
     return
   fi
   read -r size quota <<<"${response}"
@@ -173,6 +173,6 @@ check_storage() {
   add_metric etcd_quota_bytes "${quota}" 'Size at which etcd stops accepting writes.'
   PERFORMANCE_DATA+=" quota_used=${percent}%"
   if ((percent >= 80)); then
-    add_result "${WARNING}" "etcd uses ${percent}% of its quota: compact and defragment it"
+    add_check_result "${WARNING}" "etcd uses ${percent}% of its quota: compact and defragment it"
   fi
 }

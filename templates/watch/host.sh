@@ -47,17 +47,17 @@ check_expiry() {
   local kind="$1" metric="$2" expiry days remaining
   shift 2
   if ! expiry=$(get_earliest_expiry "$@"); then
-    add_result "${UNKNOWN}" "could not read an ${kind} certificate"
+    add_check_result "${UNKNOWN}" "could not read an ${kind} certificate"
     return
   fi
   days=$(((expiry - NOW) / DAY))
   add_metric "${metric}_expiry_timestamp_seconds" "${expiry}" "When the first ${kind} certificate on this host expires."
   PERFORMANCE_DATA+=" ${metric}_days=${days}"
   if ((expiry <= NOW)); then
-    add_result "${CRITICAL}" "an ${kind} certificate has expired"
+    add_check_result "${CRITICAL}" "an ${kind} certificate has expired"
   else
     remaining=$(format_count "${days}" day)
-    add_result "$((days < 7 ? CRITICAL : days < 30 ? WARNING : OK))" "an ${kind} certificate expires in ${remaining}"
+    add_check_result "$((days < 7 ? CRITICAL : days < 30 ? WARNING : OK))" "an ${kind} certificate expires in ${remaining}"
   fi
 }
 
@@ -79,7 +79,7 @@ check_api_certificates() {
   if [[ "${handshake}" == *'-----END CERTIFICATE-----'* ]]; then
     check_expiry API api_certificate "${ca}" "${certificate}" <(printf '%s\n' "${handshake}")
   else
-    add_result "${UNKNOWN}" "could not read the certificate of ${url}"
+    add_check_result "${UNKNOWN}" "could not read the certificate of ${url}"
     check_expiry API api_certificate "${ca}" "${certificate}"
   fi
 }
@@ -102,10 +102,10 @@ get_status_field() {
 check_age() {
   local subject="$1" metric="$2" timestamp="$3" max_age="$4" age elapsed
   if [[ ! "${timestamp}" =~ ^[1-9][0-9]*$ ]]; then
-    add_result "${WARNING}" "no ${subject} found"
+    add_check_result "${WARNING}" "no ${subject} found"
     return
   elif ((timestamp > NOW + 300)); then
-    add_result "${WARNING}" "the last ${subject} is dated in the future: check the clock"
+    add_check_result "${WARNING}" "the last ${subject} is dated in the future: check the clock"
     return
   fi
   age=$((NOW - timestamp))
@@ -116,13 +116,13 @@ check_age() {
   fi
   add_metric "${metric}_timestamp_seconds" "${timestamp}" "Time of the last ${subject} on this host."
   PERFORMANCE_DATA+=" ${metric}_age=${age}s"
-  add_result "$((age >= max_age ? WARNING : OK))" "last ${subject} ${elapsed} ago"
+  add_check_result "$((age >= max_age ? WARNING : OK))" "last ${subject} ${elapsed} ago"
 }
 
 check_backup() {
   local file candidate timestamp='' completeness='no' problem='the last backup is incomplete: see plan-recovery/log'
-  if ! is_responding plan-recovery/snapshots; then
-    add_result "${UNKNOWN}" "the file system of ${PWD}/plan-recovery/snapshots does not respond"
+  if ! is_file_system_responding plan-recovery/snapshots; then
+    add_check_result "${UNKNOWN}" "the file system of ${PWD}/plan-recovery/snapshots does not respond"
     return
   elif file=$(get_status_field backup file); then
     if [[ -f "${file}" ]]; then
@@ -140,7 +140,7 @@ check_backup() {
     problem="a bare etcd snapshot cannot restore a new machine: run install-timer-on-${HOST}.sh"
   fi
   if [[ -n "${file}" ]]; then
-    add_flag backup_complete "${completeness}" yes 'Whether the last backup holds everything that a restore needs.' \
+    add_boolean_metric backup_complete "${completeness}" yes 'Whether the last backup holds everything that a restore needs.' \
       "${problem}"
   fi
   check_age backup snapshot "${timestamp}" "${BACKUP_MAX_AGE}"
@@ -153,26 +153,26 @@ check_off_host_copy() {
   if timestamp=$(get_status_field off-host-copy time); then
     check_age 'off-host copy' off_host_copy "${timestamp}" "${BACKUP_MAX_AGE}"
   else
-    add_result "${WARNING}" 'no off-host copy found, so losing every server loses everything'
+    add_check_result "${WARNING}" 'no off-host copy found, so losing every server loses everything'
   fi
 }
 
 # Prints DATABASE:NODE for each database node on which a recovery on this host still blocks the promotion of a primary.
-list_hold_files() {
+list_blocked_promotions() {
   local file
   for file in plan-recovery/holds/*:*; do
     if [[ -e "${file}" && "${file}" != *.new ]]; then printf '%s\n' "${file##*/}"; fi
   done
 }
 
-check_holds() {
+check_blocked_promotions() {
   local listing
   local -a holds
-  listing=$(list_hold_files)
+  listing=$(list_blocked_promotions)
   mapfile -t holds < <(printf '%s' "${listing}")
   add_metric promotion_holds "${#holds[@]}" 'Number of database nodes that a recovery on this host keeps read-only.'
   if ((${#holds[@]} > 0)); then
-    add_result "${CRITICAL}" "a recovery keeps database nodes read-only (${holds[*]}): run sudo bash recover.sh on ${HOST}"
+    add_check_result "${CRITICAL}" "a recovery keeps database nodes read-only (${holds[*]}): run sudo bash recover.sh on ${HOST}"
   fi
 }
 
@@ -180,11 +180,11 @@ check_holds() {
 # old etcd data and only be blocked from starting.
 check_recovery() {
   local directory state='none' unfinished=0
-  directory=$(get_current_run plan-recovery)
+  directory=$(get_current_recovery_dir plan-recovery)
   if [[ -n "${directory}" ]]; then state=$(get_recovery_state "${directory}"); fi
   if is_one_of "${state}" begun restored started cleared rolling-back; then
     unfinished=1
-    add_result "${WARNING}" "recovery ${directory##*/} is unfinished (${state}): run bash recover.sh --status on ${HOST}"
+    add_check_result "${WARNING}" "recovery ${directory##*/} is unfinished (${state}): run bash recover.sh --status on ${HOST}"
   fi
   add_metric recovery_unfinished "${unfinished}" 'Whether a recovery or its rollback is unfinished on this host.'
 }
@@ -198,14 +198,14 @@ list_closed_nodes() {
   done
 }
 
-check_closed_nodes() {
+check_nodes_closed_to_clients() {
   local listing
   local -a nodes
   listing=$(list_closed_nodes)
   mapfile -t nodes < <(printf '%s' "${listing}")
   add_metric closed_nodes "${#nodes[@]}" 'Number of new database nodes that a recovery on this host keeps closed to clients.'
   if ((${#nodes[@]} > 0)); then
-    add_result "${WARNING}" "new database nodes are closed to clients (${nodes[*]}): unless a recovery script is running, run bash recover.sh on ${HOST}"
+    add_check_result "${WARNING}" "new database nodes are closed to clients (${nodes[*]}): unless a recovery script is running, run bash recover.sh on ${HOST}"
   fi
 }
 
@@ -215,7 +215,7 @@ check_rehearsal() {
   check_age rehearsal rehearsal "${timestamp}" "$((14 * DAY))"
   if [[ -z "${timestamp}" ]]; then return 0; fi
   result=$(get_status_field rehearsal result)
-  add_flag rehearsal_success "${result}" passed 'Whether the last rehearsal on this host passed.' 'the last rehearsal failed'
+  add_boolean_metric rehearsal_success "${result}" passed 'Whether the last rehearsal on this host passed.' 'the last rehearsal failed'
   if [[ "${result}" == 'passed' ]]; then
     PERFORMANCE_DATA+=' rehearsal_passed=1'
   else
@@ -225,7 +225,7 @@ check_rehearsal() {
 
 # Warns if the stack file has a placement constraint for a Swarm node that no longer exists. Deploying that file would
 # stop the Control Plane of the replaced host, which can cost the cluster its quorum.
-check_node_pins() {
+check_stack_node_constraints() {
   local stack_file="$1" pins nodes swarm_info id fix='correct it'
   local -a stale=()
   if [[ ! -f "${stack_file}" ]]; then return 0; fi # usually only one manager has it
@@ -235,7 +235,7 @@ check_node_pins() {
     # A worker cannot list nodes, and cannot deploy a stack either.
     swarm_info=$(timeout -k 1 3 'docker' 'info' --format '{{json .}}' 2>/dev/null)
     if [[ "${swarm_info}" != *'"LocalNodeState":"active"'* || "${swarm_info}" != *'"ControlAvailable":false'* ]]; then
-      add_result "${UNKNOWN}" "could not list the Swarm nodes to check ${stack_file}"
+      add_check_result "${UNKNOWN}" "could not list the Swarm nodes to check ${stack_file}"
     fi
     return
   fi
@@ -245,7 +245,7 @@ check_node_pins() {
   add_metric stack_stale_nodes "${#stale[@]}" 'Number of node IDs in the stack file that are not in the Swarm.'
   if ((${#stale[@]} > 0)); then
     if [[ -f "${stack_file}.corrected" ]]; then fix="replace it with ${stack_file}.corrected"; fi
-    add_result "${WARNING}" "${stack_file} pins nodes that no longer exist (${stale[*]}): ${fix} before the next deploy"
+    add_check_result "${WARNING}" "${stack_file} pins nodes that no longer exist (${stale[*]}): ${fix} before the next deploy"
   fi
 }
 
@@ -253,9 +253,9 @@ check_start_guard() {
   local row unit installed='no'
   row=$(get_local_endpoint)
   read -r _ _ unit _ <<<"${row}"
-  if has_guard_drop_in "${unit}"; then
+  if has_start_guard_drop_in "${unit}"; then
     installed='yes'
   fi
-  add_flag start_guard_installed "${installed}" yes 'Whether the start guard is installed.' \
+  add_boolean_metric start_guard_installed "${installed}" yes 'Whether the start guard is installed.' \
     "the start guard is not installed: run install-timer-on-${HOST}.sh"
 }

@@ -6,7 +6,7 @@ exit_unknown() {
   exit "${UNKNOWN}"
 }
 
-add_result() {
+add_check_result() {
   local status="$1" message="$2"
   MESSAGES[status]+="${message}; "
 }
@@ -23,13 +23,13 @@ add_metric() {
 }
 
 # Adds a metric that is 1 if a value is the expected one, and otherwise 0 with a warning.
-add_flag() {
+add_boolean_metric() {
   local metric="$1" value="$2" expected="$3" help="$4" warning="$5"
   if [[ "${value}" == "${expected}" ]]; then
     add_metric "${metric}" 1 "${help}"
   else
     add_metric "${metric}" 0 "${help}"
-    add_result "${WARNING}" "${warning}"
+    add_check_result "${WARNING}" "${warning}"
   fi
 }
 

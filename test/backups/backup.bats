@@ -26,7 +26,7 @@ load case
   mkfs.ext4 -q -b 4096 "${image}"
   mount_at "${BACKUPS}" -o loop "${image}"
   back_up
-  refute grep -q 'call_tar --create' "${DATA}/plan-recovery/log"
+  refute grep -q 'run_tar_on_backup --create' "${DATA}/plan-recovery/log"
   cd "${BATS_TEST_TMPDIR}"
   tar -xf "$(newest)"
   jq -r '.files | to_entries[] | "\(.value)  \(.key)"' manifest.json | sha256sum --check - manifest.sha256

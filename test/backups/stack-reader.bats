@@ -64,7 +64,7 @@ YAML
 @test "variables get their defaults, and only the external objects in use are listed" {
   run read_stack_file <(printf '%s\n' 'a: ${X:-1}.${Y-2}${Z:+3}.$${W:-4}')
   assert_output $'/a\t1.2.${W:-4}'
-  run list_external_objects "$(read_stack_file <(printf '%s\n' \
+  run list_stack_external_resources "$(read_stack_file <(printf '%s\n' \
     'services: {a: {secrets: [key, {source: old}, own], configs: [cfg], networks: [host, lan]}}' \
     'secrets: {key: {external: true}, old: {external: {name: older}}, unused: {external: true}, own: {file: x}}' \
     'configs: {cfg: {external: true, name: cfg-2}}' 'networks: {host: {external: true}, lan: {external: false}}'))"

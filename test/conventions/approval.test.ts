@@ -17,7 +17,7 @@ test('only the repair script can write rows, and only to apply a plan or to undo
     expect(path).toMatch(/\/repair-on-/u);
     expect(listCallers('SQL_WRITE_ROWS')).toEqual(['change_nodes']);
     expect(listCallers('sql_change_nodes')).toEqual(['change_nodes']);
-    expect(listCallers('SQL_FIND_UNAPPROVED')).toEqual(['plan_repair', 'change_nodes']);
+    expect(listCallers('SQL_FIND_UNAPPROVED')).toEqual(['plan_row_repair', 'change_nodes']);
     expect(listCallers('change_nodes')).toEqual(['apply_plan', 'undo_repair']);
     expect(listCallers('apply_plan')).toEqual(['repair_database']);
   }

@@ -39,36 +39,36 @@ const wrappers =
 
 /** Commands that look like changes but are none, as `FUNCTION: COMMAND`. */
 const harmless = [
-  /^(step|poll_until|retry_once|start_job|clean_up|ask_each|is_successful|get_response): \$/u, // the function is judged where it is named
-  /^assess_consequences: describe_consequences$/u, // it is judged in the scripts that have one
+  /^(step|poll_until|retry_once|start_job|clean_up|query_each_in_parallel|is_successful|get_output_allowing_failure): \$/u, // the function is judged where it is named
+  /^assess_planned_effects: describe_consequences$/u, // it is judged in the scripts that have one
   /^log: > \$\{LOG_FILE/u,
   /^(start|notify)_heartbeat: (>|mkfifo|disown) /u, // a pipe
   /^print_version: \$\{program\} (--)?version$/u,
-  /^has_options: \$@$/u, // df and find, with options that only print
+  /^has_support_for_options: \$@$/u, // df and find, with options that only print
   /^get_tool_version: \$@$/u, // prints the version
   /^decode_backup: \$\{decoder\} -dc$/u, // a decompressor, to standard output
   /^call_rclone: rclone /u, // lists features; transfers go through run
   /^get_repository_info: .* pgbackrest info /u,
   /^stream_snapshot: \$\{extract/u, // tar, to standard output
-  /^(query_within: docker exec|run_client: \$\{program\}) /u, // a SELECT
+  /^(query_with_timeout: docker exec|run_postgres_client: \$\{program\}) /u, // a SELECT
   /^read_wal: docker_once run --rm --network none /u, // pg_waldump, on a read-only mount
   // These write below SCRATCH, which is in memory.
   /^main: mktemp -d \/dev\/shm\//u,
-  /^(enter_data_dir|load_backup|open_backup|load_databases?|plan_restoration): mkdir (-p )?-- \$\{directory\}$/u,
+  /^(lock_and_enter_data_dir|load_backup|open_backup|load_databases?|plan_database_restore): mkdir (-p )?-- \$\{directory\}$/u,
   /^(open_archive|unpack_manifest): (tar -xf \S+ -C \$\{directory\} |rm -- \$\{archive_head\}$)/u,
-  /^(open_snapshot|write_manifest|read_archive_head|collect_configuration|pack_in_place|load_databases?|plan_\w+|compare_survivors|leave_out_lost_hosts): > (\$\{directory\}\/|manifest)/u,
-  /^(edit_removal_record|attempt_update|observe_addition|save_request|take_first_backups|start_first_backup): > \$\{directory\}\/[\w${}]+\.json$/u,
+  /^(open_snapshot|write_manifest|read_archive_head|collect_configuration|convert_snapshot_to_archive|load_databases?|plan_\w+|compare_surviving_nodes|leave_out_lost_hosts): > (\$\{directory\}\/|manifest)/u,
+  /^(edit_removal_record|send_database_update|observe_addition|write_update_request|take_first_backups|start_first_backup): > \$\{directory\}\/[\w${}]+\.json$/u,
   /^(write_archive_head|collect_stack_file): (>|truncate .*) (\$\{target\}|manifest\.sha256)$/u,
-  /^call_tar: tar /u, // to standard output; its other uses go through run
+  /^run_tar_on_backup: tar /u, // to standard output; its other uses go through run
   /: > \$\{(samples|response|task|error|database|profiles|request|plan|verdict|pid|client)_file\}$/u,
-  /^get_client_container: > \$\{file\}$/u,
-  /^write_certificates: > \$\{prefix\}/u,
-  /^run_client: rm -f -- "\$\{certificates\}/u,
+  /^get_psql_container: > \$\{file\}$/u,
+  /^write_superuser_certificates: > \$\{prefix\}/u,
+  /^run_postgres_client: rm -f -- "\$\{certificates\}/u,
   /^run_child_script: (bash \$\{script\} |rm -f -- \$\{pid_file\})/u, // it logs for itself, and a dry run passes no --apply
   /^start_job: (mkdir -p --|>) \$\{job_directory\}/u,
   // The one real exception: a temporary Swarm service is the only way to query a database on another host.
-  /^(run_beside_instance|create_client_service|disconnect_database): docker(_once|_retry)? service (create|logs|rm) /u,
-  /^install_certificates: docker_once exec --interactive /u,
+  /^(run_in_temporary_service|create_psql_service|remove_psql_service): docker(_once|_retry)? service (create|logs|rm) /u,
+  /^install_superuser_certificates: docker_once exec --interactive /u,
 ];
 
 /** Functions that only a test in the fake world can judge: hesitation.bats shows that a dry run changes nothing. */
@@ -78,12 +78,12 @@ const exempt = new Set([
 
 /** Changes that cannot go through `run`. */
 const unlogged = [
-  /^start_log: /u,
+  /^move_log_to_disk: /u,
   /^start_temporary_etcd: (etcd |> \$\{log_file\}$)/u, // runs in the background, and logs its own command
   /^(run_api_task|create_swarm_object): \w+_request /u, // they log their requests, and need the response
   /^follow_task: \$\{watcher\} /u, // it is passed by name, and checked like a probe
   /^take_first_backup: bash /u, // that script logs for itself
-  /^record_database_state: > \S+\.new$/u, // a draft, which `run` renames
+  /^record_preexisting_failures: > \S+\.new$/u, // a draft, which `run` renames
 ];
 
 /** Strips `run`, `command`, the judges of failures.sh and time limits from a command. */
@@ -91,8 +91,8 @@ export function unwrap(words: readonly string[]): readonly string[] {
   const [name] = words;
   const isLimit = (word: string, index: number) =>
     index > 0 && !word.startsWith('-') && words[index - 1] !== '-k';
-  if (/^(run|command|is_read_by_tar)$/u.test(name ?? '')) return unwrap(words.slice(1));
-  if (/^(is_successful|get_response)$/u.test(name ?? '')) return unwrap(words.slice(2));
+  if (/^(run|command|is_tar_archive_readable)$/u.test(name ?? '')) return unwrap(words.slice(1));
+  if (/^(is_successful|get_output_allowing_failure)$/u.test(name ?? '')) return unwrap(words.slice(2));
   if (name === 'timeout' || name === 'with_timeout')
     return unwrap(words.slice(words.findIndex(isLimit) + 1));
   return words;

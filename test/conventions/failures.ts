@@ -31,10 +31,10 @@ const isPredicate = (name: string) =>
 
 /** They only print, or end the script. */
 const outputs =
-  /^(print_line|print_detail|log|info|debug|warn|remind|advise|add_to_summary|announce_consequences?|die.*|abort|exit_.*|report_error)$/u;
+  /^(print_line|print_dry_run_detail|log|info|debug|warn|remind|advise|add_to_summary|announce_planned_effects?|die.*|abort|exit_.*|report_error)$/u;
 
 /** They call their arguments as a condition. */
-const testers = /^(poll_until|wait_for|wait_for_service|retry_once|ask_each)$/u;
+const testers = /^(poll_until|wait_for|wait_for_service|retry_once|query_each_in_parallel)$/u;
 
 /** Their arguments are only words, even if a function has the same name. */
 const comparers = /^(declare|is_one_of|is_listed)$/u;

@@ -47,7 +47,7 @@ test('both rules see through a call', () => {
 });
 
 // The start guard is installed without the library, and a probe of triage has to be abandoned when it hangs.
-test('only ask_each and start_job run things side by side, apart from single background processes', () => {
+test('only query_each_in_parallel and start_job run things side by side, apart from single background processes', () => {
   const forking = functions.filter(({ one }) => / &(?: #.*| done.*| fi)?$/mu.test(one.text));
   expect([...new Set(forking.map(({ one }) => one.name))].sort()).toMatchInlineSnapshot(`
     [
@@ -63,7 +63,7 @@ test('only ask_each and start_job run things side by side, apart from single bac
       "start_heartbeat",
       "start_job",
       "start_probe",
-      "start_recording_baselines",
+      "start_saving_node_metadata",
       "start_temporary_etcd",
       "with_timeout",
       "write_manifest",

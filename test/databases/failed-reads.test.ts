@@ -8,13 +8,13 @@ const kill = (name: string) => `${name}() { kill -KILL "$BASHPID"; }`;
 const fail = (name: string, status: number, words: string) =>
   `${name}() { echo '${words}' >&2; return ${status}; }`;
 
-test('ask_each prints all answers in order, and fails if one of them is missing', async () => {
+test('query_each_in_parallel prints all answers in order, and fails if one of them is missing', async () => {
   const { call } = await startHost();
   const ask = (lost: number) =>
     call(
       'verify',
       `answer() { if (($1 == ${lost})); then kill -KILL "$BASHPID"; fi; echo "$1"; }
-      answers=$(ask_each "$(seq 100)" answer); echo $answers`,
+      answers=$(query_each_in_parallel "$(seq 100)" answer); echo $answers`,
     );
   expectExit(await ask(0), 0, Array.from({ length: 100 }, (_, index) => index + 1).join(' '));
   for (const lost of [1, 50, 100]) expectExit(await ask(lost), 1, 'ERROR: could not read');
@@ -32,8 +32,8 @@ test('a promotion stays unfinished if the search for missed commits is killed', 
   const record = '{"peers": {"n2": {"sent_until": "10", "received_until": "10"}}}';
   const result = await call(
     'promote',
-    `${kill('find_loss')}; get_promotion() { echo '${record}'; }; save_promotion() { echo saved; }
-    check_gaps db1:n1 n2 app a b`,
+    `${kill('find_skipped_commits')}; get_promotion_progress() { echo '${record}'; }; save_promotion_progress() { echo saved; }
+    record_skipped_commits db1:n1 n2 app a b`,
   );
   expectExit(result, 0, 'could not tell whether db1:n1 or n2 has missed commits');
   expect(result.output).not.toContain('saved');
@@ -43,11 +43,11 @@ test('slots are not parked before the way back is on record', async () => {
   const { call } = await startHost();
   const result = await call(
     'promote',
-    `observe_slots() { echo '{"obstacle": "", "peers": {"n2": {}}, "progress": {}}'; }
-    save_promotion() { return 1; }; ask_instance() { echo parked >&2; }
-    park_slots db1:n1 a false || echo promoted`,
+    `free_and_inspect_spock_slots() { echo '{"obstacle": "", "peers": {"n2": {}}, "progress": {}}'; }
+    save_promotion_progress() { return 1; }; ask_instance() { echo parked >&2; }
+    rename_slots_before_promotion db1:n1 a false || echo promoted`,
   );
-  expectExit(result, 1, /ERROR: could not .* for park_slots/u);
+  expectExit(result, 1, /ERROR: could not .* for rename_slots_before_promotion/u);
   expect(result.output).not.toMatch(/parked|promoted/u);
 });
 
@@ -111,9 +111,9 @@ test.for([
 
 test.for([
   ['is_certificate "$SELF"', 'openssl', 1, 'Unable to load certificate'],
-  ['covers_address "$SELF" 192.0.2.1', 'openssl', 1, 'IP 192.0.2.1 does NOT match certificate'],
-  ['has_address 192.0.2.1', 'ip', 2, 'RTNETLINK answers: Network is unreachable'],
-  ['has_options df', 'df', 1, 'df: unrecognized option: output=avail'],
+  ['is_certificate_valid_for "$SELF" 192.0.2.1', 'openssl', 1, 'IP 192.0.2.1 does NOT match certificate'],
+  ['has_interface_with_address 192.0.2.1', 'ip', 2, 'RTNETLINK answers: Network is unreachable'],
+  ['has_support_for_options df', 'df', 1, 'df: unrecognized option: output=avail'],
 ] as const)('%s takes only the known message for a no', async ([question, program, status, no]) => {
   const { call } = await startHost();
   const ask = (words: string) =>
@@ -127,8 +127,8 @@ test('a server whose etcd cannot be read is not taken for one of another cluster
   const find = (words: string) =>
     call(
       'prepare',
-      `survey_servers() { :; }; get_other_servers_in() { echo "\${OTHER_SERVERS[0]}"; }
-      ${fail('get_published_recovery_id', 1, words)}; find_server_of_recovery plan-1; echo none`,
+      `probe_etcd_servers() { :; }; get_other_servers_in_state() { echo "\${OTHER_SERVERS[0]}"; }
+      ${fail('get_published_recovery_id', 1, words)}; find_server_in_restored_cluster plan-1; echo none`,
     );
   expectExit(await find('context deadline exceeded'), 75, 'context deadline exceeded');
   expectExit(await find('etcdserver: authentication failed'), 0, 'none');
@@ -139,9 +139,9 @@ test('a promotion waits for etcd to say where a local instance has its data, but
   const observe = (read: string) =>
     call(
       'promote',
-      `mkdir -p "$SCRATCH/data/pgdata"; get_stored_value() { ${read}; }
+      `mkdir -p "$SCRATCH/data/pgdata"; get_control_plane_etcd_value() { ${read}; }
       ask_instances() { echo '{}'; }; get_database() { return 1; }
-      observe_held_node db1 '{"instances": [{"id": "a", "host": "'$HOST'", "is_registered": false}]}'; echo observed`,
+      query_held_node_instances db1 '{"instances": [{"id": "a", "host": "'$HOST'", "is_registered": false}]}'; echo observed`,
     );
   const record = `jq -n --arg path "$SCRATCH/data" '.state.resources["filesystem.dir"]["a-data"].attributes.full_path = $path'`;
   expectExit(await observe(record), 0, '"has_data": true');

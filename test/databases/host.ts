@@ -74,7 +74,7 @@ sleep() {
 
 /** Replaces the checks of the machine, which test/hazards covers. */
 const machineChecks = `
-require_own_host() { :; }
+require_host_and_etcd_credentials() { :; }
 etcd_http_request() { false; }
 require_restored_cluster() { RUN_DIR=plan-recovery/run ETCDCTL_ENDPOINTS="\${RECOVERY_ETCD:-}"; }
 `;

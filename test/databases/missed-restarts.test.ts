@@ -23,7 +23,7 @@ async function failOpening() {
   const action = `{kind: "opening", request: ., nodes: ["n2", "n3"], hosts: [],
     reset_services: [], record_before: {closed: ["n2", "n3"]}, record: {}}`;
   const plan = `jq '{actions: [${action}]}' "$SCRATCH/request.json" >"$SCRATCH/addition-plan.json"`;
-  const commands = `job() { ${plan}; open_nodes db1; }; load_databases; start_job job db1; wait_for_jobs`;
+  const commands = `job() { ${plan}; open_nodes_to_clients db1; }; load_databases; start_job job db1; wait_for_jobs`;
   return { cluster, reportPendingRestart, open: () => call('re-add-host-1', commands) };
 }
 

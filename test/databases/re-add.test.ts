@@ -559,7 +559,7 @@ test("an instance's address is read from etcd once, and again after an update", 
     if (request.startsWith('POST'))
       cluster.etcd.set(key, cluster.etcd.get(key)?.replaceAll('5432', '6543') ?? '');
   };
-  const show = 'get_instance_access db1 db1-n1-689qacsi | cut -d " " -f 3';
+  const show = 'get_instance_credentials db1 db1-n1-689qacsi | cut -d " " -f 3';
   const job = `job() { ${show}; cp "$SCRATCH"/{request,opening}.json; update_database db1 opening ''; ${show}; }`;
   const commands = `${job}; load_databases; ${show}; ${show}; start_job job db1; wait_for_jobs; ${show}`;
   expectExit(await call('re-add-host-2', commands), 0, /(?:5432\n){3}.*Sending.*\n6543\n6543\n/u);

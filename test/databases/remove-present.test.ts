@@ -196,7 +196,7 @@ test.each([
   const { cluster, call } = await startHost();
   for (const { id } of cluster.database.instances)
     cluster.postgres[id] = { needs: [`spock ${version}`] };
-  const result = await call('rehearse', 'LIVE_KEYS=/databases/db1; check_rebuilds');
+  const result = await call('rehearse', 'LIVE_KEYS=/databases/db1; check_nodes_can_be_rebuilt');
   expectExit(result, 0);
   expect(result.output.includes('upgrade database db1 to Spock 5.0.13')).toBe(isAdvised);
 });
@@ -213,7 +213,7 @@ test.each([
       node.host_ids = ['host-1', 'host-2'].slice(0, count);
     for (const { id } of cluster.database.instances)
       cluster.postgres[id] = { readiness: { lacks_snapshots: isMissing } };
-    const result = await call('rehearse', 'LIVE_KEYS=/databases/db1; check_rebuilds');
+    const result = await call('rehearse', 'LIVE_KEYS=/databases/db1; check_nodes_can_be_rebuilt');
     expectExit(result, 0);
     expect(result.output.includes('failover_slots_database is not set on')).toBe(isWarned);
     expect(result.output).not.toContain('could not check spock');

@@ -460,7 +460,7 @@ test('a temporary service that never starts is given up, however long its query 
     'service inspect': JSON.stringify(readRecording('swarm-services')),
     'service ps': 'Pending 1 second ago',
   };
-  const query = 'run_beside_instance 86400 db1 db1-n3 psql || echo "status $?"';
+  const query = 'run_in_temporary_service 86400 db1 db1-n3 psql || echo "status $?"';
   expectExit(await call('remove-host-2', query), 0, 'status 1');
   expect(cluster.commands.at(-1)).toBe('docker service rm plan-recovery-query-db1');
 });

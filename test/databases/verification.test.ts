@@ -196,10 +196,10 @@ test('a stopped instance is not verified, and passes only while the last word in
 test('an earlier failure excuses exactly that database', { tags: ['exhaustive'] }, async () => {
   const { cluster, verify, call, write } = await startWith('healthy-three-nodes');
   cluster.database.state = 'failed';
-  expectExit(await call('start', 'record_database_state'), 0);
+  expectExit(await call('start', 'record_preexisting_failures'), 0);
   expectExit(await verify(), 0, 'had failed before the recovery');
   write('plan-recovery/run/failed-before', 'db10\n');
-  expectExit(await call('start', 'record_database_state'), 0);
+  expectExit(await call('start', 'record_preexisting_failures'), 0);
   expectExit(await verify(), 75, 'the database is failed');
 });
 
@@ -216,7 +216,7 @@ test('a recovery host without its instance data is told how to rebuild it', {
 test('phase 4 does not record an unreadable database list as empty', async () => {
   const { cluster, call, read } = await startHost();
   cluster.overrides.set('GET /v1/databases', [500, '']);
-  expectExit(await call('start', 'record_database_state'), 75, 'could not list the databases');
+  expectExit(await call('start', 'record_preexisting_failures'), 75, 'could not list the databases');
   expect(() => read('plan-recovery/run/failed-before')).toThrow('ENOENT');
 });
 
@@ -265,7 +265,7 @@ test('an instance that a paused Patroni has not started is named as that', {
 
 test('the answer for a schema of 5,000 tables is read in seconds', async () => {
   const { call } = await startHost();
-  const answer = `query_within() { echo; jq -n '"x" * 2250000'; echo answer a false; }`;
+  const answer = `query_with_timeout() { echo; jq -n '"x" * 2250000'; echo answer a false; }`;
   expectExit(
     await call(
       'verify',
@@ -279,16 +279,16 @@ test('the answer for a schema of 5,000 tables is read in seconds', async () => {
 test('a node that cannot be opened holds up no other, and still fails the script', async () => {
   const { call } = await startHost();
   const promotions = { 'db1:n1': {}, 'db1:n2': {}, 'db2:n1': { is_promoted: true } };
-  const steps = `read_records() { echo '${JSON.stringify({ promotions, holds: {} })}'; }
-    open_promoted_node() { if [[ $1 == db1:n1 ]]; then die 75 'n1 is stuck' retry; fi; echo "opened $1"; }
+  const steps = `read_etcd_database_state() { echo '${JSON.stringify({ promotions, holds: {} })}'; }
+    make_promoted_node_writable() { if [[ $1 == db1:n1 ]]; then die 75 'n1 is stuck' retry; fi; echo "opened $1"; }
     resume_subscribers() { echo resumed; }
-    finish_promotions "$(read_records)"`;
+    finish_promotions "$(read_etcd_database_state)"`;
   expectExit(await call('promote', steps), 75, 'n1 is stuck', /opened db1:n2.*resumed/su);
 });
 
 test('a statement that fails gives no answer, whatever its session has printed', async () => {
   const { call } = await startHost();
-  const steps = `query_within() { printf 'false\\nanswer a false\\ntrue\\nanswer b true\\ntrue'; return 124; }
+  const steps = `query_with_timeout() { printf 'false\\nanswer a false\\ntrue\\nanswer b true\\ntrue'; return 124; }
     ask_instances 1 db1 app i a sql i b sql i c sql`;
   expectExit(await call('verify', steps), 0, '{"i":{"a":false}}');
 });
@@ -328,7 +328,7 @@ test('a long answer keeps its characters', async () => {
   const { call, useInstalledJq } = await startHost();
   useInstalledJq();
   const name = 'xé'.repeat(5000);
-  const steps = `query_within() { printf '"%s"\\nanswer spock false\\n' ${name}; }
+  const steps = `query_with_timeout() { printf '"%s"\\nanswer spock false\\n' ${name}; }
     ask_instances 1 db1 app i spock sql | jq '.i.spock == "xé" * 5000'`;
   expectExit(await call('verify', steps), 0, /^true$/mu);
 });

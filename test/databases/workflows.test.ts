@@ -21,7 +21,7 @@ async function startWithTask(status: string, type = 'update') {
   const call = (command: string) => host.call('re-add-host-2', `load_databases; ${command}`);
   const wait = () =>
     call('wait_for_task it /v1/databases/db1/tasks/t db1; require_completed_task it');
-  return { ...host, read, write, wait, save: () => call('save_cancelled_work db1') };
+  return { ...host, read, write, wait, save: () => call('record_cancelled_task_resources db1') };
 }
 
 test.each([

@@ -57,7 +57,7 @@ setup() {
 
 @test "a tool that changes after recover.sh has verified it is refused" {
   local overwrite="printf x 1<>${TOOLS}/ace" # keeps its inode and size
-  sed -i "s|^  open_summary\$|&; ${overwrite}|" "${GENERATED}/${three}/recover.sh"
+  sed -i "s|^  open_summary_file\$|&; ${overwrite}|" "${GENERATED}/${three}/recover.sh"
   sed -i '/ recover.sh$/d' "${GENERATED}/${three}/SHA256SUMS"
   recover host-1 --status
   assert_ended 69

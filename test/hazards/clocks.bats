@@ -25,9 +25,9 @@ load ../scripts/case
   world_after "${verify}"
   set_state utc-offset -08:00
   fault 'curl *192.168.104.3:3000/*' hang
-  run_function "${verify}" 'probe_hosts "$(($(date +%s) - 600))" host-3'
+  run_function "${verify}" 'probe_health_of_hosts "$(($(date +%s) - 600))" host-3'
   assert_line healthy
   set_state utc-offset +09:00
-  run_function "${verify}" 'probe_hosts "$(($(date +%s) + 600))" host-3'
+  run_function "${verify}" 'probe_health_of_hosts "$(($(date +%s) + 600))" host-3'
   assert_line --partial 'host-3 has not reported since'
 }

@@ -80,9 +80,9 @@ done
 @test "a data directory that has moved within a mounted parent is refused" {
   local container='{"Mounts": [{"Source": "/data", "Destination": "/mnt"}], "Config": {"Env": ["PGEDGE_DATA_DIR=/mnt/NAME"]}}'
   build_world "${three}"
-  run_function "${prepare}" "require_container_as_planned '${container/NAME/new}'"
+  run_function "${prepare}" "require_container_matches_inventory '${container/NAME/new}'"
   assert_refuses 78 "keeps its data in /data/new, not in /${data}"
-  run_function "${prepare}" "require_container_as_planned '${container/NAME/pgedge/control-plane}'"
+  run_function "${prepare}" "require_container_matches_inventory '${container/NAME/pgedge/control-plane}'"
   assert_ended 0
 }
 

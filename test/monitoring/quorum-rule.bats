@@ -29,7 +29,7 @@ assess() {
     STATE_OF["${host}"]="${state}"
     VOTERS_OF["${host}"]=$(sed 's/[0-9]/host-&,/g; s/u/(unstarted),/; s/,$//' <<<"${voters}")
   done
-  assess_survey
+  assess_quorum_from_probes
   echo "${QUORUM_VERDICT}"
 }
 

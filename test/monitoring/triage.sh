@@ -94,7 +94,7 @@ ip address del 192.168.104.4/24 dev lan
 echo '# Checks that crash'
 cp -r -- "${WORK}"/{default,crashing}
 # shellcheck disable=SC2016  # for the script
-sed -i -E 's/^(check_swarm|collect_tools|collect_holds)\(\) \{/& : "${MISSING["host-1"]:-}";/' "${WORK}/crashing/triage.sh"
+sed -i -E 's/^(check_swarm|collect_tools|collect_blocked_promotions)\(\) \{/& : "${MISSING["host-1"]:-}";/' "${WORK}/crashing/triage.sh"
 bash "${WORK}/crashing/triage.sh" --host host-1 --limit 30 >"${WORK}/report" 2>&1
 expect_equal 3 "$(grep -cE '^UNKNOWN +the (swarm|tools|holds) check crashed' "${WORK}/report")" 'each crash is reported'
 expect_equal '' "$(grep -E 'timed out|within' "${WORK}/report")" 'none is called a timeout'

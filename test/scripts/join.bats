@@ -76,7 +76,7 @@ load case
   run_function "${join}" 'get_keys_below() {
     echo "{\"db1\": {\"size\": 1e15, \"hosts\": {\"host-2\": {\"instances\": [1, 2]}}}, \"db2\": {\"size\": 1e15}}"
   }
-  check_room_for_instances'
+  check_disk_space_for_instances'
   assert_output --partial 'the databases of host-2 need 1907348633 MB'
 }
 

@@ -36,7 +36,7 @@ print_decision() {
     POSITION=$((POSITION + 1))
   fi
   eval "${observations}"
-  edit_decisions
+  update_lost_host_decisions
   decide
   script="${ROW%% *}"
   script="${script##*/}"
@@ -77,8 +77,8 @@ host-3 |         | HAS_CREDENTIALS=no                                     | hand
 host-1 | start   | OPTIONS[--replace]=host-3                                 | run 02-remove-host-3-on-host-1
 host-1 | start   | OPTIONS[--replace]=host-3 JOINED_HOSTS=host-1             | hand-over 05-reattach-on-host-2
 host-1 | start   | OPTIONS[--replace]=host-3 JOINED_HOSTS=host-1 REQUESTS=x  | run 02-remove-host-3-on-host-1
-host-1 | start   | OPTIONS[--yes]=yes FATE_OF[host-3]=replace DOWN_HOSTS=host-3 | hand-over 02-remove-host-3-on-host-1
-host-1 | start   | OPTIONS=([--yes]=yes [--replace]=host-2) FATE_OF[host-3]=retire DOWN_HOSTS=host-3 | hand-over 01-remove-host-2-on-host-1
+host-1 | start   | OPTIONS[--yes]=yes LOST_HOST_ACTION_OF[host-3]=replace DOWN_HOSTS=host-3 | hand-over 02-remove-host-3-on-host-1
+host-1 | start   | OPTIONS=([--yes]=yes [--replace]=host-2) LOST_HOST_ACTION_OF[host-3]=retire DOWN_HOSTS=host-3 | hand-over 01-remove-host-2-on-host-1
 host-1 | start   | OPTIONS=([--yes]=yes [--replace]=host-2 [--also]=host-3) DOWN_HOSTS=host-3 | run 01-remove-host-2-on-host-1
 host-1 | start   | JOINED_HOSTS=host-1 IS_RECORD_UNREAD=yes                  | unread
 host-1 | start   | JOINED_HOSTS=host-1,host-2 OLD_CLUSTER_HOSTS=host-3       | hand-over 06-reattach-on-host-3

@@ -54,9 +54,9 @@ ROWS
 }
 
 @test "the current recovery is the one that began last, even if an earlier one has lost its marker" {
-  assert_equal "$(get_current_run .)" ''
+  assert_equal "$(get_current_recovery_dir .)" ''
   mkdir plan-{1,2,3}
   touch plan-{1,3}/id plan-3/superseded
   touch -d yesterday plan-2/id
-  assert_equal "$(get_current_run .)" ./plan-1
+  assert_equal "$(get_current_recovery_dir .)" ./plan-1
 }

@@ -80,7 +80,7 @@ function writeBundle(scenario: Scenario, recoveryHost: string, directory: string
   }
 }
 
-/** Shows that the simulation finds a fault: DISABLE=hold_promotions makes that function do nothing. */
+/** Shows that the simulation finds a fault: DISABLE=block_unsafe_promotions makes that function do nothing. */
 function disableFunction(original: Templates): Templates {
   const { DISABLE: name } = process.env;
   const edit = (library: string) => library.replace(`\n${name}() {\n`, '$&  return 0\n');

@@ -114,8 +114,8 @@ export function declareConstants(constants: Constants, used: ReadonlySet<string>
 }
 
 /**
- * Chooses `readonly`, except for the values that a script can change: move_host rewrites the addresses of a host that
- * has moved, adopt_related_plan changes PLAN, and an option can change the text of IRREVERSIBLE.
+ * Chooses `readonly`, except for the values that a script can change: set_host_address rewrites the addresses of a host that
+ * has moved, use_plan_id_of_current_recovery changes PLAN, and an option can change the text of IRREVERSIBLE.
  */
 function getKeyword(name: string): string {
   return /^(?:ADDRESS(?:ES_OF)?|PLAN|NEXT|IRREVERSIBLE|\w+_URL(?:_OF)?|RECOVERY_(?:API|ETCD|MANAGER))$/u.test(

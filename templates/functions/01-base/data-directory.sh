@@ -1,4 +1,4 @@
-get_existing_parent() {
+get_nearest_existing_directory() {
   local path="$1"
   until [[ -d "${path:-/}" ]]; do path="${path%/*}"; done
   printf '%s\n' "${path:-/}"
@@ -15,7 +15,7 @@ has_any_file() {
 
 # Requires that the data is writable, and has no symlink or mount point in it.
 # A recovery moves the old data out of the way by renaming it, which is atomic only within one writable file system.
-require_renamable_data() {
+require_movable_etcd_data() {
   local path obstacles
   local -a renamed=(etcd certificates generated.config.json)
   obstacles=$(
@@ -23,7 +23,7 @@ require_renamable_data() {
       if [[ -e "${path}" || -L "${path}" ]]; then find "${path}" -ignore_readdir_race -type l; fi
     done
     if [[ -L plan-recovery ]]; then echo plan-recovery; fi
-    get_obstructing_mounts
+    get_mounts_blocking_rename
   )
   if [[ -n "${obstacles}" ]]; then
     die 78 "${DATA_DIR} has a symlink or mount point at: ${obstacles}" \
@@ -38,7 +38,7 @@ require_renamable_data() {
 
 # Prints the mount points that would prevent renaming the data. Other mount points in the data directory are allowed,
 # because databases and backups may have their own disks.
-get_obstructing_mounts() {
+get_mounts_blocking_rename() {
   local escaped mount_point
   while read -r _ _ _ _ escaped _; do
     printf -v mount_point '%b' "${escaped//\\/\\0}" # the kernel writes a space as \040
@@ -57,7 +57,7 @@ require_free_space() {
   local size needed directory available
   size=$(du -skL -- "${path}" | cut -f 1)
   needed=$((size * copies + 131072))
-  directory=$(get_existing_parent "${DATA_DIR}")
+  directory=$(get_nearest_existing_directory "${DATA_DIR}")
   available=$(df -k --output=avail "${directory}" | tail -n 1)
   if ((available <= needed)); then
     die 78 "${DATA_DIR} has $((available / 1024)) MiB free, but $((needed / 1024)) MiB are needed" \

@@ -8,17 +8,17 @@ is_certificate() {
 }
 
 # Runs openssl and prints its output, including a report that a certificate or key is invalid or missing.
-ask_openssl() {
+get_openssl_output() {
   local unreadable='unable to load|could not (read|find|open)|error loading file'
-  get_response "^[12] .*(${unreadable}|verification failed|does not match)" openssl "$@"
+  get_output_allowing_failure "^[12] .*(${unreadable}|verification failed|does not match)" openssl "$@"
 }
 
 # Reads the output of sha256sum, and checks the files of a directory against it. Further arguments go to sha256sum.
 has_listed_checksums() {
-  is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' check_files "$@"
+  is_successful '^1 .*(did not match|properly formatted|no such file|is a directory|no file was verified)' verify_directory_checksums "$@"
 }
 
-check_files() (
+verify_directory_checksums() (
   local directory="$1"
   cd -- "${directory}" && sha256sum --check --strict --quiet "${@:2}"
 )

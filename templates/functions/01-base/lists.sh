@@ -17,7 +17,7 @@ is_listed() {
 }
 
 # Prints its arguments with commas between them, or the first few of many.
-abridge_list() {
+print_shortened_list() {
   local shown
   printf -v shown ', %s' "${@:1:4}"
   if (($# > 4)); then shown+=" and $(($# - 4)) more"; fi
@@ -37,12 +37,12 @@ has_same_items() {
 
 # Calls a function for each item of a list, in parallel, and prints the outputs in the order of the list. The calls run
 # as the stages of one pipeline. Fails if any call fails.
-ask_each() {
+query_each_in_parallel() {
   local list="$1" ask=("${@:2}")
   local item others answer status=0
   read -r item others <<<"${list//$'\n'/ }"
   if [[ -z "${item}" ]]; then return 0; fi
-  ask_each "${others}" "${ask[@]}" | {
+  query_each_in_parallel "${others}" "${ask[@]}" | {
     answer=$("${ask[@]}" "${item}" </dev/null) || status=$?
     if ((status == 0)) && [[ -n "${answer}" ]]; then printf '%s\n' "${answer}"; fi
     cat && exit "${status}"

@@ -28,7 +28,7 @@ debug() {
 # once.
 inform_once() {
   local text="$1"
-  if is_guided && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
+  if is_run_by_recover_sh && grep -qsxF -- "Said: ${text}" /dev/fd/8; then
     debug "${text}"
   else
     info "${text}"
@@ -45,33 +45,33 @@ warn() {
 # summary that recover.sh prints at the end.
 remind() {
   local text="$1"
-  if is_guided; then add_to_summary "Reminder: ${text}"; else warn "${text}"; fi
+  if is_run_by_recover_sh; then add_to_summary "Reminder: ${text}"; else warn "${text}"; fi
 }
 
 # Succeeds if recover.sh has started this script. recover.sh collects lines for its final summary on descriptor 8.
-is_guided() { [[ -n "${PLAN_GUIDED:-}" ]]; }
+is_run_by_recover_sh() { [[ -n "${PLAN_GUIDED:-}" ]]; }
 
 add_to_summary() {
   local text="$1"
-  if is_guided; then printf '%s\n' "${text}" >&8 || true; fi
+  if is_run_by_recover_sh; then printf '%s\n' "${text}" >&8 || true; fi
 } 2>/dev/null
 
 # Succeeds if recover.sh is running interactively, and so can prompt the operator.
-is_interviewing() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
+can_prompt_operator() { [[ "${PLAN_GUIDED:-}" == 'interview' ]]; }
 
 # Tells recover.sh to prompt the operator for an option after this script has exited.
-request_option() {
+request_prompt_for_option() {
   local flag="$1" suggestion="$2"
   add_to_summary "Request: ${flag} ${suggestion}"
 }
 
 # If recover.sh is running interactively and the given flag is missing, prints the problem and exits, so that recover.sh
 # prompts the operator for the flag's value. Otherwise returns, and the caller reports the error.
-exit_to_ask() {
+exit_to_prompt_for_option() {
   local problem="$1" flag="$2" suggestion="$3"
-  if ! is_interviewing || [[ -n "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi
+  if ! can_prompt_operator || [[ -n "${OPTIONS["${flag}"]:-}" ]]; then return 0; fi
   info "${problem}"
-  request_option "${flag}" "${suggestion}"
+  request_prompt_for_option "${flag}" "${suggestion}"
   exit 78
 }
 
@@ -79,7 +79,7 @@ exit_to_ask() {
 # advice.
 advise() {
   local text="$1"
-  if is_guided; then debug "${text}"; else info "${text}"; fi
+  if is_run_by_recover_sh; then debug "${text}"; else info "${text}"; fi
 }
 
 # Prints an error and how to fix it, then exits. In place of status 1 this exits with 70, which the script's exit trap

@@ -12,13 +12,13 @@ ask_to_confirm() {
   local word="$1" prompt="$2"
   local typed
   printf '%s' "${prompt}" >&3
-  while read_typed_line typed && [[ "${typed}" != "${word}" && -t 0 ]] && ! is_refusal "${typed}"; do
+  while read_typed_line typed && [[ "${typed}" != "${word}" && -t 0 ]] && ! is_answer_no "${typed}"; do
     printf 'That is neither %s nor no.\n%s' "${word}" "${prompt}" >&3
   done
   [[ "${typed}" == "${word}" ]]
 }
 
-is_refusal() {
+is_answer_no() {
   local typed="$1"
   is_one_of "${typed,,}" n no
 }
@@ -29,7 +29,7 @@ ask_for_secret() {
   local request="$1" marker="$2"
   local line
   info "${request}:"
-  while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_refusal "${line}"; do
+  while read_typed_line -s line && [[ "${line}" != *"${marker}"* ]] && ! is_answer_no "${line}"; do
     # A key file begins with comments, and a pasted join command with a sentence.
     if [[ ! -t 0 || "${line}" == '#'* ]] || read -rt 0; then continue; fi
     info "The pasted line does not contain ${marker}. Paste it again, or type no to stop:"

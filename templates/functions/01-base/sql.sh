@@ -1,5 +1,5 @@
 # Prints the SQL on standard input. Each argument NAME=VALUE turns :'NAME' into a string literal, as psql would.
-fill_sql() {
+substitute_sql_parameters() {
   local sql variable value quote="'"
   IFS= read -rd '' sql || true
   for variable in "$@"; do

@@ -2,9 +2,9 @@
 
 # Prints the bundle's inventory, updated for hosts whose IP address has changed. Prints nothing if no address has
 # changed, or if this script was copied without the rest of its bundle.
-get_corrected_inventory() {
+get_inventory_with_new_addresses() {
   local file
-  if ! has_moves; then return 0; fi
+  if ! has_any_address_changed; then return 0; fi
   for file in "${SELF%/*}"/{,../}inventory.json; do
     if [[ -f "${file}" ]]; then
       replace_former_addresses . <"${file}" || return
@@ -13,14 +13,14 @@ get_corrected_inventory() {
   done
 }
 
-is_corrected_inventory_pending() {
+is_inventory_update_unsaved() {
   local corrected
-  corrected=$(get_corrected_inventory) || abort
+  corrected=$(get_inventory_with_new_addresses) || abort
   [[ -n "${corrected}" ]] && ! cmp -s -- - plan-recovery/inventory.json <<<"${corrected}"
 }
 
-write_corrected_inventory() {
+save_inventory_with_new_addresses() {
   local corrected
-  corrected=$(get_corrected_inventory)
+  corrected=$(get_inventory_with_new_addresses)
   run write_file plan-recovery/inventory.json <<<"${corrected}"
 }

@@ -17,7 +17,7 @@ api_query() {
   local body result status=0
   body=$(api_get "${path}") || return
   result=$(jq "${jq_arguments[@]}" <<<"${body}" 2>&1) || status=$?
-  if ! has_answered '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
+  if ! has_expected_outcome '^[25] .*(jq: error \(at|parse error)|^1 .*(null|false)$|^4 $' "${status}" "${result}"; then
     if ((status > 128)); then return "${status}"; fi
     printf '%s\n' "${result}" >&2
     return 1
@@ -34,7 +34,7 @@ api_query() {
 probe_api() {
   local url="$1" seconds="${2:-5}"
   local http_status
-  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_peer_failure \
+  http_status=$(api_request "${seconds}" -o /dev/null -w '%{http_code}' "${url}/v1/hosts") || is_http_or_network_error \
     || return
   case "${http_status}" in
     200) echo serving ;;
@@ -53,7 +53,7 @@ read_host_entries() {
   HOST_ENTRIES="${answer%%$'\n'*}" HOST_STATES=$(sed 1d <<<"${answer}") || abort
   # shellcheck disable=SC2034  # nor the names
   REGISTERED_HOSTS=$(cut -d ' ' -f 1 <<<"${HOST_STATES}") || abort
-  learn_new_addresses "${HOST_STATES}"
+  detect_new_server_addresses "${HOST_STATES}"
 }
 
 load_host_entries() {
@@ -65,7 +65,7 @@ load_host_entries() {
 }
 
 # Prints the Swarm node ID in the Control Plane's entry for a host, or nothing.
-get_recorded_node() {
+get_registered_swarm_node_id() {
   local host="$1"
   awk -v host="${host}" '$1 == host "" && $3 != "null" { print $3 }' <<<"${HOST_STATES}"
 }
@@ -84,7 +84,7 @@ get_host_field() {
 wait_for_healthy_hosts() {
   local now
   now=$(date +%s)
-  if ! poll_until "${DEADLINE_FRESH}" 'healthy hosts' healthy probe_hosts "${now}" "$@"; then
+  if ! poll_until "${DEADLINE_FRESH}" 'healthy hosts' healthy probe_health_of_hosts "${now}" "$@"; then
     die_timed_out "timed out after $((DEADLINE_FRESH * WAIT_FACTOR)) s waiting for healthy hosts: ${LAST_STATE}" \
       'check that the host is up and its clock is right, run bash recover.sh there, then run this script again'
   fi
@@ -93,11 +93,11 @@ wait_for_healthy_hosts() {
 # Prints `healthy` if all the given hosts are, and otherwise what is wrong with the first that is not. The API lists a
 # dead host as healthy for another 30 s. So each host must also have sent a heartbeat since the given Unix time, or
 # answer on its own API.
-probe_hosts() {
+probe_health_of_hosts() {
   local since="$1"
   local statuses
   statuses=$(api_query /v1/hosts -r '.hosts[] | "\(.id) \(.status.state) \(.status.updated_at)"') || return
-  ask_each "${*:2}" probe_host_health "${since}" "${statuses}" | find_unhealthy
+  query_each_in_parallel "${*:2}" probe_host_health "${since}" "${statuses}" | print_first_unhealthy_status
 }
 
 probe_host_health() {
@@ -116,7 +116,7 @@ probe_host_health() {
 }
 
 # Reads one health status per line, and prints the first that is not `healthy`. Prints `healthy` if they all are.
-find_unhealthy() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
+print_first_unhealthy_status() { awk '$0 != "healthy" && first == "" { first = $0 } END { print first == "" ? "healthy" : first }'; }
 
 # Requires that this host's clock is within 15 s of the recovery host's.
 # The Control Plane lists a host whose clock is 30 s off as unreachable.

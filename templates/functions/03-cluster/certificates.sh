@@ -14,7 +14,7 @@ reissue_certificate() {
       'restore both files from a backup, then run this script again'
   fi
   serial=$(openssl rand -hex 15)
-  if ! get_stored_value /root_ca | jq -r '.key_pem | @base64d' \
+  if ! get_control_plane_etcd_value /root_ca | jq -r '.key_pem | @base64d' \
     | openssl x509 -req -in "${SCRATCH}/request" -extfile "${SCRATCH}/extensions" -sha256 -days 7300 \
       -set_serial "0x${serial}" -CA certificates/ca.crt -CAkey /dev/stdin \
       -out "${SCRATCH}/certificate" 2>"${SCRATCH}/error"; then

@@ -22,17 +22,17 @@ get_members() {
 get_voters() { get_members | awk '$3 == "voter" { print $4 }' | sort; }
 
 # Prints the etcd members that have a server's name or peer URL, in the format of get_members.
-get_members_of() {
+get_etcd_members_of_host() {
   local host="$1"
   get_members | awk -v name="${host}" -v url="${PEER_URL_OF["${host}"]}" \
     '$4 == name "" || index("," $2 ",", "," url ",")'
 }
 
 # Prints a server's role in the etcd cluster: voter, learner or absent.
-probe_membership() {
+probe_etcd_member_role() {
   local host="$1"
   local entry role
-  entry=$(get_members_of "${host}" 2>/dev/null) || return
+  entry=$(get_etcd_members_of_host "${host}" 2>/dev/null) || return
   read -r _ _ role _ <<<"${entry}"
   echo "${role:-absent}"
 }
@@ -41,13 +41,13 @@ probe_membership() {
 remove_stale_learner() {
   local host="$1"
   local ids id
-  ids=$(get_members_of "${host}" | awk '$3 == "learner" { print $1 }')
+  ids=$(get_etcd_members_of_host "${host}" | awk '$3 == "learner" { print $1 }')
   # Rarely: a failed join has left a learner
   # Change: etcdctl member remove <learner>
   for id in ${ids}; do run etcdctl_timed member remove "${id}"; done
 }
 
-require_only_voter() {
+require_sole_voting_member() {
   local voters
   voters=$(get_voters)
   if [[ "${voters}" != "${HOST}" ]]; then
@@ -57,7 +57,7 @@ require_only_voter() {
 }
 
 # Prints `healthy` if etcd on each of the servers can serve a linearizable read, or else the first that cannot.
-probe_etcd_health() { ask_each "$*" probe_member_health | find_unhealthy; }
+probe_etcd_health() { query_each_in_parallel "$*" probe_member_health | print_first_unhealthy_status; }
 
 # Like `etcdctl endpoint health`, this checks the alarms, the leader and a read, but it needs no login.
 probe_member_health() {
@@ -97,14 +97,14 @@ report_fault_tolerance() {
   add_to_summary "Cluster: ${state}"
   # recover.sh adds the servers one at a time, so the cluster normally has two voting members for a while. When
   # recover.sh runs the scripts, only the final verification therefore warns about having two.
-  if ((count == 2)) && { ! is_guided || [[ "${SELF##*/}" == *-verify-on-* ]]; }; then
+  if ((count == 2)) && { ! is_run_by_recover_sh || [[ "${SELF##*/}" == *-verify-on-* ]]; }; then
     warn 'with two voting members, stopping either loses quorum. Add a third as soon as you can'
   fi
 }
 
 # Prints the Control Plane's etcd_key_root, the prefix of all its etcd keys, which is usually empty. The prefix is found
 # by looking for the key of this host's own entry.
-get_key_root() {
+get_etcd_key_prefix() {
   local suffix="/hosts/${HOST}"
   local key
   key=$(etcdctl_timed get --keys-only "${suffix}") || return
@@ -116,14 +116,14 @@ get_key_root() {
 
 # Caches the prefix of the Control Plane's etcd keys in KEY_ROOT. Otherwise each later read would need another etcd
 # request, with its own login, to look it up.
-load_key_root() {
-  KEY_ROOT=$(retry_once get_key_root) || die_timed_out "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
+load_etcd_key_prefix() {
+  KEY_ROOT=$(retry_once get_etcd_key_prefix) || die_timed_out "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again'
 }
 
 # Prints what the Control Plane stores under a key such as /databases/ID, or nothing. Large values are compressed.
-get_stored_value() {
+get_control_plane_etcd_value() {
   local key="$1"
   local root
-  root="${KEY_ROOT-$(get_key_root)}" || return
+  root="${KEY_ROOT-$(get_etcd_key_prefix)}" || return
   etcdctl_timed get -w json "${root}${key}" | jq -r '.kvs[0].value // empty' | base64 -d | gzip -cdf
 }

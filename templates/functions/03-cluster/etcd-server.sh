@@ -71,7 +71,7 @@ stop_temporary_etcd() {
 
 require_free_loopback_ports() {
   local taken
-  taken=$(get_listening 3 127.0.0.1:32379 127.0.0.1:32380)
+  taken=$(get_listening_endpoints 3 127.0.0.1:32379 127.0.0.1:32380)
   if [[ -n "${taken}" ]]; then
     die 75 "the temporary etcd needs ${taken}, where another process is listening" \
       'stop that process (ss -ltnp lists it), then run this script again'

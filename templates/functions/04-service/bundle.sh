@@ -1,5 +1,5 @@
 # Reads the command line, enters this script's directory, verifies the files in it, and sets HOST.
-start_in_bundle() {
+initialize_from_bundle() {
   local changed command_line
   parse_options "$@"
   printf -v command_line ' %q' "$0" "$@"
@@ -15,7 +15,7 @@ start_in_bundle() {
   HOST="${OPTIONS[--host]:-}"
   load_new_addresses "${DATA_DIR_OF[@]}"
   if [[ -n "${OPTIONS[--address]:-}" ]]; then require_own_address; fi
-  find_host
+  identify_local_host
   if [[ -f SHA256SUMS ]]; then report_missing_scripts; fi
 }
 
@@ -59,7 +59,7 @@ list_planned_scripts() {
 # Succeeds if this copy of the bundle has no script for the given host, but has scripts for another host. That is normal
 # in the per-host archives that `plan pack` writes. In contrast, a copy is incomplete if it has only some of a host's
 # scripts, or no scripts at all.
-is_host_left_out() {
+is_host_omitted_from_bundle() {
   local host="$1"
   ((${#INCLUDED_HOSTS[@]} > 0)) && [[ -z "${INCLUDED_HOSTS["${host}"]:-}" ]]
 }
@@ -67,7 +67,7 @@ is_host_left_out() {
 is_per_host_archive() {
   local host
   for host in "${HOST_OF_SCRIPT[@]}"; do
-    if is_host_left_out "${host}"; then return 0; fi
+    if is_host_omitted_from_bundle "${host}"; then return 0; fi
   done
   return 1
 }
@@ -82,9 +82,9 @@ list_missing_files() {
     if [[ -e "${path}" || -L "${path}" ]]; then
       echo "${path}"
     elif [[ -n "${HOST_OF_SCRIPT["${path}"]:-}" ]]; then
-      is_host_left_out "${HOST_OF_SCRIPT["${path}"]}" || echo "${path}"
+      is_host_omitted_from_bundle "${HOST_OF_SCRIPT["${path}"]}" || echo "${path}"
     elif [[ "${path}" =~ ${document} ]]; then
-      is_host_left_out "${BASH_REMATCH[1]}" || echo "${path}"
+      is_host_omitted_from_bundle "${BASH_REMATCH[1]}" || echo "${path}"
     elif [[ "${path##*/}" != 'REVIEW.html' ]] || ! is_per_host_archive; then
       echo "${path}"
     fi

@@ -1,10 +1,10 @@
 # Finds the files that the Control Plane's settings name.
 
 # Reads NAME=VALUE lines, and prints the paths of the API's TLS files.
-filter_tls_variables() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
+extract_tls_paths_from_env() { sed -nE 's/^PGEDGE_HTTP__[A-Z]+_(CERT|KEY)=//p'; }
 
 # Prints the paths of the API's TLS files in a Control Plane configuration file.
-list_configured_files() {
+list_tls_files_in_config() {
   local config="$1"
   jq -r '.http | .ca_cert, .server_cert, .server_key, .client_cert, .client_key | strings' "${config}"
 }

@@ -1,5 +1,5 @@
 # Requires that this is the script's host, and that it has the tools that every script needs.
-require_this_machine() {
+require_expected_host_and_tools() {
   require_commands jq curl openssl getent ip
   require_base_tools
   require_service_manager
@@ -9,13 +9,13 @@ require_this_machine() {
 
 require_host_address() {
   local translation
-  if has_address "${ADDRESS}"; then return; fi
+  if has_interface_with_address "${ADDRESS}"; then return; fi
   if ! is_own_address "${ADDRESS}"; then
-    translation=$(describe_declaring_translation "${ADDRESS}")
+    translation=$(print_nat_advice "${ADDRESS}")
     die 78 "this machine does not have ${HOST}'s address ${ADDRESS}" \
       "run this script on ${HOST}; if its address has changed, add --address with one of its own (ip -o address). ${translation}"
   fi
-  require_hairpin
+  require_hairpin_nat
 }
 
 # Compares the machine ID with the inventory's. A replacement machine has another ID, so the check is skipped while the
@@ -39,20 +39,20 @@ require_own_address() {
   local address="${OPTIONS[--address]}" translation
   if [[ -z "${HOST}" ]]; then die 64 '--address needs --host' 'add --host HOST, to say which host this machine is'; fi
   if ! is_own_address "${address}"; then
-    translation=$(describe_declaring_translation "${address}")
+    translation=$(print_nat_advice "${address}")
     die 78 "this machine does not have the address ${address}" "give one of its own (ip -o address). ${translation}"
   fi
 }
 
 # Works out which of the inventory's hosts this machine is, by machine ID or else by IP address, and sets HOST. If
 # several hosts run on this machine, --host chooses one.
-find_host() {
+identify_local_host() {
   local matches translation
   matches=$(get_hosts_by_machine_id)
   if [[ -z "${matches}" ]]; then matches=$(get_hosts_by_address | sort -u | paste -sd ' '); fi
   HOST="${OPTIONS[--host]:-${matches}}"
   if [[ -z "${matches}" ]]; then
-    translation=$(describe_declaring_translation ADDRESS)
+    translation=$(print_nat_advice ADDRESS)
     die 78 'this machine has an address that matches no host in this bundle' \
       "run this on one of: ${HOSTS[*]}. If this is one of them at a new address, add --host HOST --address ADDRESS. ${translation}"
   elif [[ "${HOST}" == *' '* ]]; then
@@ -78,21 +78,21 @@ get_hosts_by_address() {
   local own
   # Debian resolves a machine's own name to 127.0.1.1.
   own=$(
-    list_translated_addresses
+    list_nat_addresses
     ip -o address | awk '{ sub("/.*", "", $4); print $4 } END { print "127.0.1.1" }'
   )
-  ask_each "${HOSTS[*]}" name_if_at "${own}"
+  query_each_in_parallel "${HOSTS[*]}" print_host_if_at_addresses "${own}"
 }
 
-name_if_at() {
+print_host_if_at_addresses() {
   local addresses="$1" host="$2"
   local ip_addresses
-  ip_addresses=$(ask_each "${ADDRESSES_OF["${host}"]}" get_ip_addresses) || return
+  ip_addresses=$(query_each_in_parallel "${ADDRESSES_OF["${host}"]}" get_ip_addresses) || return
   if has_match -xF "${addresses}" <<<"${ip_addresses}"; then echo "${host}"; fi
 }
 
 # Prints the given advice to remove a host, unless the host's original machine is known to be still running.
-offer_removal() {
+print_host_removal_advice() {
   local host="$1" advice="$2"
   if ! is_old_machine_up "${host}"; then printf '%s\n' "${advice}"; fi
 }
@@ -104,19 +104,19 @@ is_old_machine_up() {
   local host="$1"
   local api_url="${API_URL_OF["${host}"]:-}" state
   is_machine_answering "${api_url}" || return
-  if describe_ready_node "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then return 0; fi
+  if describe_if_swarm_node_ready "${host}" >/dev/null || is_listening "${PEER_URL_OF["${host}"]:-}" 1.3; then return 0; fi
   is_listening "${api_url}" 1.3 || return
   state=$(probe_api "${api_url}" 2) || abort
   [[ "${state}" != 'uninitialized' ]]
 }
 
 # Prints each given host whose machine does not respond at all: it neither accepts nor refuses a connection.
-list_silent_machines() {
+list_unresponsive_hosts() {
   local hosts="$1"
-  ask_each "${hosts}" name_if_silent
+  query_each_in_parallel "${hosts}" print_host_if_unresponsive
 }
 
-name_if_silent() {
+print_host_if_unresponsive() {
   local host="$1"
   if ! is_machine_answering "${API_URL_OF["${host}"]}"; then echo "${host}"; fi
 }

@@ -2,7 +2,7 @@
 # report the real cause first.
 
 # Requires that the clock is within the validity of a certificate. Other checks report an unreadable certificate.
-require_clock_within() {
+require_clock_in_cert_validity() {
   local certificate="$1" fix="$2"
   local dates first last now
   if ! is_certificate "${certificate}"; then return 0; fi
@@ -24,7 +24,7 @@ require_writable_directory() {
 }
 
 # Requires that this shell has no limit on its address space, of which etcd maps about 10 GB.
-require_address_space() {
+require_enough_virtual_memory() {
   local limit
   limit=$(ulimit -v)
   if [[ "${limit}" != 'unlimited' ]] && ((limit < 16 * 1024 * 1024)); then

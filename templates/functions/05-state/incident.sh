@@ -5,9 +5,9 @@
 #   verified HOST... repair:DATABASE  verification has finished with these hosts in the cluster. Each database that is
 #                                     listed with `repair:` still needs a decision from the operator
 
-get_incident() { etcdctl_timed get --print-value-only plan-recovery/incident; }
+get_recovery_status_from_etcd() { etcdctl_timed get --print-value-only plan-recovery/incident; }
 
-record_incident() {
+save_recovery_status_to_etcd() {
   local record="$1"
   # Change: etcdctl put plan-recovery/incident ...
   run etcdctl_timed put plan-recovery/incident "${record}"
@@ -21,7 +21,7 @@ is_verified() {
 
 # Prints the databases in which the last verification found a problem that needs the operator's decision, separated by
 # commas. The argument is the value of the etcd key plan-recovery/incident.
-get_undecided_databases() {
+get_databases_awaiting_decision() {
   local record="$1"
   if [[ "${record}" == *' repair:'* ]]; then
     record="${record#* repair:}"

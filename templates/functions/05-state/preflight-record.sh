@@ -22,7 +22,7 @@ get_surviving_servers() {
   local host state
   for host in "${OTHER_SERVERS[@]}"; do
     state="${STATE_OF["${host}"]}"
-    if [[ "${state}" == 'unreachable' ]] && has_marker id; then state=$(probe_remote_service "${host}"); fi
+    if [[ "${state}" == 'unreachable' ]] && has_marker_file id; then state=$(probe_remote_service "${host}"); fi
     if is_one_of "${state}" running stopped; then echo "${host}"; fi
   done | paste -sd ' '
 }
@@ -32,7 +32,7 @@ get_surviving_servers() {
 load_preflight_record() {
   local key value
   declare -gA PREFLIGHT=()
-  adopt_related_plan
+  use_plan_id_of_current_recovery
   if [[ -s plan-recovery/seal ]]; then
     while read -r key value; do PREFLIGHT["${key}"]="${value}"; done <plan-recovery/seal
     if [[ "${PREFLIGHT[plan]:-}" != "${PLAN}" ]]; then
@@ -40,15 +40,15 @@ load_preflight_record() {
     fi
     RUN_DIR="plan-recovery/${PREFLIGHT[run]}"
   else
-    select_current_run # phase 1's saved checks are not needed once phase 4 has started the Control Plane
-    if ! has_started; then die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"; fi
+    select_current_recovery_dir # phase 1's saved checks are not needed once phase 4 has started the Control Plane
+    if ! has_started_restored_cluster; then die 78 'phase 1 has not finished on this machine' "run ${PREPARE_SCRIPT} first"; fi
   fi
-  if is_abandoned || ! has_marker id; then
+  if is_recovery_abandoned || ! has_marker_file id; then
     die 78 'phase 1 was last run for a recovery that was rolled back or superseded' "run ${PREPARE_SCRIPT} first"
   fi
   RECOVERY_ID=$(<"${RUN_DIR}/id")
   debug "Continuing recovery ${RECOVERY_ID}"
-  require_matching_incident
+  require_matching_recovery_number
 }
 
 # Requires that phase 1 ran less than an hour ago and since the last boot, that the Control Plane is still stopped, and
@@ -70,7 +70,7 @@ require_valid_preflight_record() {
   if [[ "${PREFLIGHT[data]}" != "${digest}" ]]; then
     die 78 "the data in ${original} has changed since phase 1" "${fix}"
   fi
-  require_renamable_data
+  require_movable_etcd_data
 }
 
 # Takes the file lock that etcd itself uses, and keeps it until the script exits, so that no etcd can start on this
@@ -88,16 +88,16 @@ lock_etcd_database() {
 # Exits successfully if this phase is already done, or if the Control Plane has been started on the restored data.
 # Phases 2 and 3 modify the data files directly, so they must never run again after that start.
 exit_if_phase_done() {
-  if has_started; then exit_already_done; fi
+  if has_started_restored_cluster; then exit_already_done; fi
   exit_if_done
 }
 
 # Requires that the previous script has finished, and that the restored data is still in place.
 require_previous_phase() {
-  if ! has_marker "${PREVIOUS_SCRIPT}.done"; then
+  if ! has_marker_file "${PREVIOUS_SCRIPT}.done"; then
     die 78 "${PREVIOUS_SCRIPT} has not finished" "run ${PREVIOUS_SCRIPT} first"
   fi
-  if ! is_data_set_aside; then
+  if ! is_original_etcd_moved_aside; then
     die 78 'the original etcd/ has been moved back since phase 2' "run ${PREPARE_SCRIPT} again"
   elif [[ ! -d etcd/member/wal ]]; then
     die 78 'the restored etcd/ is missing or incomplete' \
@@ -107,18 +107,18 @@ require_previous_phase() {
 
 # Requires that no server that was running in phase 1 has gone silent, unless this recovery stopped it. Otherwise
 # someone else may have stopped that server to run a second recovery there, which would cause split brain.
-require_no_rival_recovery() {
+require_no_concurrent_recovery() {
   local host
   for host in ${PREFLIGHT[survivors]}; do
     if ! poll_until "${DEADLINE_FRESH}" "${host}, which was running in phase 1" \
-      'running|stopped' probe_survivor "${host}"; then
+      'running|stopped' probe_surviving_server "${host}"; then
       die_timed_out "${host} was running in phase 1 and no longer answers, so someone else may be recovering it" \
         "make sure that nobody is, then run ${PREPARE_SCRIPT} again and confirm that ${host} is fenced"
     fi
   done
 }
 
-probe_survivor() {
+probe_surviving_server() {
   local host="$1"
   if is_listening "${PEER_URL_OF["${host}"]}"; then echo running; else probe_remote_service "${host}"; fi
 }

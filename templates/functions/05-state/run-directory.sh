@@ -2,30 +2,30 @@
 
 # A marker is a file in RUN_DIR whose existence records one fact. To learn how far a recovery has come, use
 # get_recovery_state instead of testing markers.
-has_marker() {
+has_marker_file() {
   local name="$1"
   [[ -e "${RUN_DIR}/${name}" ]]
 }
 
-set_marker() {
+create_marker_file() {
   local name="$1"
   run touch -- "${RUN_DIR}/${name}"
   run sync -- "${RUN_DIR}"
 }
 
 exit_already_done() {
-  if is_guided; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
+  if is_run_by_recover_sh; then info 'Already done'; else info "Already done. Next: ${NEXT}"; fi
   exit 0
 }
 
 exit_if_done() {
-  if has_marker "${SELF##*/}.done"; then exit_already_done; fi
+  if has_marker_file "${SELF##*/}.done"; then exit_already_done; fi
 }
 
 # Succeeds if this bundle may continue the recovery with the given ID. That is so if this bundle began the recovery, or
 # if a bundle that differs only in its timeouts did. Such bundles have different plan IDs (PLAN) but the same
 # PLAN_FAMILY, a digest that each new recovery ID contains.
-is_own_recovery() {
+is_recovery_of_this_bundle() {
   local recovery_id="$1"
   [[ "${recovery_id}" =~ ^"${PLAN}"-[0-9]+\.[0-9a-f]+$ || "${recovery_id}" =~ -[0-9]+\."${PLAN_FAMILY}"[0-9a-f]+$ ]]
 }
@@ -40,19 +40,19 @@ generate_recovery_id() {
 
 # Lets a bundle that was recompiled with other timeouts continue a recovery in progress. The recovery's directory is
 # named after the ID of the plan that began it, so this sets PLAN to that ID.
-adopt_related_plan() {
+use_plan_id_of_current_recovery() {
   local directory
-  directory=$(get_current_run plan-recovery)
-  if [[ "${directory}" =~ -[0-9]+$ ]] && is_own_recovery "$(<"${directory}/id")"; then
+  directory=$(get_current_recovery_dir plan-recovery)
+  if [[ "${directory}" =~ -[0-9]+$ ]] && is_recovery_of_this_bundle "$(<"${directory}/id")"; then
     directory="${directory##*/}"
     PLAN="${directory%-*}"
   fi
 }
 
 # Sets RUN_DIR, the recovery's state directory, to plan-recovery/PLAN-N with the highest existing N, or else with N = 1.
-select_latest_run() {
+select_latest_recovery_dir() {
   local directory latest=1
-  adopt_related_plan
+  use_plan_id_of_current_recovery
   for directory in "plan-recovery/${PLAN}"-*; do
     if [[ "${directory#"plan-recovery/${PLAN}-"}" =~ ^[1-9][0-9]*$ ]] && ((BASH_REMATCH[0] > latest)); then
       latest="${BASH_REMATCH[0]}"
@@ -63,28 +63,28 @@ select_latest_run() {
 
 # Sets RUN_DIR to the state directory of the most recently begun recovery on this host. If another bundle began that
 # recovery, or there is none, uses this bundle's highest-numbered recovery instead.
-select_current_run() {
-  adopt_related_plan
-  RUN_DIR=$(get_current_run plan-recovery)
-  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_run; fi
+select_current_recovery_dir() {
+  use_plan_id_of_current_recovery
+  RUN_DIR=$(get_current_recovery_dir plan-recovery)
+  if [[ "${RUN_DIR}" != "plan-recovery/${PLAN}"-* ]]; then select_latest_recovery_dir; fi
 }
 
-select_next_run() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
+select_next_recovery_dir() { RUN_DIR="plan-recovery/${PLAN}-$((${RUN_DIR##*-} + 1))"; }
 
 # Requires that no rollback was interrupted here, and that a cluster which an unfinished recovery has started is down.
 # Sets RUN_DIR for phase 1: the recovery in progress, or a new one if the latest got as far as phase 4.
-select_run_to_prepare() {
+select_recovery_dir_for_phase_1() {
   local state
-  select_latest_run
+  select_latest_recovery_dir
   require_no_partial_rollback
-  if is_start_interrupted && [[ -z "${OPTIONS[--from]:-}${OPTIONS[--incident]:-}" ]]; then exit_already_done; fi
-  if is_in_state started finished && load_credentials "${DATA_DIR}"; then
+  if is_phase_4_interrupted && [[ -z "${OPTIONS[--from]:-}${OPTIONS[--incident]:-}" ]]; then exit_already_done; fi
+  if is_recovery_in_state started finished && load_credentials "${DATA_DIR}"; then
     state=$(probe_server "${HOST}")
     if [[ "${state}" == 'serving' ]]; then exit_already_done; fi
-    if is_in_state started; then require_restored_cluster_down; fi
+    if is_recovery_in_state started; then require_restored_cluster_down; fi
     warn "the cluster restored by recovery ${RUN_DIR##*-} is not serving. If a member is only restarting, wait for it instead of recovering again"
   fi
-  if has_started || is_abandoned; then select_next_run; fi
+  if has_started_restored_cluster || is_recovery_abandoned; then select_next_recovery_dir; fi
   if ((${OPTIONS[--incident]:-0} > ${RUN_DIR##*-})); then RUN_DIR="plan-recovery/${PLAN}-${OPTIONS[--incident]}"; fi
 }
 
@@ -92,7 +92,7 @@ select_run_to_prepare() {
 # have quorum without this host, so the operator only needs to wait for this host to start, not to recover again.
 require_restored_cluster_down() {
   local host
-  host=$(find_server_of_recovery "${RUN_DIR##*/}")
+  host=$(find_server_in_restored_cluster "${RUN_DIR##*/}")
   if [[ -n "${host}" ]]; then
     die 75 "${host} is serving the restored cluster, but ${HOST} is not" \
       "run this script again in a minute. If ${SERVICE} stays down, check its log"
@@ -101,12 +101,12 @@ require_restored_cluster_down() {
 
 # Prints another server that has a leader and belongs to the cluster restored by the named recovery (PLAN-N), or
 # nothing.
-find_server_of_recovery() {
+find_server_in_restored_cluster() {
   local name="$1"
   local serving host published
   local other_cluster='authentication failed|user name is empty|certificate|no such file'
-  survey_servers "${OTHER_SERVERS[*]}"
-  serving=$(get_other_servers_in serving)
+  probe_etcd_servers "${OTHER_SERVERS[*]}"
+  serving=$(get_other_servers_in_state serving)
   for host in ${serving}; do
     if ! published=$(ETCDCTL_ENDPOINTS="${CLIENT_URL_OF["${host}"]}" \
       retry_once get_published_recovery_id 2>"${SCRATCH}/error"); then
@@ -125,16 +125,16 @@ find_server_of_recovery() {
 # Succeeds if phase 4 was interrupted before it allowed this host's Control Plane to start (by creating the gate
 # directory). No other server can have joined by then, so running phase 4 again is enough, and no new recovery is
 # needed.
-is_start_interrupted() {
-  if ! is_in_state started || ! has_marker id || has_finished_start; then return 1; fi
+is_phase_4_interrupted() {
+  if ! is_recovery_in_state started || ! has_marker_file id || has_finished_phase_4; then return 1; fi
   [[ ! -d "plan-recovery/joined/$(<"${RUN_DIR}/id")" ]]
 }
 
-has_finished_start() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
+has_finished_phase_4() { has_any_file "${RUN_DIR}"/*-start-on-*.done; }
 
 # Requires that no rollback was interrupted on this host.
 require_no_partial_rollback() {
-  if is_in_state rolling-back; then
+  if is_recovery_in_state rolling-back; then
     die 78 'a rollback was interrupted on this host' "finish it: run ${UNDO_SCRIPT} again"
   fi
 }
@@ -144,7 +144,7 @@ require_no_partial_rollback() {
 require_no_unfinished_recovery() {
   local directory host command='bash recover.sh'
   for directory in plan-recovery/*-*; do # the pattern skips snapshots/, which may be a hung mount
-    if [[ "${directory}" == "${RUN_DIR}" ]] || ! is_unfinished_run "${directory}"; then continue; fi
+    if [[ "${directory}" == "${RUN_DIR}" ]] || ! is_unfinished_recovery_dir "${directory}"; then continue; fi
     host=$(get_host_of_recovery "${directory##*/}")
     if is_one_of "${host}" "${OTHER_SERVERS[@]}"; then command+=" --recovery-host ${host}"; fi
     die 78 "${DATA_DIR}/${directory} belongs to an unfinished recovery" \
@@ -158,7 +158,7 @@ get_host_of_recovery() {
   printf '%s\n' "${without_cluster%-*-*}"
 }
 
-is_unfinished_run() {
+is_unfinished_recovery_dir() {
   local directory="$1"
   local state
   if [[ ! -e "${directory}/before/etcd" ]]; then return 1; fi
@@ -175,19 +175,19 @@ is_unfinished_run() {
 }
 
 # Begins a recovery in RUN_DIR under a new ID, or continues the one that has already begun there.
-begin_own_run() {
-  if has_marker id; then RECOVERY_ID=$(<"${RUN_DIR}/id"); else RECOVERY_ID=$(generate_recovery_id); fi
-  begin_run
+begin_or_resume_recovery() {
+  if has_marker_file id; then RECOVERY_ID=$(<"${RUN_DIR}/id"); else RECOVERY_ID=$(generate_recovery_id); fi
+  create_recovery_dir
 }
 
-is_current_run() { has_marker id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_abandoned; }
+is_recovery_dir_current() { has_marker_file id && [[ "$(<"${RUN_DIR}/id")" == "${RECOVERY_ID}" ]] && ! is_recovery_abandoned; }
 
 # Creates RUN_DIR for the recovery RECOVERY_ID, unless that is done. All earlier recoveries on this host are marked as
 # superseded, so they can no longer be resumed or rolled back.
-begin_run() {
+create_recovery_dir() {
   local directory suffix
-  if is_current_run; then return; fi
-  if has_marker id; then
+  if is_recovery_dir_current; then return; fi
+  if has_marker_file id; then
     suffix=$(openssl rand -hex 4)
     run mv -T -- "${RUN_DIR}" "${RUN_DIR}.earlier.${suffix}"
   fi
@@ -203,14 +203,14 @@ begin_run() {
 # The gate is a directory that exists only on hosts whose etcd data belongs to this recovery. A gated service cannot
 # start without that directory, so a server with old data stays down. The gate is outside RUN_DIR, so that deleting
 # RUN_DIR to free space never keeps a service from starting.
-is_gate_open() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
+is_service_start_allowed() { [[ -d "plan-recovery/joined/${RECOVERY_ID}" ]]; }
 
-open_gate() {
+allow_service_start() {
   run mkdir -p -- "plan-recovery/joined/${RECOVERY_ID}"
   run sync -- plan-recovery/joined
 }
 
-close_gate() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
+block_service_start() { run rm -df -- "plan-recovery/joined/${RECOVERY_ID}"; }
 
 get_published_recovery_id() { etcdctl_timed get --print-value-only plan-recovery; }
 
@@ -224,12 +224,12 @@ require_restored_cluster() {
     require_accepted_login "$(<"${SCRATCH}/error")"
     die 75 "etcd at ${RECOVERY_ETCD} does not answer" "run this script again in a minute, or ${finish}"
   fi
-  if ! is_own_recovery "${RECOVERY_ID}"; then
+  if ! is_recovery_of_this_bundle "${RECOVERY_ID}"; then
     die 78 "the cluster at ${RECOVERY_ETCD} was not restored by this plan" \
       "${finish}. If quorum was never lost, just start the hosts that are down"
   fi
   RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
-  require_matching_incident
+  require_matching_recovery_number
 }
 
 require_accepted_login() {
@@ -242,7 +242,7 @@ require_accepted_login() {
   fi
 }
 
-require_matching_incident() {
+require_matching_recovery_number() {
   local number="${RUN_DIR##*-}"
   if [[ "${OPTIONS[--incident]:-${number}}" != "${number}" ]]; then
     die 78 "the latest recovery is number ${number}, not ${OPTIONS[--incident]}" 'leave out --incident'

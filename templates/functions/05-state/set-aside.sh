@@ -18,7 +18,7 @@ set_aside() {
 }
 
 # Copies files or directories from the data directory into RUN_DIR/before, for a rollback. An existing copy is kept.
-keep_copies() {
+copy_for_rollback() {
   local name
   run mkdir -p -- "${RUN_DIR}/before"
   for name in "$@"; do
@@ -43,15 +43,15 @@ get_data_digest() {
   fi | sort | sha256sum
 }
 
-is_data_set_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
+is_original_etcd_moved_aside() { [[ -e "${RUN_DIR}/before/etcd" ]]; }
 
 # Prints the current path of the original etcd directory, which this recovery may already have moved aside.
 get_original_data_dir() {
-  if is_data_set_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
+  if is_original_etcd_moved_aside; then echo "${RUN_DIR}/before/etcd"; else echo etcd; fi
 }
 
 # Gives a restored directory the owner from the inventory, or the owner, mode and SELinux label of the original.
-set_owner() {
+set_restored_data_owner() {
   local directory="$1"
   local original
   original=$(get_original_data_dir)

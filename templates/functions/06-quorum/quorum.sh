@@ -10,7 +10,7 @@
 
 # Decides from the latest probes of the servers whether quorum is lost. Sets QUORUM_VERDICT (such as `lost` or `kept`),
 # QUORUM_HOSTS (the servers that cause that result) and TALLY (a phrase that says how many voting members can run).
-assess_survey() {
+assess_quorum_from_probes() {
   local host result
   result=$(
     for host in "${SERVERS[@]}"; do
@@ -26,7 +26,7 @@ assess_survey() {
 require_quorum_lost() {
   local source="$1"
   local service_state stop_command fix
-  require_silent_former_addresses
+  require_no_etcd_at_old_addresses
   require_no_leader "${SERVERS[*]}"
 
   # If the inventory had the wrong ports, a healthy cluster would look unreachable too. So this host counts as down only
@@ -45,9 +45,9 @@ require_quorum_lost() {
   # If this host has a new address that its certificate does not cover, the old members reject it, so it cannot vote.
   if is_certificate_outdated; then STATE_OF["${HOST}"]='moved'; fi
 
-  fix=$(get_majority_advice)
+  fix=$(get_quorum_not_lost_advice)
   require_no_majority "${fix}"
-  if has_marker id && [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then
+  if has_marker_file id && [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then
     inform_once "Quorum lost: no other server has a leader, and this recovery has stopped ${HOST}"
   else
     inform_once "Quorum lost: ${TALLY}"
@@ -55,9 +55,9 @@ require_quorum_lost() {
 }
 
 # Prints advice for the case that enough voting members can run to elect a leader.
-get_majority_advice() {
+get_quorum_not_lost_advice() {
   local start_command advice='quorum is not lost: start them and let them reach each other'
-  if has_marker id; then
+  if has_marker_file id; then
     echo "to return to the old cluster, roll back with ${UNDO_SCRIPT}. To continue this recovery, power off the other servers and run this script again"
     return
   fi
@@ -84,10 +84,10 @@ require_no_new_leader() {
 # to 4 repeats this check, because a fenced host may have come back.
 require_no_other_cluster() {
   local seconds="${1:-}" revision
-  require_silent_former_addresses "${seconds}"
+  require_no_etcd_at_old_addresses "${seconds}"
   require_no_leader "${OTHER_SERVERS[*]}" "${seconds}"
   require_no_majority "power them off and run this script again, or return to the old cluster with ${UNDO_SCRIPT}"
-  if ! has_started; then
+  if ! has_started_restored_cluster; then
     revision=$(<"${RUN_DIR}/revision")
     require_highest_revision "${revision}"
   fi
@@ -97,19 +97,19 @@ require_no_other_cluster() {
 # This is for a phase that does not expose the restored data to other hosts. Databases are down in the meantime, so the
 # probe waits only 0.3 s, which is too short for TCP to retransmit a lost packet. Phase 4 repeats the check with the
 # full timeout before it starts anything.
-require_no_other_cluster_quickly() { require_no_other_cluster 0.3; }
+require_no_other_cluster_short_wait() { require_no_other_cluster 0.3; }
 
 # Probes the given servers, and exits if one has a leader or might have one.
 require_no_leader() {
   local host
-  survey_servers "$@"
+  probe_etcd_servers "$@"
   if is_one_of unknown "${STATE_OF[@]}"; then
     sleep 2 # a server may be starting or stopping right now
-    survey_servers "$@"
+    probe_etcd_servers "$@"
   fi
-  assess_survey
+  assess_quorum_from_probes
   host="${QUORUM_HOSTS%% *}"
-  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker id; then
+  if [[ "${QUORUM_VERDICT}" == 'kept' ]] && has_marker_file id; then
     die 78 "${host} has a leader: continuing would cause split brain" \
       "keep that cluster and roll back here with ${UNDO_SCRIPT}, or power ${host} off and run bash recover.sh --hold-promotions, because a replica may have taken over there"
   elif [[ "${QUORUM_VERDICT}" == 'kept' ]]; then
@@ -124,14 +124,14 @@ require_no_leader() {
 # Exits unless the latest probes show that too few voting members can run to elect a leader.
 require_no_majority() {
   local fix="$1"
-  assess_survey
-  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_known_server "${QUORUM_HOSTS%% *}"; fi
+  assess_quorum_from_probes
+  if [[ "${QUORUM_VERDICT}" == 'unknown-voter' ]]; then require_server_in_inventory "${QUORUM_HOSTS%% *}"; fi
   if [[ "${QUORUM_VERDICT}" != 'lost' ]]; then die 78 "${QUORUM_HOSTS} can elect a leader: ${TALLY}" "${fix}"; fi
 }
 
 # Exits if a voting member is not in this bundle's inventory, because the scripts could not probe that server, ask for
 # it to be fenced, or keep it stopped.
-require_known_server() {
+require_server_in_inventory() {
   local name="$1"
   if ! is_one_of "${name}" "${SERVERS[@]}"; then
     die 78 "${name} is a server of this cluster, but not in this bundle's inventory" \
@@ -164,11 +164,11 @@ require_fencing() {
     if ! is_listed "${host}" "${OPTIONS[--fenced]:-}"; then unconfirmed+=("${host}"); fi
   done
   if ((${#unconfirmed[@]} == 0)); then return; fi
-  if is_dry_run && is_interviewing; then
-    request_option --fenced "${unconfirmed[*]}"
+  if is_dry_run && can_prompt_operator; then
+    request_prompt_for_option --fenced "${unconfirmed[*]}"
     return
-  elif is_held_to_confirmation; then
-    announce_consequence "${unconfirmed[0]}" 'no longer answers'
+  elif has_operator_confirmed_script; then
+    announce_planned_effect "${unconfirmed[0]}" 'no longer answers'
   elif is_dry_run; then
     info "You will be asked to confirm that the unreachable servers are off, unless you add --fenced ${unreachable// /,}"
     return
@@ -204,10 +204,10 @@ confirm_fencing() {
 get_servers_to_fence() {
   local host service_state='silent'
   for host in "${SERVERS[@]}"; do
-    if has_moved "${host}" && ! is_listed "${host}" "${RECORDED_MOVES}"; then
+    if has_moved "${host}" && ! is_listed "${host}" "${SAVED_ADDRESS_CHANGES}"; then
       echo "${host}"
     elif [[ "${host}" != "${HOST}" && "${STATE_OF["${host}"]}" == 'unreachable' ]]; then
-      if has_marker id; then service_state=$(probe_remote_service "${host}"); fi
+      if has_marker_file id; then service_state=$(probe_remote_service "${host}"); fi
       if [[ "${service_state}" != 'stopped' ]]; then echo "${host}"; fi
     fi
   done | paste -sd ' '
@@ -217,8 +217,8 @@ get_servers_to_fence() {
 require_highest_revision() {
   local revision="$1"
   local running host first=''
-  if has_marker id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
-  running=$(get_other_servers_in running)
+  if has_marker_file id; then first="roll back here with ${UNDO_SCRIPT}, then "; fi
+  running=$(get_other_servers_in_state running)
   for host in ${running}; do
     if [[ "${REVISION_OF["${host}"]}" == 'unknown' ]]; then
       die 75 "could not read the revision of ${host}, which may have newer data" \

@@ -2,15 +2,15 @@
 # slow start is not mistaken for another loss of quorum.
 
 # If this server has taken part in a recovery, waits while its Control Plane is starting. Succeeds if it then serves.
-wait_for_own_start() {
+wait_for_local_control_plane() {
   local directory state damage
   if ! is_one_of "${HOST}" "${SERVERS[@]}" || [[ -n "${OPTIONS[--from]:-}" ]]; then return 1; fi
-  directory=$(get_current_run "${DATA_DIR_OF["${HOST}"]}/plan-recovery") || abort
+  directory=$(get_current_recovery_dir "${DATA_DIR_OF["${HOST}"]}/plan-recovery") || abort
   state=$(get_recovery_state "${directory:-/nonexistent}") || abort
   is_one_of "${state}" started finished cleared rejoined && load_credentials "${DATA_DIR_OF["${HOST}"]}" || return
   damage=$(describe_damaged_credentials "${DATA_DIR_OF["${HOST}"]}") || abort
   [[ -z "${damage}" ]] || return
-  if ! poll_until "${DEADLINE_API}" "the Control Plane of ${HOST} to start" 'serving|down' probe_own_start; then
+  if ! poll_until "${DEADLINE_API}" "the Control Plane of ${HOST} to start" 'serving|down' probe_local_control_plane_start; then
     require_node_up "${SERVICE_OF["${HOST}"]}" || abort
     return 1
   fi
@@ -18,7 +18,7 @@ wait_for_own_start() {
 }
 
 # Prints serving, starting, or `down` if waiting would not help: the service is stopped, or too few voting members run.
-probe_own_start() {
+probe_local_control_plane_start() {
   local has_leader api_state='silent' voters
   has_leader=$(probe_leader "${CLIENT_URL_OF["${HOST}"]}") || return
   if [[ "${has_leader}" != 'no' ]]; then api_state=$(probe_api "${API_URL_OF["${HOST}"]}" 2) || return; fi
@@ -29,18 +29,18 @@ probe_own_start() {
   elif [[ "${has_leader}" == 'yes' ]]; then
     echo starting
   elif voters=$(get_known_voters "${PEER_URL_OF["${HOST}"]}"); then
-    probe_election "${voters}"
+    probe_quorum_of_running_voters "${voters}"
   else
     probe_service_start "${SERVICE_OF["${HOST}"]}"
   fi
 }
 
 # Prints `starting` if enough of these voting members run to elect a leader, and otherwise `down`.
-probe_election() {
+probe_quorum_of_running_voters() {
   local voters="$1"
   local voter running
   local -a peer_urls=()
   for voter in ${voters//,/ }; do peer_urls+=("${PEER_URL_OF["${voter}"]:-}"); done
-  running=$(get_listening 0.3 "${peer_urls[@]}" | wc -l) || return
+  running=$(get_listening_endpoints 0.3 "${peer_urls[@]}" | wc -l) || return
   if ((2 * running > ${#peer_urls[@]})); then echo starting; else echo down; fi
 }

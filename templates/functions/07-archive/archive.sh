@@ -17,7 +17,7 @@ list_archives() {
 list_backup_files() {
   local directory="${DATA_DIR}/plan-recovery/snapshots" archives snapshots file
   local -a newer=() older=()
-  if ! is_responding "${directory}"; then
+  if ! is_file_system_responding "${directory}"; then
     warn "the backups in ${directory} are ignored, because their file system does not respond"
     return 0
   fi
@@ -65,18 +65,18 @@ reject_backup() {
 }
 
 # Checks the SHA-256 that etcd appends to a snapshot. "etcdutl snapshot status" does not.
-has_valid_trailer() {
+has_valid_snapshot_checksum() {
   local file="$1" expected actual
   expected=$(tail -c 32 -- "${file}" | od -An -v -tx1 | tr -d ' \n') || abort
   actual=$(head -c -32 -- "${file}" | hash_stream) || abort
   [[ "${actual}" == "${expected}" ]]
 }
 
-# Waits for a job that runs `has_valid_trailer FILE || exit 3`, and succeeds if the checksum was valid.
-has_passed_trailer_check() {
+# Waits for a job that runs `has_valid_snapshot_checksum FILE || exit 3`, and succeeds if the checksum was valid.
+has_checksum_job_passed() {
   local job="$1"
   wait "${job}" && return 0
-  has_status 3 || abort
+  has_exit_status 3 || abort
   return 1
 }
 
@@ -86,16 +86,16 @@ get_snapshot_status() {
   local file="$1" limit="$2"
   local header='invalid database|file size too small|checksum error|version mismatch'
   local content='integrity check failed|nil bucket|bucket key iteration|panic: |unexpected fault address'
-  get_response "^[12] .*(${header}|${content})" timeout --foreground "${limit}" \
+  get_output_allowing_failure "^[12] .*(${header}|${content})" timeout --foreground "${limit}" \
     etcdutl snapshot status -w json -- "${file}"
 }
 
 # Prints the manifest fields that describe a snapshot, or nothing if etcdutl finds its pages inconsistent.
-get_snapshot_facts() {
+get_snapshot_metadata() {
   local file="$1" size token report
   size=$(stat -L -c %s -- "${file}") || return
   # The cluster's join token starts with the fingerprint of its CA.
-  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || has_status 1 || return
+  token=$(grep -azoE -m 1 'PGEDGE-[0-9a-f]{64}' -- "${file}" | tr -d '\0') || has_exit_status 1 || return
   report=$(get_snapshot_status "${file}" 1h) || return
   # The storage version is empty until etcd 3.6 has recorded one, which means the 3.5 format.
   jq -R --argjson size "${size}" --arg ca "${token:7:64}" 'fromjson? | objects | select(has("totalKey"))
@@ -108,7 +108,7 @@ get_snapshot_facts() {
 get_snapshot_voters() {
   local file="$1"
   local entries
-  entries=$(grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" | tr '\0' '\n') || has_status 1 || return
+  entries=$(grep -azoE '"peerURLs":\[[^]]*\],"name":"[[:alnum:]._-]+"' -- "${file}" | tr '\0' '\n') || has_exit_status 1 || return
   sed -n 's/.*"name":"\(.*\)"/\1/p' <<<"${entries}" | sort -u
 }
 
@@ -119,13 +119,13 @@ open_snapshot() {
   created=$(stat -L -c %Y -- "${file}")
   # A database consists of whole pages, and a saved snapshot adds a 32-byte checksum.
   if ((size % 512 == 32)); then
-    has_valid_trailer "${file}" || exit 3 &
+    has_valid_snapshot_checksum "${file}" || exit 3 &
     trailer_check="$!"
   elif ((size == 0 || size % 512 != 0)); then
     reject_backup "${file}" 'is truncated, or is not a backup'
   fi
-  facts=$(get_snapshot_facts "${file}")
-  if [[ -n "${trailer_check}" ]] && ! has_passed_trailer_check "${trailer_check}"; then
+  facts=$(get_snapshot_metadata "${file}")
+  if [[ -n "${trailer_check}" ]] && ! has_checksum_job_passed "${trailer_check}"; then
     reject_backup "${file}" 'is damaged: its checksum does not match'
   fi
   if [[ -z "${facts}" ]]; then reject_backup "${file}" 'is damaged, or is not a backup: etcdutl cannot read it'; fi
@@ -135,7 +135,7 @@ open_snapshot() {
 }
 
 # Runs a command that ends in tar, and fails if tar finds the archive malformed, cut off, or without a wanted member.
-is_read_by_tar() {
+is_tar_archive_readable() {
   local malformed='not look like a tar archive|skipping to next header|malformed|archive (contains|value|octal|base-256)'
   is_successful "^2 .*(${malformed}|unexpected eof in archive|not found in archive)" "$@"
 }
@@ -143,7 +143,7 @@ is_read_by_tar() {
 # Extracts the manifest, and exits unless it is intact, in a known format and from this cluster.
 unpack_manifest() {
   local file="$1" archive_head="$2" directory="$3" format cluster
-  if ! is_read_by_tar tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" \
+  if ! is_tar_archive_readable tar -xf - -C "${directory}" --occurrence manifest.json manifest.sha256 <"${archive_head}" \
     || ! has_listed_checksums "${directory}" <"${directory}/manifest.sha256"; then
     reject_backup "${file}" 'is damaged, or is not a backup: it has no valid manifest'
   fi
@@ -172,7 +172,7 @@ open_archive() {
 
   checksums=$(jq -r '.files | del(."snapshot.db") | to_entries[] | "\(.value)  \(.key)"' "${manifest}")
   names=$(cut -c 67- <<<"${checksums}")
-  if ! is_read_by_tar tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion \
+  if ! is_tar_archive_readable tar -xf "${archive_head}" -C "${directory}" --occurrence --no-recursion \
     --verbatim-files-from -T - <<<"${names}" || ! has_listed_checksums "${directory}" <<<"${checksums}"; then
     reject_backup "${file}" 'is truncated or damaged: its certificates and configuration do not match the manifest'
   fi
@@ -204,13 +204,13 @@ verify_archived_snapshot() {
 # status of the original failure.
 reject_if_truncated() {
   local status="$?" file="$1" directory="$2"
-  if ! is_decodable "${file}" "${directory}" || ! is_read_by_tar discard_snapshot "${file}" "${directory}"; then
+  if ! is_backup_decodable "${file}" "${directory}" || ! is_tar_archive_readable test_read_archived_snapshot "${file}" "${directory}"; then
     reject_backup "${file}" 'is truncated or damaged: it cannot be read to the end'
   fi
   return "${status}"
 }
 
-discard_snapshot() { stream_snapshot "$@" >/dev/null; }
+test_read_archived_snapshot() { stream_snapshot "$@" >/dev/null; }
 
 require_snapshot_checksum() {
   local file="$1" directory="$2" actual="$3"
@@ -225,7 +225,7 @@ require_snapshot_checksum() {
 # archive, certificates and configuration.
 open_backup() {
   local file="$1" directory="$2" format version ca
-  require_responding "${file}" 'start its server, or use another copy of the backup'
+  require_responding_file_system "${file}" 'start its server, or use another copy of the backup'
   if [[ -p "${file}" ]]; then die 78 "${file} is a pipe, but a backup is read several times" 'save it as a file'; fi
   if [[ ! -f "${file}" ]]; then die 78 "backup ${file} not found" 'copy it to this host, or correct the path'; fi
   mkdir -p -- "${directory}"

@@ -19,16 +19,16 @@ get_backup_format() {
 
 # Requires that a key given with --identity is not empty.
 # Copies the key that --identity names into memory, because a pipe can be read only once.
-load_identity() {
+load_age_private_key() {
   local identity="${OPTIONS[--identity]:-}"
   if [[ -z "${identity}" || -e "${SCRATCH}/identity" ]]; then return; fi
-  read_identity "${identity}" >"${SCRATCH}/identity"
+  read_age_private_key "${identity}" >"${SCRATCH}/identity"
   if [[ ! -s "${SCRATCH}/identity" ]]; then
     die 64 "--identity ${identity} is empty" 'check the command that prints the key; a pipe can be read only once'
   fi
 }
 
-read_identity() {
+read_age_private_key() {
   local identity="$1"
   if [[ "${identity}" == '-' && -t 0 ]]; then
     ask_for_secret 'Paste the age private key' AGE-
@@ -43,13 +43,13 @@ read_identity() {
 require_decoder() {
   local file="$1" decoder="$2"
   if [[ "${decoder}" == 'age' && -z "${OPTIONS[--identity]:-}" ]]; then
-    exit_to_ask "A key is needed: ${file} is encrypted" --identity -
+    exit_to_prompt_for_option "A key is needed: ${file} is encrypted" --identity -
     die 64 "${file} is encrypted" 'add --identity KEYFILE, the file with the age private key'
   elif ! type -P "${decoder}" >/dev/null; then
     die 69 "${decoder} is not installed, and is needed to read ${file}" \
       "install it, or run \"${decoder} -d\" on another machine and use the resulting file"
   elif [[ "${decoder}" == 'age' ]]; then
-    load_identity
+    load_age_private_key
   fi
 }
 
@@ -67,25 +67,25 @@ decode_backup() {
 
 # Succeeds if age or a decompressor has either worked, or reported a damaged file or a wrong key. Fails for an error
 # that says nothing about the backup, such as a lack of memory.
-has_decoder_answered() {
+has_decoder_expected_outcome() {
   local status="$1" error="$2"
   local cut_off='unexpected (end of|eof)|premature end|ends unexpectedly'
   local damaged='invalid compressed data|corrupt|data integrity error|decoding error|trailing garbage|unknown method'
   local foreign='not in gzip format|not a bzip2 file|unsupported (format|options)|format not recognized|not supported'
   local encrypted='age: error: .*(identit|header|nonce|armor|payload|chunk|trailing data|secret key|passphrase)'
-  has_answered "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
+  has_expected_outcome "^[12] .*(${cut_off}|${damaged}|${foreign}|${encrypted})" "${status}" "${error}"
 }
 
 # Succeeds if a backup archive can be decrypted and decompressed to its end. The pipeline is tested with one more
 # program each time, because the failure of one program looks like a truncated file to the next.
-is_decodable() {
+is_backup_decodable() {
   local file="$1" directory="$2"
   local count error status=0
   local -a decoders
   read -ra decoders <"${directory}/decoders"
   for ((count = 1; count <= ${#decoders[@]}; count++)); do
     error=$(decode_backup "${decoders[@]:0:count}" <"${file}" 2>&1 >/dev/null) || status=$?
-    has_decoder_answered "${status}" "${error}" \
+    has_decoder_expected_outcome "${status}" "${error}" \
       || report_program_failure "${decoders[count - 1]}" "${status}" "${error}" || abort
     if ((status != 0)); then return 1; fi
   done
@@ -111,7 +111,7 @@ read_archive_head() {
     error=$({ decode_backup "${decoders[@]}" <"${file}" | head -c 16M >"${directory}/head.tar"; } 2>&1) || status=$?
     size=$(stat -c %s -- "${directory}/head.tar")
     # Ignore an error if head has read its full 16 MiB, because head then closes the pipe, which makes the decoder fail.
-    if ((size < 16 * 1024 * 1024)) && ! has_decoder_answered "${status}" "${error}"; then
+    if ((size < 16 * 1024 * 1024)) && ! has_decoder_expected_outcome "${status}" "${error}"; then
       report_program_failure "${format}" "${status}" "${error}" || abort
     fi
     if [[ -s "${directory}/head.tar" ]]; then continue; fi

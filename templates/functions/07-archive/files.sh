@@ -7,16 +7,16 @@ use_archive_files() { ARCHIVE_DIR="$1"; }
 has_archive_files() { [[ -n "${ARCHIVE_DIR:-}" ]]; }
 
 # Makes the later checks ignore this machine's files and use only the archive's, as a new machine would have to.
-assume_new_machine() { NEW_MACHINE='yes'; }
+simulate_new_machine() { NEW_MACHINE='yes'; }
 
-is_new_machine_view() { [[ -n "${NEW_MACHINE:-}" ]]; }
+is_simulating_new_machine() { [[ -n "${NEW_MACHINE:-}" ]]; }
 
 # Prints the path at which a file can be read now: on this machine, or else in the extracted backup. Fails if neither
 # has it.
-locate_file() {
+find_file_locally_or_in_backup() {
   local path="$1"
   local archived="${ARCHIVE_DIR:-/nonexistent}/files${path}"
-  if ! is_new_machine_view && [[ -s "${path}" || (-e "${path}" && ! -e "${archived}") ]]; then
+  if ! is_simulating_new_machine && [[ -s "${path}" || (-e "${path}" && ! -e "${archived}") ]]; then
     printf '%s\n' "${path}"
   elif [[ -e "${archived}" ]]; then
     printf '%s\n' "${archived}"
@@ -27,8 +27,8 @@ locate_file() {
 
 require_file() {
   local path="$1" user="$2"
-  if locate_file "${path}" >/dev/null; then return; fi
-  if is_new_machine_view; then
+  if find_file_locally_or_in_backup "${path}" >/dev/null; then return; fi
+  if is_simulating_new_machine; then
     die 78 "the backup does not contain ${path}, which ${user} needs" \
       'put the file on this machine or list it in before.files in the inventory, take a backup, then run this script again'
   fi
@@ -37,7 +37,7 @@ require_file() {
 
 # Applies a jq filter to the backup's running.json, which describes the Control Plane that was running when the backup
 # was taken. Prints nothing for a plain etcd snapshot or an archive from an earlier release, which lack that file.
-get_recorded() {
+get_backup_metadata() {
   local filter="$1"
   local record="${ARCHIVE_DIR:-${SCRATCH}/backup}/running.json"
   if [[ -e "${record}" ]]; then jq -r "${filter} // empty" "${record}"; fi
@@ -49,19 +49,19 @@ require_valid_api_certificates() {
   local paths path file
   paths=$(
     printf '%s\n' "${API_TLS[@]}"
-    if has_archive_files; then get_recorded '.tlsFiles[]'; fi
+    if has_archive_files; then get_backup_metadata '.tlsFiles[]'; fi
     list_tls_files 2>/dev/null || true # a new machine has no service to ask
   )
   while IFS= read -r path; do
     if [[ "${path}" != /* ]]; then continue; fi
     require_file "${path}" 'the API'
-    file=$(locate_file "${path}")
+    file=$(find_file_locally_or_in_backup "${path}")
     if has_expired_certificate "${file}"; then
       die 78 "the API certificate ${path} has expired" \
         "correct the clock (date), or install a renewed certificate as ${path}; then run this script again"
     fi
   done <<<"${paths}"
-  if has_moved "${HOST}"; then require_relocated_api_certificate "${paths}"; fi
+  if has_moved "${HOST}"; then require_api_cert_for_new_address "${paths}"; fi
 }
 
 # Succeeds if a certificate has expired. A file with several CAs never counts as expired, because it stays usable when
@@ -88,7 +88,7 @@ install_archived_files() {
     run install -D -m 600 -- "${ARCHIVE_DIR}/files${path}" "${path}"
     info "Installed ${path} from the backup"
   done <<<"${paths}"
-  paths=$(get_recorded '.directories[]')
+  paths=$(get_backup_metadata '.directories[]')
   while IFS= read -r path; do
     if [[ -z "${path}" || -e "${path}" ]]; then continue; fi
     run mkdir -p -- "${path}"
@@ -99,14 +99,14 @@ install_archived_files() {
 # Checks that the API's certificate covers this host's new address. The scripts cannot reissue it, because only the
 # operator's PKI can sign it. The paths do not say which file is the server certificate, so this refuses if one file
 # covers the former address and none covers the new one.
-require_relocated_api_certificate() {
+require_api_cert_for_new_address() {
   local paths="$1"
   local path file outdated=''
   while IFS= read -r path; do
     if [[ "${path}" != /* ]]; then continue; fi
-    file=$(locate_file "${path}")
-    if covers_address "${file}" "${ADDRESS}"; then return 0; fi
-    if covers_address "${file}" "${FORMER_ADDRESS_OF["${HOST}"]}"; then outdated="${path}"; fi
+    file=$(find_file_locally_or_in_backup "${path}")
+    if is_certificate_valid_for "${file}" "${ADDRESS}"; then return 0; fi
+    if is_certificate_valid_for "${file}" "${FORMER_ADDRESS_OF["${HOST}"]}"; then outdated="${path}"; fi
   done <<<"${paths}"
   if [[ -n "${outdated}" ]]; then
     die 78 "the API certificate ${outdated} does not cover ${ADDRESS}" \

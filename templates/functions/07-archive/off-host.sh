@@ -6,17 +6,17 @@ get_file_server() {
   local path="$1"
   local directory mount type source
   directory=$(realpath --canonicalize-missing -- "${path}") || abort
-  directory=$(get_existing_parent "${directory}") || abort
+  directory=$(get_nearest_existing_directory "${directory}") || abort
   mount=$(findmnt --noheadings --raw --output FSTYPE,SOURCE --target "${directory}" | tail -n 1) || abort
   read -r type source <<<"${mount}"
   if [[ ! "${type}" =~ ^(nfs4?|cifs|smb3|ceph|glusterfs|lustre|gpfs|beegfs|afs|9p|virtiofs|fuse|fuse\..+)$ ]]; then
     return 1
   fi
-  get_address_in "${source}"
+  get_host_from_remote_path "${source}"
 }
 
 # Prints the host in a URL, in [USER@]HOST:PATH or in //HOST/SHARE.
-get_address_in() {
+get_host_from_remote_path() {
   local location="$1"
   location="${location#*//}"
   location="${location%%/*}"
@@ -26,7 +26,7 @@ get_address_in() {
 
 # Checks that a backup destination for rsync or rclone is on another machine. Prints the problem if not, or else
 # nothing.
-get_target_problem() {
+get_backup_target_problem() {
   local program="$1" target="$2" proxy="$3"
   local directory='' address=''
   if [[ ! "${target}" =~ ^[^/]*: ]]; then
@@ -35,13 +35,13 @@ get_target_problem() {
     directory=$(call_rclone 60 "${proxy}" backend features "${target}" 2>/dev/null \
       | jq -r 'select(.Features.IsLocal) | .Root') || directory=''
   elif [[ "${target}" != rsync://* ]]; then # an rsync:// URL on this host may be a tunnel to another
-    address=$(get_address_in "${target}") || return
+    address=$(get_host_from_remote_path "${target}") || return
   fi
   if [[ -n "${address}" ]] && is_own_address "${address}"; then
     echo "${address} is this host"
   elif [[ -z "${directory}" ]]; then
     return
-  elif ! is_responding "${directory}"; then
+  elif ! is_file_system_responding "${directory}"; then
     echo "the file system of ${directory} does not respond"
   elif ! get_file_server "${directory}" >/dev/null; then
     echo "${directory} is a directory on this host's own disk"
@@ -53,17 +53,17 @@ require_off_host_target() {
   local program="$1" target="$2"
   local problem login
   require_commands "${program}"
-  problem=$(get_target_problem "$@")
+  problem=$(get_backup_target_problem "$@")
   if [[ -n "${problem}" ]]; then
     die 78 "before.${program} is not an off-host target: ${problem}" \
       'mount the share, or correct the inventory and compile again: a remote target has a colon, as in HOST:PATH'
   fi
-  login=$(describe_login "${program}" "${target}")
+  login=$(describe_backup_target_login "${program}" "${target}")
   if [[ -n "${login}" ]]; then info "${login}"; fi
 }
 
 # Says that root's credentials are used for a remote target. An operator who uses sudo might expect their own.
-describe_login() {
+describe_backup_target_login() {
   local program="$1" target="$2"
   local login="${target%%:*}"
   if [[ ! "${target}" =~ ^[^/]*: ]]; then

@@ -38,7 +38,7 @@ require_compatible_version() {
 require_version_of_backup() {
   local subject="$1" actual="$2"
   local expected
-  expected=$(get_recorded .version)
+  expected=$(get_backup_metadata .version)
   if [[ -n "${actual}" ]]; then require_compatible_version "${subject}" "${actual}" 'the backup' "${expected}"; fi
 }
 

@@ -8,7 +8,7 @@
 # Adds a routing rule that drops Docker's outgoing gossip, so that other Swarm nodes never hear this node leave, and
 # reconnect to it sooner. This only saves time, so a failure is ignored. A reboot removes the rule.
 mute_gossip() {
-  if ! has_port_rules; then return 0; fi
+  if ! has_port_routing_rule_support; then return 0; fi
   EXIT_HOOKS+=(unmute_gossip)
   if is_gossip_muted; then return 0; fi
   # Change: ip rule add pref 1 ipproto udp sport 7946 blackhole (drops Docker's outgoing gossip during the revival)
@@ -17,7 +17,7 @@ mute_gossip() {
 
 # Succeeds if the kernel supports routing rules that match a port. Before 4.17, Linux ignores a rule's protocol and
 # port, and would drop every packet.
-has_port_rules() {
+has_port_routing_rule_support() {
   local release
   release=$(uname -r) || abort
   [[ "${release}" =~ ^([0-9]+)\.([0-9]+) ]] || return
@@ -36,6 +36,6 @@ unmute_gossip() {
 is_gossip_muted() {
   local rules
   if [[ "${HAS_MUTED_GOSSIP:-}" == 'yes' ]]; then return 0; fi
-  rules=$(get_response 'dump terminated|not supported|does not take any arguments' ip rule list pref 1) || abort
+  rules=$(get_output_allowing_failure 'dump terminated|not supported|does not take any arguments' ip rule list pref 1) || abort
   [[ "${rules}" == *7946*blackhole* ]]
 }

@@ -55,7 +55,7 @@ find_local_image() {
   local own recorded candidate
   if has_image "${image}"; then echo "${image}" && return; fi
   own=$(retry_once probe_own_image)
-  recorded=$(get_recorded .image)
+  recorded=$(get_backup_metadata .image)
   for candidate in ${own} ${recorded}; do
     if ! has_tag "${candidate}" || ! is_one_of "${candidate%@*}" "${image}" "${image}:latest"; then continue; fi
     if has_image "${candidate}"; then echo "${candidate}" && return; fi
@@ -63,7 +63,7 @@ find_local_image() {
 }
 
 # Succeeds if the running Docker starts a task without asking the registry.
-has_offline_starts() {
+has_docker_image_pulls_disabled() {
   local pid
   [[ -r /run/docker.pid ]] && pid=$(</run/docker.pid) \
     && grep -qzx 'DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1' "/proc/${pid}/environ"
@@ -94,7 +94,7 @@ fetch_images() {
   for image in ${images}; do
     if ! is_in_registry "${image}" 5; then
       warn "no registry serves ${image} here, and the Control Plane needs one to add an instance. See no-registry.md"
-    elif has_offline_starts && ! has_image "${image}"; then
+    elif has_docker_image_pulls_disabled && ! has_image "${image}"; then
       warn "Docker on this machine is set never to pull images for Swarm. Before database instances are added here, run: docker pull ${image}"
     fi
   done
@@ -107,12 +107,12 @@ fetch_own_image() {
     # Change: docker pull <image>
     run with_timeout "${DEADLINE_TRANSFER}" 'docker' pull "${image}"
   elif [[ "${image}" == *@* ]] && ! has_version_tag "${image}"; then
-    advice=$(describe_version_tagging "${SERVICE}")
+    advice=$(print_image_tagging_advice "${SERVICE}")
     die 75 "the image ${image} is not on this machine, no registry serves it without a login, and only its digest says which version it is" \
       "run docker login and docker pull ${image}. Without a registry, use docker load, ${advice}; then run this script again"
   elif has_image "${image%@*}"; then
     # Rarely: no registry serves the digest
-    drop_digest "${SERVICE}" "${image}"
+    switch_service_to_image_tag "${SERVICE}" "${image}"
   else
     die 75 "the image ${image} is not on this machine, and no registry serves it without a login" \
       "run docker load -i FILE, or docker login and docker pull ${image}; then run this script again"

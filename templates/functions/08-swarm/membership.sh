@@ -27,7 +27,7 @@ probe_swarm_membership() {
   printf '%s\n' "${DOCKER_INFO}" >"${SCRATCH}/docker-info" # for join_swarm: "docker info" can take 20 s
   fields=$(get_docker_info '.Swarm | [.LocalNodeState, .NodeID, .RemoteManagers[]?.NodeID] | join(",")') || return
   IFS=, read -r node_state node known_managers <<<"${fields}"
-  manager=$(get_recorded_node "${RECOVERY_HOST}") || return
+  manager=$(get_registered_swarm_node_id "${RECOVERY_HOST}") || return
   if [[ "${node_state}" == 'inactive' ]]; then
     echo none
   elif has_stale_swarm_address; then
@@ -86,22 +86,22 @@ require_swarm_token() {
 
 announce_swarm_membership() {
   if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
-    announce_consequence "${HOST}" "leaves its Swarm for that of ${RECOVERY_HOST}, which stops its containers"
-    add_irreversible 'leaving that Swarm'
+    announce_planned_effect "${HOST}" "leaves its Swarm for that of ${RECOVERY_HOST}, which stops its containers"
+    add_irreversible_effect 'leaving that Swarm'
   elif [[ "${SWARM_MEMBERSHIP}" == 'none' ]]; then
-    announce_consequence "${HOST}" "joins the Swarm of ${RECOVERY_HOST}"
+    announce_planned_effect "${HOST}" "joins the Swarm of ${RECOVERY_HOST}"
   fi
 }
 
 announce_node_replacement() {
   local host="$1"
-  announce_consequence "${host}" 'takes the place of its former node in the Swarm'
-  add_irreversible "removing the former node of ${host} from the Swarm"
+  announce_planned_effect "${host}" 'takes the place of its former node in the Swarm'
+  add_irreversible_effect "removing the former node of ${host} from the Swarm"
 }
 
 # If a client host's service will be moved to a new Swarm node, adds that to the effects that the operator has to
 # confirm.
-announce_client_node() {
+announce_client_node_replacement() {
   local host="$1"
   local state
   state=$(probe_service_node "${SERVICE_OF["${host}"]}") || state='' # fails if the node was in an earlier Swarm
@@ -122,7 +122,7 @@ join_swarm() {
   tag_own_image # leaving a Swarm removes the container that names the image
   # Rarely: this machine is in another Swarm, or has moved
   if [[ "${SWARM_MEMBERSHIP}" == 'foreign' ]]; then
-    resign_as_manager
+    demote_own_swarm_manager
     leave_swarm
   fi
   # Change: POST http://docker/swarm/join (on Docker's socket)
@@ -145,9 +145,9 @@ build_join_request() {
   # Without an address, Docker advertises the one from which it reaches the manager.
   if [[ "${SWARM_MANAGER%:*}" == "${RECOVERY_MANAGER%:*}" ]]; then address=$(get_advertise_address); fi
   port=$(get_swarm_setting ".listenPort // ${SWARM_MANAGER##*:}")
-  listen_address=$(get_kept_address listenAddress)
+  listen_address=$(get_saved_address_if_local listenAddress)
   listen_address=$(join_host_port "${listen_address:-0.0.0.0}" "${port}")
-  data_path_address=$(get_kept_address dataPathAddress)
+  data_path_address=$(get_saved_address_if_local dataPathAddress)
   jq -R --arg listen "${listen_address}" --arg own "${address}" --arg data "${data_path_address}" \
     --arg remote "${SWARM_MANAGER}" '{ListenAddr: $listen, AdvertiseAddr: $own, DataPathAddr: $data,
       RemoteAddrs: [$remote], JoinToken: .}' <<<"${SWARM_TOKEN}"
@@ -155,9 +155,9 @@ build_join_request() {
 
 # Demotes this machine before it leaves the Swarm because of a new address. It may have become a manager of the recovery
 # host's Swarm again, and a manager that leaves without being demoted still counts towards the quorum.
-resign_as_manager() {
+demote_own_swarm_manager() {
   local node state
-  is_relocating || return 0
+  has_own_address_changed || return 0
   load_docker_info
   node=$(get_docker_info .Swarm.NodeID)
   state=$(probe_manager_role)
@@ -176,7 +176,7 @@ probe_manager_role() {
 # Succeeds if this machine's Swarm node ID differs from the one that the cluster has recorded, or will after the join.
 is_new_node() {
   local recorded
-  recorded=$(get_recorded_node "${HOST}") || abort
+  recorded=$(get_registered_swarm_node_id "${HOST}") || abort
   [[ "${SWARM_MEMBERSHIP}" != 'member' || "${SWARM_NODE:-${recorded}}" != "${recorded}" ]]
 }
 
@@ -187,7 +187,7 @@ wait_to_become_manager() {
 
 # Succeeds if this host's service is pinned to this Swarm node. Fails until the node is a manager, because only a
 # manager can read the service.
-is_pinned_here() {
+is_service_pinned_to_this_node() {
   local node
   has_swarm_object service "${SERVICE}" || return
   node=$(get_pinned_node "${SERVICE}") || abort
@@ -206,6 +206,6 @@ pin_service_here() {
 # their own, and their Swarm shows the recovery host as down.
 probe_recovery_node() {
   local node
-  node=$(get_recorded_node "${RECOVERY_HOST}") || return
+  node=$(get_registered_swarm_node_id "${RECOVERY_HOST}") || return
   probe_node "${node}"
 }

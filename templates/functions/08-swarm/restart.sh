@@ -7,7 +7,7 @@ get_running_task() {
 # through a restore receives no more work.
 restart_stale_clients() {
   local restored deployed host task created_at created
-  if ! has_marker started; then return; fi
+  if ! has_marker_file started; then return; fi
   restored=$(date -r "${RUN_DIR}/started" +%s)
   deployed=$(get_deployed_hosts "$@")
   for host in ${deployed}; do
@@ -25,7 +25,7 @@ restart_stale_clients() {
 # restarted under any policy, because Swarm cannot remove a mount without a restart. A rolling restart skips a server
 # that joined as a new host, because that server has never seen the old cluster. If all other servers are new, it skips
 # this host too.
-select_restarts() {
+select_hosts_to_restart() {
   local policy="$1"
   local host saved_delay
   local -a candidates=("${OTHER_SERVERS[@]}" "${HOST}")
@@ -39,17 +39,17 @@ select_restarts() {
   for host in "${candidates[@]}"; do
     if ! is_registered "${host}"; then continue; fi
     saved_delay=$(get_saved_restart_delay "${SERVICE_OF["${host}"]}")
-    if [[ -n "${saved_delay}" ]] || has_marker "restarting.${host}"; then
+    if [[ -n "${saved_delay}" ]] || has_marker_file "restarting.${host}"; then
       RESTARTS+=("${host}")
-    elif ! has_marker started || has_marker "restarted.${host}"; then
+    elif ! has_marker_file started || has_marker_file "restarted.${host}"; then
       continue
-    elif [[ "${policy}" == 'all-at-once' ]] || { [[ "${policy}:${host}" == "rolling:${HOST}" ]] && has_restarts; }; then
+    elif [[ "${policy}" == 'all-at-once' ]] || { [[ "${policy}:${host}" == "rolling:${HOST}" ]] && has_any_host_restart; }; then
       RESTARTS+=("${host}")
     fi
   done
 }
 
-has_restarts() { ((${#RESTARTS[@]} > 0)) || compgen -G "${RUN_DIR}/restarted.*" >/dev/null; }
+has_any_host_restart() { ((${#RESTARTS[@]} > 0)) || compgen -G "${RUN_DIR}/restarted.*" >/dev/null; }
 
 # Restarts hosts together, once every voter is healthy.
 restart_hosts() {
@@ -62,9 +62,9 @@ restart_hosts() {
   require_healthy_voters
   run mkdir -p -- "${RUN_DIR}"
   for host in "$@"; do
-    set_marker "restarting.${host}" # so that an interrupted run resumes with this host, not with the next
+    create_marker_file "restarting.${host}" # so that an interrupted run resumes with this host, not with the next
     # Change: docker service update --force ... ${SERVICE_OF[host]} (restarts it, and removes its gate)
-    ungate_service "${SERVICE_OF["${host}"]}" --force
+    update_and_unblock_service "${SERVICE_OF["${host}"]}" --force
   done
   for host in "$@"; do
     wait_for_service "${SERVICE_OF["${host}"]}" "${DEADLINE_API}" "${host} to restart" \

@@ -9,35 +9,35 @@ assess_swarm() {
   load_swarm_settings
   node_state=$(get_docker_info .Swarm.LocalNodeState)
   if [[ "${node_state}" == 'inactive' ]]; then
-    require_no_dormant_swarm
+    require_no_leftover_swarm_state
     SWARM_ACTION='create'
     # Rarely: this machine has no Swarm or no stack
-    require_stack_source 'this machine is not in a Swarm'
+    require_usable_stack_file 'this machine is not in a Swarm'
     report_new_swarm_settings
     return
   elif has_stale_swarm_address; then
     SWARM_ACTION='replace'
     # Rarely: this host has moved
-    require_stack_source 'this machine needs a new Swarm because its address has changed'
+    require_usable_stack_file 'this machine needs a new Swarm because its address has changed'
     report_new_swarm_settings
     return
   fi
   require_swarm_manager
   SWARM_ACTION=$(get_swarm_action)
   if [[ "${SWARM_ACTION}" == 'revive' ]]; then
-    require_safe_revival
-    if is_interviewing; then return; fi # the confirmation prompt already warns of the restart
-    if is_guided; then inform_once "Reviving the Swarm restarts this host's containers" && return; fi
+    require_swarm_safe_to_reinit
+    if can_prompt_operator; then return; fi # the confirmation prompt already warns of the restart
+    if is_run_by_recover_sh; then inform_once "Reviving the Swarm restarts this host's containers" && return; fi
     warn "reviving the Swarm restarts this host's containers. Its databases stay down until etcd is back, so run phases 1 to 4 without a pause"
   else
-    require_no_foreign_mark
-    require_own_service
+    require_no_other_recovery_in_swarm
+    require_service_or_stack_file
   fi
 }
 
 # Refuses to create a Swarm while the files of the old one exist. After a failed revival, Docker can report no Swarm
 # although those files are intact. A deliberate "docker swarm leave" would have deleted them.
-require_no_dormant_swarm() {
+require_no_leftover_swarm_state() {
   local docker_root
   docker_root=$(get_docker_info .DockerRootDir)
   if [[ -s "${docker_root}/swarm/docker-state.json" ]]; then
@@ -49,11 +49,11 @@ require_no_dormant_swarm() {
 announce_swarm_action() {
   case "${SWARM_ACTION}" in
     revive)
-      announce_consequence Swarm "is revived, which restarts every container on ${HOST}"
-      announce_consequence Swarm 'also restarts the containers of any worker that takes over 30 s to reconnect'
+      announce_planned_effect Swarm "is revived, which restarts every container on ${HOST}"
+      announce_planned_effect Swarm 'also restarts the containers of any worker that takes over 30 s to reconnect'
       ;;
-    keep) announce_consequence Swarm 'has a leader, so no database container restarts' ;;
-    *) announce_consequence Swarm "is created anew on ${HOST}. Every other host has to join it, which restarts its containers" ;;
+    keep) announce_planned_effect Swarm 'has a leader, so no database container restarts' ;;
+    *) announce_planned_effect Swarm "is created anew on ${HOST}. Every other host has to join it, which restarts its containers" ;;
   esac
 }
 
@@ -120,7 +120,7 @@ has_too_few_managers() {
 
 # Succeeds if too few managers are reachable and the Swarm also has no leader. A revival restarts containers, so the
 # port check alone is not enough: a manager that is just returning has not opened its port yet.
-needs_revival() {
+needs_swarm_force_new_cluster() {
   local leader
   has_too_few_managers || return 1
   leader=$(probe_swarm_leader) || abort
@@ -129,7 +129,7 @@ needs_revival() {
 
 # Requires that the Swarm has a leader and a majority of its managers. The Control Plane needs it to update a database.
 require_working_swarm() {
-  if has_started && has_too_few_managers; then
+  if has_started_restored_cluster && has_too_few_managers; then
     die 75 'the Swarm has lost its quorum again' \
       'start its other managers, or wait a minute and run recover.sh again, which will revive the Swarm'
   fi
@@ -145,7 +145,7 @@ count_other_managers() {
   listing=$(get_docker_info '.Swarm | .NodeID as $own
     | [.RemoteManagers[]? | select(.NodeID != $own).Addr] | join(" ")') || return
   read -ra other_managers <<<"${listing}"
-  reachable=$(get_listening 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
+  reachable=$(get_listening_endpoints 1.3 "${other_managers[@]}" | wc -l) || return # allows for one lost packet
   echo "${reachable} ${#other_managers[@]}"
 }
 
@@ -156,7 +156,7 @@ is_manager_majority() {
 
 # Requires that a Swarm which has to be revived is not autolocked, and has room for a new Raft log.
 # Asked to revive an autolocked Swarm, Docker leaves it and removes every container on the machine.
-require_safe_revival() {
+require_swarm_safe_to_reinit() {
   local docker_root free
   docker_root=$(get_docker_info .DockerRootDir)
   if [[ -d "${docker_root}" ]]; then free=$(df --output=avail --block-size=1M -- "${docker_root}" | tail -n 1); fi
@@ -173,7 +173,7 @@ require_safe_revival() {
   fi
 }
 
-require_no_foreign_mark() {
+require_no_other_recovery_in_swarm() {
   local own_node marks
   own_node=$(get_docker_info .Swarm.NodeID)
   marks=$(get_nodes | jq -r --arg own "${own_node}" '.[] | select(.ID != $own and .Status.State != "down")
@@ -188,20 +188,20 @@ require_no_foreign_mark() {
 # plan.recovery on its host's Swarm node. But for a minute after "docker swarm init --force-new-cluster", the other
 # managers are demoted and cannot read labels. During that minute, the recovery host is recognized as the only server
 # that listens on the manager port.
-find_reviving_host() {
+find_active_recovery_host() {
   local stopped="$1"
   local state host address
   state=$(with_timeout 2 'docker' info --format '{{json .}}' 2>/dev/null \
     | jq -r '.Swarm | "\(.LocalNodeState) \(.ControlAvailable)"') || return 0 # phase 1 reports what is wrong with Docker
   if ! is_one_of "${HOST}" "${SERVERS[@]}"; then return 0; fi # a client host is always a Swarm worker
   for host in ${stopped}; do
-    address=$(get_url_at tcp://:2377 "${ADDRESSES_OF["${host}"]%% *}")
+    address=$(get_url_with_address tcp://:2377 "${ADDRESSES_OF["${host}"]%% *}")
     if ! is_listening "${address}" 0.3; then continue; fi
-    if is_one_of "${state}" 'pending false' 'active false' || has_recovery_mark "${host}"; then echo "${host}" && return; fi
+    if is_one_of "${state}" 'pending false' 'active false' || has_recovery_node_label "${host}"; then echo "${host}" && return; fi
   done
 }
 
-has_recovery_mark() {
+has_recovery_node_label() {
   local host="$1"
   local listing nodes
   listing=$(with_timeout 2 'docker' node ls --quiet --filter node.label=plan.recovery 2>/dev/null) || return 1 # no leader
@@ -212,13 +212,13 @@ has_recovery_mark() {
   is_true --arg name "${CLUSTER}-${host}" 'any(.[].Spec.Labels["plan.recovery"]; sub("-[^-]*-[^-]*$"; "") == $name)' <<<"${listing}"
 }
 
-require_own_service() {
+require_service_or_stack_file() {
   local existing
   existing=$(get_service_names)
-  if has_marker deploying || ! is_listed "${SERVICE}" "${existing}"; then
+  if has_marker_file deploying || ! is_listed "${SERVICE}" "${existing}"; then
     SWARM_ACTION='create'
     # Rarely: this machine has no Swarm or no stack
-    require_stack_source "the Swarm has no complete stack with service ${SERVICE}"
+    require_usable_stack_file "the Swarm has no complete stack with service ${SERVICE}"
   fi
 }
 
@@ -255,7 +255,7 @@ systemctl restart docker, then run this script again. The last resort is a new S
   unmute_gossip
   # If --force-new-cluster failed here, the Swarm's leader may be a host on which another operator is running a
   # recovery. This script would go on to stop that host's Control Plane, so check for that recovery's node label.
-  if [[ "${is_revived}" == 'no' ]]; then require_no_foreign_mark; fi
+  if [[ "${is_revived}" == 'no' ]]; then require_no_other_recovery_in_swarm; fi
 }
 
 # Closes the connections to the manager port, because Docker would otherwise wait 8 s for the lost nodes to close
@@ -300,7 +300,7 @@ probe_overlay_networking() {
 stop_database_containers() {
   local containers
   containers=$(docker_retry ps --quiet --filter label=pgedge.component=postgres)
-  ask_each "${containers}" stop_database_container
+  query_each_in_parallel "${containers}" stop_database_container
 }
 
 # Stops Postgres, and kills its container only if Postgres is known to have stopped. Otherwise Docker stops the

@@ -17,7 +17,7 @@ load_swarm_settings() {
   SWARM_SETTINGS=$(
     {
       get_archived_swarm_settings
-      get_recorded .swarm
+      get_backup_metadata .swarm
       if [[ -e "${RUN_DIR:-${SCRATCH}}/swarm-settings" ]]; then cat -- "${RUN_DIR:-${SCRATCH}}/swarm-settings"; fi
       get_swarm_settings
     } | jq -sc add
@@ -26,7 +26,7 @@ load_swarm_settings() {
 
 get_archived_swarm_settings() {
   local archive
-  is_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
+  is_file_system_responding "${DATA_DIR}/plan-recovery/snapshots" || return 0
   archive=$(list_archives | sed -n 1p)
   if [[ -z "${archive}" ]]; then return 0; fi
   timeout 5 tar -xOf "${archive}" --occurrence running.json | jq -c '.swarm | objects' || true
@@ -39,14 +39,14 @@ get_swarm_setting() {
 
 # Saves the Swarm's settings, then leaves the Swarm. Docker forgets the settings when it leaves, and this script may be
 # interrupted before it has created the new Swarm.
-abandon_swarm() {
+save_settings_and_leave_swarm() {
   run write_file "${RUN_DIR}/swarm-settings" <<<"${SWARM_SETTINGS}"
   leave_swarm
 }
 
 # Prints the named address from the settings, but only if this machine still has that address. The settings may come
 # from a lost machine or a former network.
-get_kept_address() {
+get_saved_address_if_local() {
   local name="$1"
   local address
   address=$(get_swarm_setting ".${name}")
@@ -58,11 +58,11 @@ get_kept_address() {
 # Prints the options of "docker swarm init" for a new Swarm, one word per line.
 list_new_swarm_options() {
   local address listen_address data_path_address port listen_port
-  address=$(get_kept_address advertiseAddress)
+  address=$(get_saved_address_if_local advertiseAddress)
   if [[ -z "${address}" ]]; then address=$(get_advertise_address); fi
-  listen_address=$(get_kept_address listenAddress)
+  listen_address=$(get_saved_address_if_local listenAddress)
   if [[ -z "${listen_address}" ]]; then listen_address=$(get_address_behind_nat "${address}"); fi
-  data_path_address=$(get_kept_address dataPathAddress)
+  data_path_address=$(get_saved_address_if_local dataPathAddress)
   port=$(get_swarm_setting '.managerPort // 2377')
   listen_port=$(get_swarm_setting ".listenPort // ${port}")
 
@@ -80,7 +80,7 @@ list_new_swarm_options() {
 # among several interfaces by itself.
 get_address_behind_nat() {
   local address="$1"
-  if is_own_address "${address}" && ! has_address "${address}"; then get_source_address "${address}"; fi
+  if is_own_address "${address}" && ! has_interface_with_address "${address}"; then get_source_address "${address}"; fi
 }
 
 join_host_port() {

@@ -5,7 +5,7 @@ require_deployable_stack() {
   local file="$1"
   local fix stack services paths path environment
   fix="save a corrected stack file as ${STACK_PATH}, then run this script again"
-  if is_new_machine_view; then fix="correct ${STACK_PATH}, take a backup, then run this script again"; fi
+  if is_simulating_new_machine; then fix="correct ${STACK_PATH}, take a backup, then run this script again"; fi
   if has_stack_variables "${file}"; then
     die 78 'the stack file uses environment variables, which this script does not inherit' "${fix}"
   fi
@@ -20,10 +20,10 @@ require_deployable_stack() {
     if [[ -n "${path}" ]]; then require_file "${path}" 'the stack file'; fi
   done <<<"${paths}"
   require_valid_stack_syntax "${file}" "${paths}" "${fix}"
-  require_external_objects "${stack}"
+  require_stack_external_resources "${stack}"
   require_mount_sources "${stack}"
   environment=$(list_stack_environment "${stack}")
-  require_planned_environment "${environment}" "${fix}"
+  require_stack_env_matches_inventory "${environment}" "${fix}"
   require_stack_image "${stack}"
 }
 
@@ -34,23 +34,23 @@ require_valid_stack_syntax() {
   while IFS= read -r path; do
     if [[ -n "${path}" && ! -e "${path}" ]]; then return; fi
   done <<<"${paths}"
-  deployed=$(get_existing_parent "${STACK_PATH%/*}")
+  deployed=$(get_nearest_existing_directory "${STACK_PATH%/*}")
   text=$(add_stack_version "${file}")
   error=$(cd -- "${deployed}" && docker_once stack config --compose-file - <<<"${text}" 2>&1 >/dev/null) || status="$?"
   # Docker's messages about an invalid stack file vary, so status 1 with any message counts as a rejection.
-  check_answer "^1 .|^${unknown_flag} " 'docker stack config' "${status}" "${error}"
+  report_unexpected_outcome "^1 .|^${unknown_flag} " 'docker stack config' "${status}" "${error}"
   if ((status != 0 && status != unknown_flag)); then die 78 "Docker rejects the stack file: ${error}" "${fix}"; fi
 }
 
 # Checks the external secrets, configs and networks that the stack file uses. They are stored in the Swarm, so a new
 # Swarm lacks them.
-require_external_objects() {
+require_stack_external_resources() {
   local stack="$1"
   local objects kind name
-  objects=$(list_external_objects "${stack}")
+  objects=$(list_stack_external_resources "${stack}")
   while read -r kind name; do
     if [[ -z "${kind}" ]]; then continue; fi
-    if is_new_machine_view || ! has_swarm_object "${kind}" "${name}"; then
+    if is_simulating_new_machine || ! has_swarm_object "${kind}" "${name}"; then
       die 78 "the stack file uses the external ${kind} ${name}, which a new Swarm does not have" \
         "define it in the stack file (a secret or config with \"file:\"). During a recovery you can instead run docker swarm init and docker ${kind} create, then this script again"
     fi
@@ -63,9 +63,9 @@ require_mount_sources() {
   local stack="$1"
   local paths path directories
   paths=$(list_stack_mounts "${stack}")
-  directories=$(get_recorded '.directories[]')
+  directories=$(get_backup_metadata '.directories[]')
   while IFS= read -r path; do
-    if [[ -z "${path}" || -S "${path}" || "${DATA_DIR}/" == "${path%/}/"* ]] || locate_file "${path}" >/dev/null; then
+    if [[ -z "${path}" || -S "${path}" || "${DATA_DIR}/" == "${path%/}/"* ]] || find_file_locally_or_in_backup "${path}" >/dev/null; then
       continue
     elif has_archive_files && has_match -xF -- "${path}" <<<"${directories}"; then
       continue
@@ -77,20 +77,20 @@ require_mount_sources() {
   done <<<"${paths}"
 }
 
-require_planned_environment() {
+require_stack_env_matches_inventory() {
   local environment="$1" fix="$2"
   local host_id running changed
   host_id=$(sed -n 's/^PGEDGE_HOST_ID=//p' <<<"${environment}" | tail -n 1)
   if [[ "${host_id:-${HOST}}" != "${HOST}" && "${host_id}" != *'{{'* ]]; then # skip a Swarm template
     die 78 "the stack file sets PGEDGE_HOST_ID=${host_id}; expected ${HOST}" "${fix}"
   fi
-  require_planned_ports 'the stack file' "${environment}" ''
+  require_ports_match_inventory 'the stack file' "${environment}" ''
 
   # Compares the stack file with the environment that the backup recorded. PGEDGE_ETCD_MODE is ignored, because a
-  # recovery sets that variable itself (see gate_service). The warning omits the values, which may be passwords.
-  running=$(get_recorded '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
+  # recovery sets that variable itself (see block_start_until_recovered). The warning omits the values, which may be passwords.
+  running=$(get_backup_metadata '.environment[] | select(test("^PGEDGE_(?!ETCD_MODE=)"))')
   if ! has_archive_files || [[ -z "${running}" ]]; then return; fi
-  changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}") || has_status 1 || abort
+  changed=$(grep -vxFf /dev/fd/4 4<<<"${environment}" <<<"${running}") || has_exit_status 1 || abort
   if [[ -n "${changed}" ]]; then
     changed=$(cut -d = -f 1 <<<"${changed}" | paste -sd ' ')
     warn "the stack file differs from the backed-up Control Plane in these variables: ${changed}"
@@ -102,7 +102,7 @@ require_stack_image() {
   local image running tag local_image
   image=$(get_stack_image "${stack}")
   if [[ -z "${image}" ]]; then return; fi
-  running=$(get_recorded .image)
+  running=$(get_backup_metadata .image)
   if [[ "${running}" != *"@${image#*@}" ]]; then # the same digest is the same version
     tag=$(get_image_tag "${image}")
     require_version_of_backup 'the stack file' "${tag}"
@@ -112,7 +112,7 @@ require_stack_image() {
   fi
 
   local_image=$(find_local_image "${image}")
-  if { ! is_new_machine_view && [[ -n "${local_image}" ]]; } || is_in_registry "${image}"; then
+  if { ! is_simulating_new_machine && [[ -n "${local_image}" ]]; } || is_in_registry "${image}"; then
     return
   elif [[ -n "${local_image}" ]]; then
     warn "a new machine also needs the image ${image}, which no registry serves here without a login. Keep a copy with your backups: docker save -o image.tar ${image}"
@@ -135,7 +135,7 @@ require_unchanged_host_name() {
   if ! is_one_of "${SWARM_ACTION}" keep revive; then return 0; fi # a new Swarm pins the service to this node
   if [[ "${SWARM_ACTION}" == 'keep' ]]; then
     service=$(docker_retry service inspect "${SERVICE}")
-    require_placement_here "${service}"
+    require_placement_matches_host "${service}"
     return
   fi
   former=$(get_latest_container | jq -r '.Config.Hostname // empty')
@@ -147,5 +147,5 @@ require_unchanged_host_name() {
   fi
   stack=$(read_stack_file "${STACK_PATH}")
   constraints=$(get_stack_values "${stack}" "/services/${STACK_SERVICE}/deploy/placement/constraints")
-  if is_listed "node.hostname==${former}" "${constraints// /}"; then require_host_name_in "${constraints}"; fi
+  if is_listed "node.hostname==${former}" "${constraints// /}"; then require_hostname_constraints_met "${constraints}"; fi
 }

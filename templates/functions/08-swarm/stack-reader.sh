@@ -118,7 +118,7 @@ list_stack_mounts() {
 }
 
 # Prints KIND NAME for each secret, config and network that a service uses, but that the stack does not create.
-list_external_objects() {
+list_stack_external_resources() {
   local stack="$1"
   awk -F '\t' '
     { split($1, key, "/"); object = key[2] " " key[3] }
@@ -140,7 +140,7 @@ list_stack_environment() {
   local paths path file
   paths=$(get_stack_values "${stack}" "/services/${STACK_SERVICE}/env_file" | resolve_stack_paths)
   while IFS= read -r path; do
-    if [[ -n "${path}" ]] && file=$(locate_file "${path}"); then awk '{ sub(/\r$/, "") } /^[^#]+=/' "${file}"; fi
+    if [[ -n "${path}" ]] && file=$(find_file_locally_or_in_backup "${path}"); then awk '{ sub(/\r$/, "") } /^[^#]+=/' "${file}"; fi
   done <<<"${paths}"
   awk -F '\t' -v path="/services/${STACK_SERVICE}/environment" '
     $1 == path { print $2 }

@@ -1,4 +1,4 @@
-require_stack_source() {
+require_usable_stack_file() {
   local reason="$1"
   find_stack_source "${STACK_PATH}"
   if [[ ! -s "${STACK_SOURCE}" ]]; then
@@ -17,7 +17,7 @@ find_stack_source() {
   done
   backups=$(list_backup_files)
   while IFS= read -r backup; do
-    if [[ "${backup}" == *.tar ]] && is_read_by_tar tar --list -f "${backup}" --occurrence stack.yaml; then
+    if [[ "${backup}" == *.tar ]] && is_tar_archive_readable tar --list -f "${backup}" --occurrence stack.yaml; then
       open_backup "${backup}" "${SCRATCH}/latest"
       STACK_SOURCE="${SCRATCH}/latest/stack.yaml"
       if ! has_archive_files; then use_archive_files "${SCRATCH}/latest"; fi
@@ -26,7 +26,7 @@ find_stack_source() {
   done <<<"${backups}"
 }
 
-# Creates a Swarm with every Control Plane scaled to 0. The node stays drained until set_recovery_mark, so that no
+# Creates a Swarm with every Control Plane scaled to 0. The node stays drained until flag_recovery_in_progress, so that no
 # Control Plane starts before its data is in place.
 create_swarm() {
   local node_state listing node
@@ -36,7 +36,7 @@ create_swarm() {
   # When: the stack file is missing
   # Change: write ${STACK_FILE} (from the backup)
   if [[ ! -s "${STACK_PATH}" ]]; then run install -D -m 600 -- "${STACK_SOURCE}" "${STACK_PATH}"; fi
-  set_marker deploying
+  create_marker_file deploying
   load_docker_info # this machine may have just left a Swarm
   node_state=$(get_docker_info .Swarm.LocalNodeState)
   if [[ "${node_state}" == 'inactive' ]]; then
@@ -92,7 +92,7 @@ add_stack_version() {
 }
 
 # Prints NAME NODE_ID for each service of the stack that is pinned to a node.
-get_pins() {
+get_service_node_constraints() {
   local deployed host
   local -a stack_services=()
   deployed=$(get_deployed_hosts "${HOSTS[@]}")
@@ -103,10 +103,10 @@ get_pins() {
       + (.TaskTemplate.Placement.Constraints[]? | capture("^ *node.id *== *(?<id>[^ ]+)").id)'
 }
 
-record_pins() {
+save_service_node_constraints() {
   local pins=''
-  if has_marker pins; then return; fi
-  if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_pins); fi # in a new Swarm, every node is new
+  if has_marker_file pins; then return; fi
+  if [[ ! -e plan-recovery/new-swarm ]]; then pins=$(get_service_node_constraints); fi # in a new Swarm, every node is new
   run write_file "${RUN_DIR}/pins" <<<"${pins}"
 }
 
@@ -135,14 +135,14 @@ get_corrected_stack() {
 # Sets PINS to each service's current node, and CORRECTED_STACK to a corrected text of the stack file if one is needed.
 # Deploying a file that pins services to replaced nodes would stop those servers, and can lose quorum again.
 assess_stack_file() {
-  PINS=$(get_pins)
+  PINS=$(get_service_node_constraints)
   CORRECTED_STACK=''
   if [[ ! -s "${STACK_PATH}" ]]; then return; fi
   CORRECTED_STACK=$(get_corrected_stack "${STACK_PATH}" "${PINS}")
   if [[ "${CORRECTED_STACK}" == "$(<"${STACK_PATH}")" ]]; then CORRECTED_STACK=''; fi
 }
 
-is_corrected_stack_pending() {
+is_stack_file_update_unsaved() {
   local file="${STACK_PATH}.corrected"
   [[ -n "${CORRECTED_STACK}" ]] && [[ ! -e "${file}" || "$(<"${file}")" != "${CORRECTED_STACK}" ]]
 }
@@ -152,7 +152,7 @@ write_corrected_stack() {
   run write_file "${STACK_PATH}.corrected" <<<"${CORRECTED_STACK}"
 }
 
-report_stack_file() {
+warn_about_outdated_stack_file() {
   local name node host file="${STACK_PATH}" is_outdated='no' removed=''
   local -a pin_files=("${RUN_DIR}/pins")
   if [[ -n "${CORRECTED_STACK}" ]]; then
@@ -161,7 +161,7 @@ report_stack_file() {
   fi
   if [[ -f "${file}" ]]; then pin_files+=("${file}"); fi
   while read -r name node; do
-    if has_marker pins && ! has_match -F -- "${node}" "${pin_files[@]}"; then
+    if has_marker_file pins && ! has_match -F -- "${node}" "${pin_files[@]}"; then
       remind "before the next deploy, pin service ${name} to node.id==${node} in your stack file, or it will stop"
       is_outdated='yes'
     fi

@@ -5,7 +5,7 @@ stage_restored_data() {
   run rm -rf -- "${staging:?}"
   # Change: etcdutl snapshot restore ${RUN_DIR}/snapshot.db ... --initial-cluster ${HOST}=${PEER_URL} ... $*
   restore_snapshot "${RUN_DIR}/snapshot.db" "${staging}" "${restore_options[@]}"
-  set_owner "${staging}"
+  set_restored_data_owner "${staging}"
   run find "${staging}" -exec sync -- '{}' +
   run mv -T -- "${staging}" "${RUN_DIR}/new"
 }

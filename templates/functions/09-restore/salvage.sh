@@ -1,17 +1,17 @@
 # Writes a snapshot of this host's etcd data to a file. etcd cannot save a snapshot without quorum, so a temporary
 # one-member etcd applies the write-ahead log to a copy of the data. A snapshot is just the resulting database file
 # followed by its SHA-256, and appending the checksum is much faster than "etcdctl snapshot save".
-salvage_snapshot() {
+snapshot_local_etcd_data() {
   local file="$1"
   local copy="${RUN_DIR}/copy"
-  copy_idle_data "${copy}"
+  copy_leaderless_etcd_data "${copy}"
   # Change: etcd --data-dir ${copy} ... --force-new-cluster ... (on a copy of etcd/, on loopback only)
   until start_temporary_etcd "${RUN_DIR}/etcd.log" "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" \
     --force-new-cluster; do
     skip_newest_raft_snapshot "${copy}"
   done
-  if [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then require_known_stored_servers; fi
-  require_no_own_corruption
+  if [[ "${STATE_OF["${HOST}"]}" != 'running' ]]; then require_etcd_servers_in_inventory; fi
+  require_no_local_corrupt_alarm
   shut_down_temporary_etcd
   run mv -T -- "${copy}/member/snap/db" "${file}"
   run append_checksum "${file}"
@@ -46,7 +46,7 @@ append_checksum() {
 
 # Copies etcd/, and retries if the data changed during the copy. The member can keep running, because without a leader
 # it writes nothing unless it restarts. Sets COPIED_DIGEST to the digest of the copied data.
-copy_idle_data() {
+copy_leaderless_etcd_data() {
   local copy="$1"
   local digest stop_command
   for _ in 1 2 3; do
@@ -71,15 +71,15 @@ skip_newest_raft_snapshot() {
   if [[ -z "${failure}" ]]; then
     die 75 'the temporary etcd exited without reporting an error' \
       "check ${DATA_DIR}/${RUN_DIR}/etcd.log and the free memory, then run this script again"
-  elif is_fault_of_machine "${failure}"; then
+  elif is_out_of_resources_error "${failure}"; then
     die 75 "the temporary etcd lacks memory or another resource: ${failure}" \
       'check free -m, df and ulimit -a, then run this script again. This says nothing about the data'
-  elif is_access_failure "${failure}" || [[ "${failure}" == *'address already in use'* ]]; then
+  elif is_permission_or_io_error "${failure}" || [[ "${failure}" == *'address already in use'* ]]; then
     die 75 "the temporary etcd failed: ${failure}" 'correct the cause, then run this script again'
   fi
   newest=$(find "${copy}/member/snap" -name '*.snap' | sort | tail -n 1)
   if [[ -z "${newest}" || "${failure}" != *snapshot* ]]; then
-    die_with_backups "etcd cannot read this host's data: ${failure}"
+    die_listing_available_backups "etcd cannot read this host's data: ${failure}"
   fi
   info "etcd reports: ${failure}. Retrying on the copy without ${newest##*/}"
   run mv -- "${newest}" "${newest}.aside"
@@ -87,20 +87,20 @@ skip_newest_raft_snapshot() {
 
 # Looks for servers that the inventory lacks. If this host's etcd was not running, the preflight checks could not ask it
 # for the voting members, so this reads the Control Plane's host entries from the temporary etcd.
-require_known_stored_servers() {
+require_etcd_servers_in_inventory() {
   local root keys key mode
-  root=$(get_key_root)
+  root=$(get_etcd_key_prefix)
   keys=$(etcdctl_timed get --prefix --keys-only "${root}/hosts/")
   for key in ${keys}; do
     if is_one_of "${key##*/}" "${HOSTS[@]}"; then continue; fi
-    mode=$(get_stored_value "/hosts/${key##*/}" | jq -r '.etcd_mode')
-    if [[ "${mode}" != 'client' ]]; then require_known_server "${key##*/}"; fi
+    mode=$(get_control_plane_etcd_value "/hosts/${key##*/}" | jq -r '.etcd_mode')
+    if [[ "${mode}" != 'client' ]]; then require_server_in_inventory "${key##*/}"; fi
   done
 }
 
 # Refuses data for which etcd has raised a CORRUPT alarm. The check cannot wait: an alarm names a member by its ID,
 # which the restore changes, and phase 3 disarms every alarm.
-require_no_own_corruption() {
+require_no_local_corrupt_alarm() {
   local alarms member
   if ! alarms=$(retry_once etcdctl_timed alarm list); then
     shut_down_temporary_etcd # this reports the error if etcd has crashed
@@ -115,7 +115,7 @@ require_no_own_corruption() {
   fi
 }
 
-report_salvage_loss() {
+report_possible_etcd_data_loss() {
   local revision="$1"
   local discarded backups backup_revision path
   discarded=$(sed -n 's/.*discarding uncommitted.*entries":\([0-9]*\).*/\1/p' "${RUN_DIR}/etcd.log")

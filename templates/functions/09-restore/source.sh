@@ -4,16 +4,16 @@
 require_recoverable_host() {
   local directory="${1:-${DATA_DIR}}"
   local version
-  require_address_space
+  require_enough_virtual_memory
   require_etcd_tools 'etcd' 'etcdctl' 'etcdutl'
   require_credentials "${directory}" "restore a backup archive of ${HOST}: bash recover.sh --from FILE"
   require_valid_certificates "${directory}/certificates"
   # Phase 3 signs a certificate for a new address.
-  if ! is_relocating; then require_certified_address "${directory}/certificates"; fi
+  if ! has_own_address_changed; then require_address_in_certificate "${directory}/certificates"; fi
   require_valid_api_certificates
-  require_renamable_data
+  require_movable_etcd_data
   require_free_loopback_ports
-  require_service_as_planned "${directory}"
+  require_service_matches_inventory "${directory}"
   # Rarely: a backup is restored
   if [[ -e "${SCRATCH}/backup/running.json" ]]; then
     version=$(get_installed_version)
@@ -27,25 +27,25 @@ require_recoverable_host() {
 #   local      this host's etcd/, or BACKUP_FILE if there is one and it is newer
 #   backup     BACKUP_FILE
 #   restored   nothing, because phase 2 has already put a snapshot in place
-select_source() {
+select_restore_source() {
   local planned_source="$1" planned_file="$2" planned_sha256="$3"
   SOURCE='local' BACKUP_FILE='' BACKUP_VOTERS='' CREDENTIALS_DIR="${DATA_DIR}"
-  if is_data_set_aside; then
+  if is_original_etcd_moved_aside; then
     SOURCE='restored'
-    require_same_source
+    require_unchanged_restore_source
     require_restored_data_unused
   elif [[ -n "${OPTIONS[--from]:-}" ]]; then
     SOURCE='backup' BACKUP_FILE="${OPTIONS[--from]}"
-  elif has_marker id && ! is_one_of "$(<"${RUN_DIR}/source")" "${DATA_DIR}/etcd" "${planned_file}"; then
+  elif has_marker_file id && ! is_one_of "$(<"${RUN_DIR}/source")" "${DATA_DIR}/etcd" "${planned_file}"; then
     SOURCE='backup' BACKUP_FILE=$(<"${RUN_DIR}/source") # the --from of an earlier attempt
-  elif [[ -n "${planned_file}" && "${planned_source}" == 'local' ]] && ! is_responding "${planned_file}"; then
+  elif [[ -n "${planned_file}" && "${planned_source}" == 'local' ]] && ! is_file_system_responding "${planned_file}"; then
     warn "${planned_file} is ignored, because its file system does not respond"
   elif [[ -n "${planned_file}" ]] && ! has_been_restored; then
     SOURCE="${planned_source}" BACKUP_FILE="${planned_file}"
     require_checksum "${planned_file}" "${planned_sha256}"
   elif ! has_generated_config .; then
     require_no_running_server
-    die_with_backups "${DATA_DIR} holds no Control Plane data"
+    die_listing_available_backups "${DATA_DIR} holds no Control Plane data"
   fi
   # Rarely: a backup is restored
   if [[ -n "${BACKUP_FILE}" ]]; then load_backup; fi
@@ -57,7 +57,7 @@ require_no_running_server() {
   local host listening
   local -a peer_urls=()
   for host in "${OTHER_SERVERS[@]}"; do peer_urls+=("${PEER_URL_OF["${host}"]}"); done
-  listening=$(get_listening 3 "${peer_urls[@]}")
+  listening=$(get_listening_endpoints 3 "${peer_urls[@]}")
   for host in "${OTHER_SERVERS[@]}"; do
     if is_listed "${PEER_URL_OF["${host}"]}" "${listening}"; then
       die 75 "${DATA_DIR} holds no Control Plane data, but etcd is running on ${host}" \
@@ -78,7 +78,7 @@ has_been_restored() {
   return 1
 }
 
-require_same_source() {
+require_unchanged_restore_source() {
   local restored
   restored=$(<"${RUN_DIR}/source")
   if [[ "${OPTIONS[--from]:-${restored}}" != "${restored}" ]]; then
@@ -99,7 +99,7 @@ require_restored_data_unused() {
 require_checksum() {
   local file="$1" expected="$2"
   local actual fix="copy the right snapshot to ${file}, or name another backup with --from FILE"
-  require_responding "${file}" "${fix}"
+  require_responding_file_system "${file}" "${fix}"
   if [[ ! -f "${file}" ]]; then die 78 "${file} does not exist" "${fix}"; fi
   if [[ -z "${expected}" ]]; then return; fi
   actual=$(sha256sum <"${file}" | cut -d ' ' -f 1)
@@ -122,7 +122,7 @@ load_backup() {
 
   if is_certificate certificates/ca.crt; then
     own_ca=$(get_ca_fingerprint certificates/ca.crt)
-    if [[ "${own_ca}" != "${backup_ca}" ]]; then die_of_other_cluster; fi
+    if [[ "${own_ca}" != "${backup_ca}" ]]; then die_of_backup_ca_mismatch; fi
   fi
   if [[ "${SOURCE}" == 'backup' && "${backup_host}" == "${HOST}" ]]; then
     CREDENTIALS_DIR="${directory}"
@@ -135,7 +135,7 @@ load_backup() {
 
 # Exits because the backup and this machine have different CAs. The backup may still be the right one: a normal
 # installation on a new machine initializes an empty cluster with its own CA.
-die_of_other_cluster() {
+die_of_backup_ca_mismatch() {
   local stop_command
   stop_command=$(get_stop_command)
   die 78 "${BACKUP_FILE} and ${DATA_DIR}/certificates belong to different clusters" \
@@ -144,7 +144,7 @@ die_of_other_cluster() {
 
 # Requires that the data to restore is intact and fits on the disk, and that no server that answers has a higher
 # revision.
-require_usable_source() {
+require_usable_restore_source() {
   if [[ -n "${BACKUP_FILE}" ]]; then require_room_to_restore; fi
   if [[ "${SOURCE}" == 'backup' ]]; then
     require_highest_revision "${BACKUP_REVISION}"
@@ -182,17 +182,17 @@ require_backup_voters_fenced() {
 # Requires that this host's etcd data is complete and belongs to this cluster, and that there is room to restore it.
 require_local_data() {
   local fingerprint
-  if ! compgen -G 'etcd/member/wal/*.wal' >/dev/null; then die_with_backups 'etcd/ has no write-ahead log'; fi
+  if ! compgen -G 'etcd/member/wal/*.wal' >/dev/null; then die_listing_available_backups 'etcd/ has no write-ahead log'; fi
   fingerprint=$(get_ca_fingerprint certificates/ca.crt)
   if [[ ! -f etcd/member/snap/db ]] || ! has_match -aF "PGEDGE-${fingerprint}" etcd/member/snap/db; then
-    die_with_backups 'etcd/member/snap/db is damaged, or belongs to a different cluster than certificates/'
+    die_listing_available_backups 'etcd/member/snap/db is damaged, or belongs to a different cluster than certificates/'
   fi
   require_free_space etcd 3 # a copy, the snapshot and the restored data
 }
 
 report_backup_loss() {
   local age own_revision
-  age=$(get_age_of_source)
+  age=$(get_age_of_restored_backup)
   info "Data loss: every Control Plane change after revision ${BACKUP_REVISION} (backup age: ${age}). Postgres data is not rolled back"
   own_revision=$(get_own_revision)
   if ((${own_revision:-0} > BACKUP_REVISION)); then
@@ -200,7 +200,7 @@ report_backup_loss() {
   fi
 }
 
-get_age_of_source() {
+get_age_of_restored_backup() {
   local created
   created=$(jq -r .created "${SCRATCH}/backup/manifest.json")
   get_age "${created}"
@@ -218,35 +218,35 @@ get_own_revision() {
 
 # Adds the source and revision of the etcd data to the effects that the operator has to confirm. Sets RESTORED_FILE to
 # the database file, snapshot or backup that will be restored.
-announce_source() {
+announce_restore_source() {
   local own_revision
   if [[ "${SOURCE}" == 'restored' ]]; then
     RESTORED_FILE="${RUN_DIR}/snapshot.db"
-    announce_consequence 'etcd' "starts from revision $(<"${RUN_DIR}/revision"), already restored from $(<"${RUN_DIR}/source")"
+    announce_planned_effect 'etcd' "starts from revision $(<"${RUN_DIR}/revision"), already restored from $(<"${RUN_DIR}/source")"
     return
   fi
   own_revision=$(get_own_revision)
   if [[ "${SOURCE}" == 'local' ]] && ((${BACKUP_REVISION:-0} <= ${own_revision:-0})); then
     RESTORED_FILE='etcd/member/snap/db'
     if [[ -n "${own_revision}" ]]; then
-      announce_consequence 'etcd' "is restored from this host's own data, at revision ${own_revision}"
-    elif [[ -f "${RESTORED_FILE}" ]] && is_in_use "${RESTORED_FILE}"; then
-      announce_consequence 'etcd' "is restored from this host's own data, whose revision could not be read from the running member"
+      announce_planned_effect 'etcd' "is restored from this host's own data, at revision ${own_revision}"
+    elif [[ -f "${RESTORED_FILE}" ]] && is_file_locked "${RESTORED_FILE}"; then
+      announce_planned_effect 'etcd' "is restored from this host's own data, whose revision could not be read from the running member"
     else
-      announce_consequence 'etcd' 'may have DAMAGED data on this host. That data is used only if a copy of it passes the checks'
+      announce_planned_effect 'etcd' 'may have DAMAGED data on this host. That data is used only if a copy of it passes the checks'
     fi
     return
   fi
   RESTORED_FILE="${BACKUP_FILE}"
-  announce_consequence 'etcd' "is restored from ${BACKUP_FILE}, at revision ${BACKUP_REVISION}. Later changes are lost"
+  announce_planned_effect 'etcd' "is restored from ${BACKUP_FILE}, at revision ${BACKUP_REVISION}. Later changes are lost"
   if ((${own_revision:-0} > BACKUP_REVISION)); then
-    announce_consequence "${HOST}" "has NEWER data of its own, at revision ${own_revision}, which is set aside"
+    announce_planned_effect "${HOST}" "has NEWER data of its own, at revision ${own_revision}, which is set aside"
   fi
 }
 
 # Exits because this host's etcd data cannot be used, and lists the backups that could be restored instead.
 # Rarely: this host's data cannot be used
-die_with_backups() {
+die_listing_available_backups() {
   local problem="$1"
   local backups revision created path age best='' database="${DATA_DIR}/etcd/member/snap/db" database_revision
   backups=$(list_backups)
@@ -268,7 +268,7 @@ die_with_backups() {
     info "Backup: revision ${BACKUP_REVISION}, from the inventory: ${BACKUP_FILE}"
   fi
   info 'If another server has intact data, recover there instead: a backup loses every change made since it was taken'
-  exit_to_ask "A backup is needed: ${problem}" --from "${best}"
+  exit_to_prompt_for_option "A backup is needed: ${problem}" --from "${best}"
   printf -v best '%q' "${best:-FILE}"
   die 78 "${problem}" "restore a backup: bash recover.sh --from ${best}"
 }
@@ -277,17 +277,17 @@ die_with_backups() {
 # another cluster.
 get_intact_database_revision() {
   local database='etcd/member/snap/db' fingerprint facts
-  if [[ ! -f "${database}" || ! -s "${database}" ]] || is_in_use "${database}"; then return 0; fi
+  if [[ ! -f "${database}" || ! -s "${database}" ]] || is_file_locked "${database}"; then return 0; fi
   if ! is_certificate certificates/ca.crt; then return 0; fi
   fingerprint=$(get_ca_fingerprint certificates/ca.crt) || return
-  facts=$(get_snapshot_facts "${database}") || return
+  facts=$(get_snapshot_metadata "${database}") || return
   jq --arg ca "${fingerprint}" 'select(.ca == $ca).revision' <<<"${facts}"
 }
 
-is_in_use() {
+is_file_locked() {
   local file="$1"
   flock --shared --nonblock --conflict-exit-code 3 "${file}" true && return 1
-  has_status 3 || abort
+  has_exit_status 3 || abort
 }
 
 # Writes the etcd snapshot that phase 2 will restore to RUN_DIR/snapshot.db, from this host's data or from a backup. The
@@ -300,10 +300,10 @@ prepare_snapshot() {
   run mkdir -p -- "${RUN_DIR}"
   if [[ "${SOURCE}" == 'local' ]]; then
     # When: no backup is restored
-    salvage_snapshot "${candidate}"
+    snapshot_local_etcd_data "${candidate}"
     report=$(get_snapshot_status "${candidate}" "$((DEADLINE_TRANSFER * WAIT_FACTOR))")
     revision=$(jq -R 'fromjson? | objects | select(has("totalKey")).revision' <<<"${report}")
-    if [[ ! "${revision}" =~ ^[0-9]+$ ]]; then die_with_backups "the snapshot of etcd/ is damaged: ${report%%$'\n'*}"; fi
+    if [[ ! "${revision}" =~ ^[0-9]+$ ]]; then die_listing_available_backups "the snapshot of etcd/ is damaged: ${report%%$'\n'*}"; fi
   fi
   if [[ "${SOURCE}" == 'backup' ]] || [[ -n "${BACKUP_FILE}" && "${BACKUP_REVISION}" -gt "${revision}" ]]; then
     run rm -f -- "${candidate}"
@@ -315,10 +315,10 @@ prepare_snapshot() {
   # shellcheck disable=SC2034  # not every script restores
   if [[ "${origin}" == "${DATA_DIR}/etcd" || -e "${SCRATCH}/backup/decoders" ]]; then IS_SNAPSHOT_VERIFIED='yes'; fi
   require_highest_revision "${revision}"
-  if [[ "${SOURCE}" == 'local' ]]; then report_salvage_loss "${revision}"; fi
+  if [[ "${SOURCE}" == 'local' ]]; then report_possible_etcd_data_loss "${revision}"; fi
 
   # The snapshot is about to be replaced, so delete the check results and restored data of any earlier attempt.
-  if has_marker id; then run rm -f -- plan-recovery/seal; fi
+  if has_marker_file id; then run rm -f -- plan-recovery/seal; fi
   run rm -rf -- "${RUN_DIR:?}/new" "${RUN_DIR:?}"/*.done
   run mv -T -- "${candidate}" "${RUN_DIR}/snapshot.db"
   run write_file "${RUN_DIR}/revision" <<<"${revision}"
@@ -331,7 +331,7 @@ remove_working_copies() { run rm -rf -- "${RUN_DIR:?}/copy" "${RUN_DIR:?}/half" 
 install_credentials() {
   local name archived installed
   record_machine_id
-  if ! has_generated_config . && [[ ! -d etcd/member ]]; then set_marker new-machine; fi
+  if ! has_generated_config . && [[ ! -d etcd/member ]]; then create_marker_file new-machine; fi
   for name in certificates generated.config.json; do
     archived=$(cd -- "${CREDENTIALS_DIR}" && get_checksums "${name}")
     installed=''

@@ -7,7 +7,7 @@ list_databases() { get_databases | jq -r '.[].id'; }
 
 # Prints the databases that --restore-database has named. The API does not list such a database until its restore has
 # created it again.
-list_requested_restorations() {
+list_databases_to_restore() {
   etcdctl_timed get --prefix --keys-only plan-recovery/restore/ | sed -n 's|^plan-recovery/restore/||p'
 }
 
@@ -17,7 +17,7 @@ require_known_database() {
   local known requested
   known=$(list_databases) || die 75 "could not list the databases at ${RECOVERY_API}" 'run this script again'
   if is_listed "${database}" "${known}"; then return 0; fi
-  requested=$(list_requested_restorations) || die 75 'could not list the databases to restore' 'run this script again'
+  requested=$(list_databases_to_restore) || die 75 'could not list the databases to restore' 'run this script again'
   if is_listed "${database}" "${requested}"; then return 0; fi
   known=$(printf '%s\n' "${known}" "${requested}" | sed '/^$/d' | sort -u)
   die 64 "there is no database ${database}" "give ${option} one of: ${known//$'\n'/ }"
@@ -32,39 +32,39 @@ get_database() {
 # They include private keys.
 get_database_resources() {
   local database="$1"
-  get_stored_value "/resource_state/${database}" \
+  get_control_plane_etcd_value "/resource_state/${database}" \
     | jq -sc '.[0].state.resources // {} | map_values(map_values(.attributes))'
 }
 
 # Prints the connection details of an instance, or fails: ID HOST PORT, then the superuser's CA, certificate and key in
 # base64, then the paths of those three files. The details are cached in memory until a Control Plane task may have
 # changed them, because logging in to etcd takes as long as the query itself.
-get_instance_access() (
+get_instance_credentials() (
   local database="$1" instance="$2"
   local lock records access
   exec {lock}>>"${SCRATCH}/access"
   flock "${lock}" || return # several instances are queried in parallel
   if ! grep -q "^${instance} " "${SCRATCH}/access"; then
-    records=$(read_records "/resource_state/${database}" 3>&2) || return 1
+    records=$(read_etcd_database_state "/resource_state/${database}" 3>&2) || return 1
     access=$(jq_list_instance_access -r <<<"${records}") || return
     echo "${access}" >>"${SCRATCH}/access"
   fi
   grep -m 1 "^${instance} " "${SCRATCH}/access"
 )
 
-remember_instance_access() {
+cache_instance_credentials() {
   local records="$1"
   jq_list_instance_access -r <<<"${records}" >"${SCRATCH}/access"
 }
 
-forget_instance_access() {
+clear_instance_credential_cache() {
   local database="$1"
   : >"${SCRATCH}/access"
   : >"${SCRATCH}/client.${database}"
 }
 
 # Prints the database's instances that belong on this host but have no data directory here.
-list_lost_instances() {
+list_instances_without_data() {
   local database="$1"
   local instance directory
   get_database_resources "${database}" \
@@ -102,7 +102,7 @@ list_stopped_instances() {
 #   backup_tasks    for each of those nodes, the backup that these scripts have started
 #   deleted         the complete spec of a database that had no node left, from the moment its deletion began
 # The record is kept in etcd because a node's spec can hold secrets, and because it must outlive this host.
-get_removal_record() {
+get_host_removal_record() {
   local database="$1" database_file="$2"
   get_record "plan-recovery/removed/${database}" \
     | jq -sc --slurpfile database "${database_file}" '$database[0].created_at as $created_at
@@ -126,7 +126,7 @@ edit_removal_record() {
 # files.
 load_databases() {
   load_database_list || return
-  load_listed_databases
+  load_database_details
 }
 
 load_database_list() {
@@ -135,10 +135,10 @@ load_database_list() {
   read -ra DATABASES <<<"${ids//$'\n'/ }"
 }
 
-load_listed_databases() {
+load_database_details() {
   local database
   load_host_entries || return
-  load_key_root || return
+  load_etcd_key_prefix || return
   for database in "${DATABASES[@]}"; do load_database "${database}" || return; done
 }
 
@@ -152,16 +152,16 @@ load_database() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   mkdir -p -- "${directory}" || return
-  get_stored_value "/database_specs/${database}" >"${directory}/stored.json" || die_unreadable "${database}"
+  get_control_plane_etcd_value "/database_specs/${database}" >"${directory}/stored.json" || die_database_unreadable "${database}"
   get_database "${database}" >"${directory}/database.json" \
     || die 75 "could not read database ${database} from ${RECOVERY_API}" 'run this script again'
   build_update_request "${directory}/database.json" <"${directory}/stored.json" >"${directory}/request.json" \
-    || die_unreadable "${database}"
-  get_removal_record "${database}" "${directory}/database.json" >"${directory}/record.json" \
-    || die_unreadable "${database}"
+    || die_database_unreadable "${database}"
+  get_host_removal_record "${database}" "${directory}/database.json" >"${directory}/record.json" \
+    || die_database_unreadable "${database}"
 }
 
-die_unreadable() {
+die_database_unreadable() {
   local database="$1"
   die 75 "could not read what etcd stores about database ${database}" 'run this script again'
 }
@@ -182,8 +182,8 @@ require_valid_update() {
   down=$(jq_list_unhealthy_hosts -nr --arg removed "${removed_hosts}" \
     "${request_file}" "${directory}/database.json" - <<<"${HOST_ENTRIES}") || return
   if [[ -n "${down}" ]]; then
-    silent=$(for host in ${down//,/ }; do offer_removal "${host}" "${host}" || return; done | paste -sd ,) || return
-    if is_guided; then fix="${fix/--also/--replace}"; fi # with --also, recover.sh would still wait for the host
+    silent=$(for host in ${down//,/ }; do print_host_removal_advice "${host}" "${host}" || return; done | paste -sd ,) || return
+    if is_run_by_recover_sh; then fix="${fix/--also/--replace}"; fi # with --also, recover.sh would still wait for the host
     die 78 "database ${database} is also on ${down}, which is not healthy, so its update would never finish" \
       "wait for ${down} to start, or run recover.sh there${silent:+. Only if it is permanently lost, ${fix} ${silent}}"
   fi
@@ -191,7 +191,7 @@ require_valid_update() {
     users=$(jq -r '[.spec.database_users[]?.username] | join(" or ")' "${request_file}") || return
     die 78 "database ${database} has a service without a database user to connect as" "add --connect-as USER: ${users}"
   fi
-  require_spec_images "${database}" "${request_file}"
+  require_registry_for_spec_images "${database}" "${request_file}"
 }
 
 is_cancelling() {
@@ -202,14 +202,14 @@ is_cancelling() {
 # Prints a line for each backup repository of each node. Its fields are the node, pgBackRest's number for the
 # repository, whether this host has an instance of the node, and the repository's location (an endpoint, or a path on
 # the host).
-list_repositories() {
+list_backup_repositories() {
   local entry="$1"
   jq_list_repositories -r --arg host "${HOST}" <<<"${entry}"
 }
 
 # Records which databases and instances the Control Plane already lists as failed, so that the final verification does
 # not blame those failures on the recovery.
-record_database_state() {
+record_preexisting_failures() {
   local file="${RUN_DIR}/failed-before"
   if [[ -e "${file}" ]]; then return 0; fi
   get_databases | jq -r '.[] | ., .instances[]? | select(.state == "failed").id' >"${file}.new" \
@@ -241,7 +241,7 @@ probe_database_state() {
 
 # Prints "ready" if every node in an update request has a primary on one of the hosts that the request gives it.
 # Otherwise prints the nodes that have no such primary.
-probe_primaries() {
+probe_node_primaries() {
   local database="$1" request_file="$2"
   get_database "${database}" | jq_describe_primaries -nr --slurpfile request "${request_file}" 2>/dev/null
 }

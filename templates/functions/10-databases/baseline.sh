@@ -5,7 +5,7 @@
 # Queries each node's primary for the node's replication metadata (its "profile"), and prints {NODE: PROFILE}. A node
 # whose primary does not answer is left out. Each profile has the fields of SQL_NODE_PROFILE, and the primary's id as
 # `instance`.
-get_profiles() {
+get_node_replication_metadata() {
   local database="$1" database_file="$2"
   local name instances
   name=$(jq -r .spec.database_name "${database_file}") || return
@@ -16,7 +16,7 @@ get_profiles() {
 
 # Prints the baseline: each node's replication sets and sequences as they were saved at the last backup of the Control
 # Plane. The result is {NODE: PROFILE}, or {} if nothing has been saved.
-get_baseline() {
+get_saved_node_metadata() {
   local database="$1"
   get_record "plan-recovery/baselines/${database}" | base64 -d | gzip -cdf | jq -sc 'add // {}'
 }
@@ -24,7 +24,7 @@ get_baseline() {
 # Reads each node's replication metadata from standard input, and stores it in etcd as the baseline against which a
 # rebuilt node is later checked. The baseline is compressed so that it fits into one etcd request even if the database
 # has thousands of tables.
-save_baseline() {
+store_node_metadata_in_etcd() {
   local database="$1"
   local value
   value=$(gzip -cn | base64 -w 0) || return
@@ -36,8 +36,8 @@ save_baseline() {
 # (`baseline`). Prints {profiles, baseline, rebuilt}. A node that was restored from pgBackRest keeps its system
 # identifier, and so cannot be told from a node that survived. The caller must therefore pass the name of such a node as
 # `rebuilt`.
-add_baseline() {
+add_saved_metadata() {
   local database="$1" rebuilt="${2:-}"
-  { cat && get_baseline "${database}" </dev/null; } \
+  { cat && get_saved_node_metadata "${database}" </dev/null; } \
     | jq -nc --arg rebuilt "${rebuilt}" '{profiles: input, baseline: input, $rebuilt}'
 }

@@ -25,9 +25,9 @@ list_local_instances() {
 # Records and prints a warning for each instance on this host that was added to its node after the backup. The restored
 # etcd has no login for such an instance, so the node picks a primary without considering it, even though it may have
 # the newest commits.
-note_unknown_instances() {
+warn_of_instances_not_in_backup() {
   local instances unknown scope instance note
-  instances=$(read_records | jq -c .instances)
+  instances=$(read_etcd_database_state | jq -c .instances)
   unknown=$(list_local_instances | jq -Rr --slurpfile known /dev/fd/4 '
     (. / " ") as [$scope, $id] | select(IN($scope; $known[0][].scope) and (IN($id; $known[0][].id) | not))' \
     4<<<"${instances}")
@@ -41,10 +41,10 @@ data before you add it again, which rewinds it"
   done <<<"${unknown}"
 }
 
-describe_created_database() {
+describe_database_not_in_backup() {
   local database="$1"
   local stop_advice
-  stop_advice=$(describe_stopping_instances "${database}")
+  stop_advice=$(describe_how_to_stop_instances "${database}")
   echo "created after the backup, so Patroni cannot log in to etcd. To adopt its data, ${stop_advice}, then POST \
 its original id and spec to ${RECOVERY_API}/v1/databases"
 }
@@ -53,18 +53,18 @@ its original id and spec to ${RECOVERY_API}/v1/databases"
 # error, because the recovery must continue either way. Verification compares them again when all hosts are back.
 report_database_drift() {
   local unknown known database lost advice
-  set_marker from-backup
-  note_unknown_instances
+  create_marker_file from-backup
+  warn_of_instances_not_in_backup
   if ! unknown=$(list_unknown_databases) || ! known=$(list_databases); then
     warn 'could not compare the deployed databases with the backup. Verification will try again'
     return 0
   fi
   for database in ${unknown}; do
-    advice=$(describe_created_database "${database}")
+    advice=$(describe_database_not_in_backup "${database}")
     warn "database ${database} was ${advice}"
   done
   for database in ${known}; do
-    if ! lost=$(list_lost_instances "${database}"); then
+    if ! lost=$(list_instances_without_data "${database}"); then
       warn "could not check that database ${database} has its data on ${HOST}. Verification will try again"
     elif [[ -n "${lost}" ]]; then
       warn "database ${database} has no data on ${HOST}: it was deleted after the backup, or this disk is new. \
@@ -82,7 +82,7 @@ is_deleted_since_backup() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local created restored deployed stopped
-  has_marker from-backup || return 1
+  has_marker_file from-backup || return 1
   # A database that was created after etcd was restored, for example from pgBackRest, cannot be in the backup.
   created=$(jq -r .created_at "${directory}/database.json") || abort
   created=$(date -d "${created}" +%s) || abort

@@ -1,6 +1,6 @@
 # Decides which replication metadata each node is expected to have. The input is {profiles, baseline, rebuilt}: the
 # nodes as they are now, the nodes as they were at the last backup, and a node known to be rebuilt. See
-# add_baseline.
+# add_saved_metadata.
 def nodes: .profiles | keys[];
 
 # Ignores the baseline (the node metadata saved at the last backup) if none of its system identifiers matches a

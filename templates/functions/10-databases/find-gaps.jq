@@ -1,6 +1,6 @@
 # Finds the "gaps" in a database: the replication sets, tables, subscriptions, sequences, views and extensions that are
 # missing or wrong on a node. Reads the nodes' current metadata, and the metadata saved at the last backup (see
-# add_baseline). Prints an array of gaps, in the order in which to fix them. Each has these fields:
+# add_saved_metadata). Prints an array of gaps, in the order in which to fix them. Each has these fields:
 #   node, kind, text   the node that has the gap, the kind of object, and a description
 #   sql                the statement that closes the gap, on that node
 #   is_certain         the statement is known to be right, so no operator has to decide about it

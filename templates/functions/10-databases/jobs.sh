@@ -1,4 +1,4 @@
-# Runs changes to several databases or nodes in parallel, as background jobs. Read-only queries use ask_each instead.
+# Runs changes to several databases or nodes in parallel, as background jobs. Read-only queries use query_each_in_parallel instead.
 
 # Runs a function as a background job. The function's first argument must be the database or node that it works on. The
 # job has its own scratch directory, and its failure does not stop other jobs. The number of jobs is limited only in
@@ -30,11 +30,11 @@ wait_for_jobs() {
   local database directory status failed='' result=75
   wait
   for database in "${JOBS[@]}"; do
-    forget_instance_access "${database}"
+    clear_instance_credential_cache "${database}"
     directory="${SHARED_SCRATCH}/databases/${database}"
     status=$(<"${directory}/status")
     if [[ "${status}" == 0 ]]; then continue; fi
-    if ! is_reported "${status/killed/137}"; then
+    if ! is_die_exit_status "${status/killed/137}"; then
       report_error "could not finish the work on ${database}: its background job has ended unexpectedly" 'run this script again'
     fi
     failed+="${failed:+, }${database}"

@@ -1,4 +1,4 @@
-# Reads the result of read_records, and prints the connection details of each instance: see get_instance_access.
+# Reads the result of read_etcd_database_state, and prints the connection details of each instance: see get_instance_credentials.
 # An instance that a running update has just created is not in the Control Plane's records yet. Its address comes from
 # its Patroni member key, and the superuser certificate of any other instance of the database is valid for it.
 .patroni as $keys | .resources | to_entries[] | .key as $database | .value.state.resources

@@ -2,7 +2,7 @@
 
 # Runs statements on an instance, and prints their results. If the statements change anything, the caller logs the call
 # through `run`.
-query_instance() { query_within 30 "$@"; }
+query_instance() { query_with_timeout 30 "$@"; }
 
 # Runs several queries on several instances. The arguments are a time limit, a database id, the database's name in
 # Postgres, and then three for each query: INSTANCES, a SUBJECT that labels the result, and the SQL. Prints {INSTANCE:
@@ -11,21 +11,21 @@ query_instance() { query_within 30 "$@"; }
 ask_instances() {
   local index instances answers
   instances=$(for ((index = 4; index <= $#; index += 3)); do echo "${!index}"; done | tr ' ' '\n' | sort -u) || return
-  answers=$(ask_each "${instances}" ask_in_session "$@" | paste -sd ,) || return
+  answers=$(query_each_in_parallel "${instances}" run_queries_in_one_session "$@" | paste -sd ,) || return
   echo "{${answers}}"
 }
 
 # Runs one instance's queries in a single psql session, and prints their results as a member of a JSON object. psql
 # prints "answer SUBJECT HAS_FAILED" after each result. awk parses that output, because jq garbles long lines of raw
 # input.
-ask_in_session() {
+run_queries_in_one_session() {
   local seconds="$1" database="$2" database_name="$3" instance="${*: -1}"
   local error_file="${SCRATCH}/error.${BASHPID}" output
   local -a queries=()
   while shift 3 && (($# > 1)); do
     if is_listed "${instance}" "$1"; then queries+=("$3" "\\echo answer $2 :ERROR"); fi
   done
-  output=$(query_within "${seconds}" "${database}" "${instance}" "${database_name}" "${queries[@]}" \
+  output=$(query_with_timeout "${seconds}" "${database}" "${instance}" "${database_name}" "${queries[@]}" \
     2>"${error_file}") || echo "exit status $?" >>"${error_file}"
   if [[ -s "${error_file}" ]]; then debug "could not query ${instance}: $(<"${error_file}")"; fi
   awk -v instance="${instance}" '
@@ -43,7 +43,7 @@ ask_instance() {
   [[ "${answers}" == *'":{"result":'* ]] && jq -c '.[].result' <<<"${answers}"
 }
 
-die_unanswered() {
+die_instance_query_failed() {
   local instance="$1" undone="$2"
   die_timed_out "could not query ${instance}, so ${undone}" 'plan-recovery/log says why. Run this script again'
 }
@@ -56,10 +56,10 @@ catch_up() {
   # Change: psql SELECT spock.sync_event() (a message to the subscribers, without user data)
   position=$(retry_once ask_instance "${database}" "${from}" "${database_name}" "${SQL_SYNC_EVENT}") || return
   poll_until "${DEADLINE_FRESH}" "${to} to catch up with ${provider}" true \
-    probe_received "${database}" "${to}" "${database_name}" "${provider}" "${position}"
+    probe_subscriber_reached_lsn "${database}" "${to}" "${database_name}" "${provider}" "${position}"
 }
 
-probe_received() {
+probe_subscriber_reached_lsn() {
   local database="$1" instance="$2" database_name="$3" provider="$4" position="$5"
   ask_instances 30 "${database}" "${database_name}" "${instance}" progress "${SQL_PROGRESS}" \
     | jq --arg provider "${provider}" --argjson position "${position}" '.[].progress[$provider].lsn >= $position'
@@ -98,11 +98,11 @@ flush_instance_files() {
 
 # If a Control Plane task has completed, flushes the configuration files that it has written on each instance to disk.
 # An instance that does not answer only causes a warning, because the verification will report that instance.
-flush_after_task() {
+flush_instance_files_after_task() {
   local database="$1"
   local unflushed
   if ! is_true '.status == "completed"' "${SCRATCH}/task.json"; then return 0; fi
-  unflushed=$(flush_instance_files "${database}") || die_unreadable "${database}"
+  unflushed=$(flush_instance_files "${database}") || die_database_unreadable "${database}"
   if [[ -n "${unflushed}" ]]; then
     warn "could not flush the new configuration of ${unflushed} to disk. Run sync on the hosts of those instances"
   fi

@@ -10,22 +10,22 @@ die_etcd_unreadable() { die_timed_out "could not read etcd at ${ETCDCTL_ENDPOINT
 # The Control Plane's key root (the prefix of all its keys) is usually empty, and looking it up takes another etcd
 # login, so it is looked up only if the first read fails.
 # shellcheck disable=SC2120  # most callers need no further prefix
-read_records() {
+read_etcd_database_state() {
   local records root
-  if ! records=$(read_records_below "${KEY_ROOT:-}" "$@" 2>/dev/null); then
-    root=$(retry_once get_key_root) || die_etcd_unreadable
-    records=$(read_records_below "${root}" "$@") || die_etcd_unreadable
+  if ! records=$(read_etcd_state_under_key_root "${KEY_ROOT:-}" "$@" 2>/dev/null); then
+    root=$(retry_once get_etcd_key_prefix) || die_etcd_unreadable
+    records=$(read_etcd_state_under_key_root "${root}" "$@") || die_etcd_unreadable
   fi
   printf '%s\n' "${records}"
 }
 
-read_records_below() {
+read_etcd_state_under_key_root() {
   local root="$1" prefixes=("/hosts/${HOST}" /instances/ "${@:2}")
   local requests response values value
   printf -v requests 'get --prefix %s\n' "${prefixes[@]/#\//${root}/}" /patroni/ \
     plan-recovery/{cleared,holds,losses,promotions,quarantine,removed,repairs,restore,retired,schemas,verdicts}/
   response=$(printf '\n%s\n\n' "${requests}"$'get plan-recovery\nget plan-recovery/incident\n' | etcdctl_timed txn -w json) || return
-  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_status 1 || return # gzip's signature in base64
+  values=$(grep -o '"H4sI[^"]*' <<<"${response}") || has_exit_status 1 || return # gzip's signature in base64
   for value in ${values//\"/}; do
     echo "{\"${value}\":" && base64 -d <<<"${value}" | gzip -cd && echo '}' || exit
   done | jq_decode_records -nce --arg root "${root}" /dev/fd/4 - 4<<<"${response}"
@@ -45,13 +45,13 @@ get_record() {
   etcdctl_timed get --print-value-only "${key}"
 }
 
-get_replicated_nodes() { read_records | jq_list_replicated_nodes -c; }
+get_nodes_with_replicas() { read_etcd_database_state | jq_list_replicated_nodes -c; }
 
 # Prints the directory that contains an instance's pgdata/ on its host. Fails if etcd does not answer. If the creation
 # of the instance was interrupted, etcd may have no directory for it, and the default below DATA_DIR is printed.
 get_instance_directory() {
   local database="$1" instance="$2"
-  get_stored_value "/resource_state/${database}" \
+  get_control_plane_etcd_value "/resource_state/${database}" \
     | jq -sr --arg id "${instance}-data" --arg usual "${DATA_DIR}/instances/${instance}" \
       '.[0].state.resources["filesystem.dir"][$id].attributes.full_path // $usual'
 }

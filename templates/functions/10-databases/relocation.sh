@@ -19,26 +19,26 @@ reissue_server_certificate() { reissue_certificate certificates/etcd-server; }
 
 # Succeeds if the instances on this host need new addresses. If the recovery host has moved, Patroni cannot reach etcd.
 # If this host has moved, Patroni advertises an address at which its instance cannot be reached.
-must_repoint_instances() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
+must_update_patroni_addresses() { has_moved "${RECOVERY_HOST}" || has_moved "${HOST}"; }
 
 # Writes the new addresses into each patroni.yaml on this host. The Control Plane would correct those files only in a
 # database update, but an update needs a primary, and there is no primary until Patroni can reach etcd. Running
 # instances are restarted, because Patroni reads the etcd endpoints only at startup.
-repoint_instances() {
+update_all_patroni_addresses() {
   local files file
   files=$(list_patroni_configs)
   while IFS= read -r file; do
-    if [[ -f "${file}" ]]; then repoint_instance "${file%/configs/*}" </dev/null; fi
+    if [[ -f "${file}" ]]; then update_patroni_addresses "${file%/configs/*}" </dev/null; fi
   done <<<"${files}"
 }
 
-repoint_instance() {
+update_patroni_addresses() {
   local directory="$1"
   local file="${directory}/configs/patroni.yaml" marker="plan-recovery/repointing.${directory##*/}" corrected
   corrected=$(replace_former_addresses . <"${file}")
   if [[ "${corrected}" != "$(<"${file}")" ]]; then
     run touch -- "${marker}"
-    corrected=$(admit_moved_hosts <<<"${corrected}")
+    corrected=$(allow_new_addresses_in_pg_hba <<<"${corrected}")
     # Change: write <instance directory>/configs/patroni.yaml... (with the new addresses; the original is kept)
     rewrite_file "${file}" <<<"${corrected}"
   fi
@@ -50,7 +50,7 @@ repoint_instance() {
 
 # Prints a client host's configuration with the servers' new addresses, or nothing if the configuration is up to date.
 get_corrected_client_config() {
-  if ! has_moves || [[ ! -s generated.config.json ]]; then return 0; fi
+  if ! has_any_address_changed || [[ ! -s generated.config.json ]]; then return 0; fi
   jq -r '.etcd_client.endpoints[]?' generated.config.json | replace_former_addresses . \
     | jq -Rnc --slurpfile config generated.config.json --arg recovery "${RECOVERY_ETCD}" '
       ([inputs] | . + ([$recovery] - .)) as $endpoints
@@ -63,18 +63,18 @@ is_client_config_outdated() {
   [[ -n "${corrected}" ]]
 }
 
-repoint_client() {
+update_client_etcd_endpoints() {
   local corrected
   corrected=$(get_corrected_client_config)
   # Change: write generated.config.json... (with the servers' new addresses; the original is kept)
   rewrite_file generated.config.json <<<"${corrected}"
 }
 
-report_moves() {
+report_changed_host_addresses() {
   local moves corrected task='correct these addresses in your inventory, compile it'
-  if ! has_moves; then return 0; fi
-  moves=$(list_moves | awk '{ print $1 " to " $3 }' | paste -sd ,)
-  corrected=$(get_corrected_inventory)
+  if ! has_any_address_changed; then return 0; fi
+  moves=$(list_address_changes | awk '{ print $1 " to " $3 }' | paste -sd ,)
+  corrected=$(get_inventory_with_new_addresses)
   if [[ -n "${corrected}" ]]; then task="compile ${DATA_DIR}/plan-recovery/inventory.json"; fi
   warn "hosts have moved: ${moves//,/, }. Triage and monitoring still use their former addresses. Once the recovery is \
 finished, ${task}, and set up every server with the new bundle"

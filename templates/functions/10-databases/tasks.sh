@@ -68,11 +68,11 @@ follow_task() {
       if ((elapsed - progressed >= limit || elapsed >= limit + 86400 * WAIT_FACTOR)); then return 1; fi
       info "Waiting for ${subject} (${elapsed} s): ${LAST_STATE}"
       # When: a node is copied
-      flush_new_nodes "${database}" || abort
+      flush_new_node_files "${database}" || abort
       # When: a node is copied from an idle database
-      end_wait_for_commit "${database}" || abort
+      unblock_copy_with_empty_commits "${database}" || abort
       # When: a replica is copied
-      end_wait_for_checkpoint "${database}" || abort
+      speed_up_base_backup_checkpoint "${database}" || abort
       next_report=$((elapsed + 12))
     fi
     if ((elapsed < 3)); then sleep 0.2; elif ((elapsed < 300)); then sleep 1; else sleep 3; fi
@@ -88,8 +88,8 @@ get_task_progress() {
   api_get "${path}/log?limit=100" >"${SCRATCH}/task-log.json" 2>/dev/null || return
   if [[ -n "${database}" ]]; then
     keys=$(get_keys_below "/patroni/${database}:" 3>/dev/null) || return
-    get_node_copies "${database}" <<<"${keys}" >"${SCRATCH}/copies.json" || return
-    amounts=$(describe_replica_copies "${database}" <<<"${keys}") || return
+    get_node_copy_progress "${database}" <<<"${keys}" >"${SCRATCH}/copies.json" || return
+    amounts=$(describe_replica_copy_progress "${database}" <<<"${keys}") || return
   else
     amounts=$(describe_pgbackrest_progress "${SCRATCH}/task.json") || return
   fi
@@ -98,7 +98,7 @@ get_task_progress() {
 
 # Reads a database's Patroni keys, and prints an array with the copy progress of each node that is being added. A node
 # that does not answer is left out. Each element has `node` and the fields of SQL_COPY_STATE.
-get_node_copies() {
+get_node_copy_progress() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local name node primary copy
@@ -118,7 +118,7 @@ list_replica_sources() {
 }
 
 # Reads the Patroni keys of a database, and prints a line for each node whose primary is sending a base backup.
-describe_replica_copies() {
+describe_replica_copy_progress() {
   local database="$1"
   local node primary megabytes
   list_replica_sources | while read -r node primary; do
@@ -160,7 +160,7 @@ describe_restore_progress() {
 
 # Flushes the configuration files to disk as soon as a new node's Postgres answers. Waiting for the end of the copy
 # would leave those files exposed to a power cut for what can be hours.
-flush_new_nodes() {
+flush_new_node_files() {
   local database="$1"
   local nodes
   nodes=$(jq -r 'map(.node) | join(" ")' "${SCRATCH}/copies.json") || return
@@ -171,7 +171,7 @@ flush_new_nodes() {
 
 # While it copies a node, the Control Plane twice waits for a commit on each other node. If the task is at such a step,
 # this function commits an empty transaction on each node, so that an idle database does not stall the task.
-end_wait_for_commit() {
+unblock_copy_with_empty_commits() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local answer name instances instance
@@ -184,7 +184,7 @@ end_wait_for_commit() {
 
 # The base backup for a new replica begins with a checkpoint that Postgres spreads over as much as 13 minutes, during
 # which the task would look stalled. This function completes that checkpoint at once.
-end_wait_for_checkpoint() {
+speed_up_base_backup_checkpoint() {
   local database="$1"
   local primaries
   if [[ -z "${database}" ]]; then return 0; fi

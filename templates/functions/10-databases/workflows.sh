@@ -15,7 +15,7 @@ get_task_workflow() {
   local path="$1"
   local key
   key=$(get_task_key "${path}") || return
-  get_stored_value "${key}" | jq -r '.task | select(.workflow_id > "") | "\(.workflow_id)/\(.workflow_execution_id)"'
+  get_control_plane_etcd_value "${key}" | jq -r '.task | select(.workflow_id > "") | "\(.workflow_id)/\(.workflow_execution_id)"'
 }
 
 # Succeeds if the task's workflow has ended. Also returns failure if etcd does not answer, which is harmless because the
@@ -24,7 +24,7 @@ has_workflow_ended() {
   local path="$1"
   local workflow entry
   workflow=$(get_task_workflow "${path}") && [[ -n "${workflow}" ]] || return
-  entry=$(get_stored_value "/workflows/instances/${workflow}") || return
+  entry=$(get_control_plane_etcd_value "/workflows/instances/${workflow}") || return
   is_true -s '.[0].finished_at' <<<"${entry}"
 }
 
@@ -35,7 +35,7 @@ cancel_abandoned_task() {
   local path="$1"
   local key entry database
   key=$(get_task_key "${path}") || return
-  entry=$(get_stored_value "${key}" | jq_cancel_task -c) || return
+  entry=$(get_control_plane_etcd_value "${key}" | jq_cancel_task -c) || return
   if [[ -z "${entry}" ]]; then return 0; fi
   database=$(jq -r '.task | select(.type | IN("create", "update")).database_id' <<<"${entry}") || return
   if [[ -n "${database}" ]]; then mark_database_failed "${database}" || return; fi
@@ -48,7 +48,7 @@ cancel_abandoned_task() {
 mark_database_failed() {
   local database="$1"
   local entry
-  entry=$(get_stored_value "/databases/${database}" | jq -nc 'input | .state = "failed"') || return
+  entry=$(get_control_plane_etcd_value "/databases/${database}" | jq -nc 'input | .state = "failed"') || return
   # Change: etcdctl put <key root>/databases/${database} (bypasses the API, to mark it as failed)
   run etcdctl_timed put "${KEY_ROOT}/databases/${database}" <<<"${entry}"
 }
@@ -56,18 +56,18 @@ mark_database_failed() {
 # Updates the Control Plane's list of a database's resources if the last create or update task was cancelled. A
 # cancelled task does not record the instances and slots that it has created. The Control Plane would then never delete
 # them, and they would go on occupying ports and retaining WAL.
-save_cancelled_work() {
+record_cancelled_task_resources() {
   local database="$1"
   local task workflow revision state
   task=$(get_database_tasks "${database}" | jq -r 'map(select(.type | IN("create", "update"))) | last
-    | select(.status | IN("canceling", "canceled")).task_id') || die_unreadable "${database}"
+    | select(.status | IN("canceling", "canceled")).task_id') || die_database_unreadable "${database}"
   if [[ -z "${task}" ]]; then return 0; fi
-  workflow=$(get_task_workflow "/v1/databases/${database}/tasks/${task}") || die_unreadable "${database}"
+  workflow=$(get_task_workflow "/v1/databases/${database}/tasks/${task}") || die_database_unreadable "${database}"
   if [[ -z "${workflow}" ]]; then return 0; fi
   revision=$(etcdctl_timed get -w json "${KEY_ROOT}/resource_state/${database}" | jq '.kvs[0].mod_revision // 0') \
-    || die_unreadable "${database}"
+    || die_database_unreadable "${database}"
   state=$(list_workflow_events "${workflow}" "${revision}" | jq_rebuild_resource_state -nc) \
-    || die_unreadable "${database}"
+    || die_database_unreadable "${database}"
   if [[ -z "${state}" ]]; then return 0; fi
   info "Recording what the cancelled task ${task} has changed in database ${database}"
   # Change: etcdctl put <key root>/resource_state/${database} (bypasses the API, to record what that task has changed)

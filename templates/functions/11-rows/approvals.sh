@@ -4,17 +4,17 @@
 # hash is hashed again to give a new ID, so that the old command matches no choice.
 
 # Prints the --approve IDs that have already been applied to a database, as a JSON array. Fails if etcd does not answer.
-get_used_approvals() {
+get_used_approval_ids() {
   local database="$1"
   retry_once get_record "plan-recovery/approvals/${database}" | jq -sc 'add // []'
 }
 
 # Records in etcd that these --approve IDs (a JSON array) have been applied, so that they cannot approve anything again.
-use_up_approvals() {
+mark_approval_ids_used() {
   local database="$1" ids="$2"
   local used updated
   if [[ "${ids}" == '[]' ]]; then return 0; fi
-  used=$(get_used_approvals "${database}") || die_etcd_unreadable
+  used=$(get_used_approval_ids "${database}") || die_etcd_unreadable
   updated=$(jq -nc 'input + input | unique' <<<"${used} ${ids}")
   if [[ "${updated}" == "${used}" ]]; then return 0; fi
   # Rarely: an approved choice has been applied
@@ -28,7 +28,7 @@ use_up_approvals() {
 get_approval_id() {
   local database="$1" description="$2"
   local used hash
-  used=$(get_used_approvals "${database}") && hash=$(sha256sum <<<"${database} ${description}") || return
+  used=$(get_used_approval_ids "${database}") && hash=$(sha256sum <<<"${database} ${description}") || return
   while [[ "${used}" == *"\"${hash:0:8}\""* ]]; do hash=$(sha256sum <<<"${hash}") || return; done
   echo "${hash:0:8}"
 }

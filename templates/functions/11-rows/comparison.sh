@@ -9,22 +9,22 @@
 #   approved, source, is_accepting   the operator's decisions, which last for this `run` of the script
 #   used, closing_rule           the approval IDs that are used up, and the line of pg_hba.conf that closes a new copy
 
-# Sets NODE_PRELUDE to the SQL that a row comparison first runs on each node, to define its temporary tables and
+# Sets NODE_SESSION_SETUP_SQL to the SQL that a row comparison first runs on each node, to define its temporary tables and
 # functions.
-load_node_prelude() {
+build_node_session_setup_sql() {
   # Change: psql CREATE TEMP TABLE ... (in sessions of its own on each primary, even in a dry run)
-  NODE_PRELUDE="${SQL_PREPARE_SESSION}${SQL_DESCRIBE_TABLES}"
+  NODE_SESSION_SETUP_SQL="${SQL_PREPARE_SESSION}${SQL_DESCRIBE_TABLES}"
   # Change: psql CREATE FUNCTION pg_temp.run_query ... ALTER ROLE (reads as a table's owner, and is rolled back)
-  NODE_PRELUDE+="${SQL_READ_ROWS}"
+  NODE_SESSION_SETUP_SQL+="${SQL_READ_ROWS}"
   # Change: psql CREATE TEMP VIEW ...
-  NODE_PRELUDE+="${SQL_READ_DISCARDS}"
+  NODE_SESSION_SETUP_SQL+="${SQL_READ_DISCARDS}"
   # Change: psql CREATE FUNCTION pg_temp. ...
-  NODE_PRELUDE+="${SQL_DESCRIBE_KEYS}${SQL_LIST_WAL}${SQL_READ_WAL}"
+  NODE_SESSION_SETUP_SQL+="${SQL_DESCRIBE_KEYS}${SQL_LIST_WAL}${SQL_READ_WAL}"
 }
 
 # Runs SQL in a session that is connected to all nodes, and writes its result to a file. Only the first line of an error is
 # shown, because its details may quote a row.
-call_comparison() {
+run_row_comparison_sql() {
   local database="$1" prelude="$2" sql="$3" response_file="$4" seconds="$5"
   local request_file="${SCRATCH}/comparison.${database}.request.json"
   local request instance connection_sql error status=0
@@ -34,14 +34,14 @@ call_comparison() {
   connection_sql="${SQL_PREPARE_SESSION}$(sql_connect_nodes session='plan-recovery comparison' \
     settings="${SQL_CONFIGURE_SESSION}" prelude="${prelude}" request="${request}")" || abort
   COMPARISON=("${database}" "${instance}")
-  query_within "${seconds}" "${COMPARISON[@]}" postgres "${connection_sql}" "${sql}" >"${SCRATCH}/response" \
+  query_with_timeout "${seconds}" "${COMPARISON[@]}" postgres "${connection_sql}" "${sql}" >"${SCRATCH}/response" \
     2>"${SCRATCH}/error" </dev/null || status=$?
   if ((status == 0)); then
     COMPARISON=()
     tail -n 1 -- "${SCRATCH}/response" >"${response_file}" || abort
     return
   fi
-  stop_comparison || abort
+  terminate_comparison_sessions || abort
   if error=$(grep -hm 1 -E '^(ERROR|FATAL|psql):' "${SCRATCH}"/{error,response}); then
     warn "could not compare the rows of database ${database}: ${error#*:  }"
   else
@@ -52,7 +52,7 @@ call_comparison() {
 
 # Terminates the Postgres sessions of a row comparison, because they would keep running after psql has exited. This also
 # runs when the script exits.
-stop_comparison() {
+terminate_comparison_sessions() {
   local sql stopped
   if ((${#COMPARISON[@]} == 0)); then return 0; fi
   sql=$(sql_stop_comparison session='plan-recovery comparison') || return
@@ -68,12 +68,12 @@ stop_comparison() {
 # Compares rows until there is a repair plan or the deadline has passed, and writes plan.json (see
 # sql_advance_comparison). Fails if the nodes could not be compared. A range of keys that is already being compared may
 # overrun the deadline by up to DEADLINE_FRESH.
-plan_repair() {
+plan_row_repair() {
   local database="$1" deadline="$2"
   local plan_file="${SCRATCH}/comparison.${database}.plan.json"
   local definitions sql now seconds progress status=0
   echo '{"is_planned": false, "waiting": []}' >"${plan_file}"
-  load_node_prelude
+  build_node_session_setup_sql
   # Change: psql CREATE SCHEMA plan_comparison ... CREATE UNLOGGED TABLE ... (in the database postgres, until the comparison ends; even in a dry run)
   # Change: psql SELECT pg_current_xact_id() (an empty transaction on each primary, to read its commit clock)
   definitions="${SQL_START_COMPARISON}${SQL_SCAN_TABLES}${SQL_READ_CANDIDATES}${SQL_FIND_COMPLETE_NODE}"
@@ -84,8 +84,8 @@ plan_repair() {
     if ((seconds < 1)); then seconds=1; fi
     # Change: psql ... plan_comparison ... (keeps the keys that differ there)
     sql="${definitions}$(sql_advance_comparison seconds_left="${seconds}")" || abort
-    call_comparison "${database}" "${NODE_PRELUDE}" "${sql}" "${plan_file}" "$((seconds + DEADLINE_FRESH))" || status=$?
-    if is_true .is_planned "${plan_file}" || ! is_before "${deadline}"; then return 0; fi
+    run_row_comparison_sql "${database}" "${NODE_SESSION_SETUP_SQL}" "${sql}" "${plan_file}" "$((seconds + DEADLINE_FRESH))" || status=$?
+    if is_true .is_planned "${plan_file}" || ! is_before_deadline "${deadline}"; then return 0; fi
     progress=$(jq -r '"\(.percent // 0)%, at \(.waiting[0] // "the rows that differ")"' "${plan_file}") || abort
     if ((status == 0)); then info "Comparing the rows of database ${database}: ${progress}"; fi
   done
@@ -93,7 +93,7 @@ plan_repair() {
 }
 
 # Drops the comparison's saved progress, so that the next comparison starts from the beginning.
-end_comparison() {
+drop_comparison_schema() {
   local database="$1"
   local request_file="${SCRATCH}/comparison.${database}.request.json"
   local instance sql
@@ -104,7 +104,7 @@ end_comparison() {
     || warn "could not drop the schema plan_comparison in the database postgres of ${instance}"
 }
 
-show_plan() {
+show_repair_plan() {
   local database="$1" is_final="$2"
   local plan_file="${SCRATCH}/comparison.${database}.plan.json"
   local lines line
@@ -115,7 +115,7 @@ show_plan() {
 }
 
 # Prints queries that show the differing rows. They are not logged, because the keys in them may be personal data.
-show_lookups() {
+show_row_lookup_queries() {
   local database="$1"
   local plan_file="${SCRATCH}/comparison.${database}.plan.json"
   local line
@@ -127,19 +127,19 @@ show_lookups() {
 change_nodes() {
   local database="$1" repair="$2" nodes_to_undo="${3:-null}"
   local prelude sql
-  load_node_prelude
+  build_node_session_setup_sql
   # Change: psql CREATE SCHEMA IF NOT EXISTS plan_recovery ... REVOKE ALL ON SCHEMA plan_recovery (on each changed node; it stays until you drop it)
   # Change: psql {CREATE TABLE IF NOT EXISTS,INSERT INTO,UPDATE} plan_recovery.changes ... (the old and new rows, which --undo reads)
   # Change: psql SELECT pg_replication_origin_{create,drop}('plan_recovery') (until the commit, so that it does not replicate)
   # Change: psql CREATE SCHEMA plan_sandbox ... ALTER ROLE (to run a statement as the table's owner; never committed)
-  prelude="${NODE_PRELUDE}${SQL_RUN_AS_OWNER}${SQL_WRITE_ROWS}${SQL_CHECK_REFERENCES}"
+  prelude="${NODE_SESSION_SETUP_SQL}${SQL_RUN_AS_OWNER}${SQL_WRITE_ROWS}${SQL_CHECK_REFERENCES}"
   # Change: psql CREATE FUNCTION pg_temp. ...
   sql="${SQL_FIND_UNAPPROVED}"
   # Change: psql {LOCK,ALTER TABLE} ONLY ... (within the transaction: locks a table if it has to, and disables its triggers)
   # Change: psql {INSERT,UPDATE,DELETE} ... (application rows, as the plan shows them; --undo reverses that)
   # Change: psql {INSERT INTO,UPDATE,DELETE FROM} plan_comparison. ... (records whether the plan has been applied)
   sql+=$(sql_change_nodes repair="${repair}" nodes_to_undo="${nodes_to_undo}")
-  if ! call_comparison "${database}" "${prelude}" "${sql}" "${SCRATCH}/changed.json" "${DEADLINE_TRANSFER}"; then
+  if ! run_row_comparison_sql "${database}" "${prelude}" "${sql}" "${SCRATCH}/changed.json" "${DEADLINE_TRANSFER}"; then
     die 75 "could not tell whether the rows of database ${database} have been changed" \
       'run this script again. Each node has applied either all of its changes or none, and lists them in its table plan_recovery.changes'
   fi

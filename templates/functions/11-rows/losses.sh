@@ -5,7 +5,7 @@
 
 # Records in etcd that a node has missed a range of another node's commits. The replication positions that reveal this
 # will soon be overwritten, and the rows cannot be compared until all nodes are up.
-record_loss() {
+record_missed_commits() {
   local database="$1" loss="$2"
   local name
   name=$(jq -r '"\(.node)-\(.origin)-\(.after)-\(.before // "")"' <<<"${loss}")
@@ -13,15 +13,15 @@ record_loss() {
   run etcdctl_timed put "plan-recovery/losses/${database}/${name}" <<<"${loss}"
 }
 
-get_losses() {
+get_recorded_missed_commits() {
   local database="$1"
   get_keys_below "plan-recovery/losses/${database}/" | jq -c '[.[]]'
 }
 
-forget_losses() {
+delete_missed_commit_records() {
   local database="$1"
   local losses
-  losses=$(get_losses "${database}")
+  losses=$(get_recorded_missed_commits "${database}")
   if [[ "${losses}" == '[]' ]]; then return 0; fi
   # When: a replica has been promoted
   # Change: etcdctl del --prefix plan-recovery/losses/<database>/
@@ -31,7 +31,7 @@ forget_losses() {
 # Saves a warning that rows may be missing (a "repair note"), for cases that comparing the nodes cannot reveal.
 # Verification repeats the warning until the operator deletes its file. The timestamp makes the warning count as new,
 # even if the rows were already compared after an identical earlier one.
-add_repair_note() {
+save_missing_rows_warning() {
   local database="$1" note="$2"
   local time
   printf -v time ' (noted %(%F %T)T)' -1

@@ -1,5 +1,5 @@
 # Lists each reason why the nodes of a database may have different rows, such as missed or discarded commits.
-# The input is the result of observe_rows.
+# The input is the result of gather_row_divergence_evidence.
 def describe_loss:
   if .node == .origin then "\(.node) may have lost commits of its old primary"
   else "\(.node) may have missed commits of \(.origin)" end;

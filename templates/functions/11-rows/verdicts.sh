@@ -2,12 +2,12 @@
 # that result without reading any rows.
 
 # Prints the saved result of a database's last row comparison, or {} if there is none. jq_build_verdict describes it.
-get_verdict() {
+get_comparison_result() {
   local database="$1"
   retry_once get_record "plan-recovery/verdicts/${database}" | jq -sc 'add // {}' || die_etcd_unreadable
 }
 
-save_verdict() {
+save_comparison_result() {
   local database="$1" verdict="$2"
   # Change: etcdctl put plan-recovery/verdicts/${database}
   run etcdctl_timed put "plan-recovery/verdicts/${database}" <<<"${verdict}"
@@ -16,11 +16,11 @@ save_verdict() {
 # Collects the evidence that decides whether a database's rows must be compared. Takes the primaries as {NODE:
 # INSTANCE}, and prints {verdict, losses, notes, nodes}, or fails. Each entry of `nodes` has its `node`, its `instance`,
 # and the result of sql_find_irregularities.
-observe_rows() {
+gather_row_divergence_evidence() {
   local database="$1" database_name="$2" primaries="$3"
   local verdict losses age listing instance checked sql answers notes=''
   local -a questions=()
-  verdict=$(get_verdict "${database}") && losses=$(get_losses "${database}") || return
+  verdict=$(get_comparison_result "${database}") && losses=$(get_recorded_missed_commits "${database}") || return
   age=$(get_incident_age) || return
   if [[ -e "plan-recovery/repairs/${database}" ]]; then
     notes=$(sort -u -- "plan-recovery/repairs/${database}") || return

@@ -2,25 +2,25 @@
 
 # Tells the operator, for each database node, whether it will keep its primary, get a new one, or stay read-only.
 # `restarted` is the host whose database instances the recovery will restart, or empty.
-forecast_nodes() {
+announce_expected_node_outcomes() {
   local restarted="$1"
   local state silent off forecast lines confirmed=''
   state=$(read_state_to_restore 2>/dev/null 3>&2) || state='{}'
-  announce_age "${state}"
-  silent=$(list_hosts_without_instances)
-  off=$(list_silent_machines "${CLIENTS[*]}")
+  announce_restored_data_age "${state}"
+  silent=$(list_hosts_with_postgres_down)
+  off=$(list_unresponsive_hosts "${CLIENTS[*]}")
   forecast=$(jq_forecast_nodes -c --arg silent "${silent}" --arg off "${off}" --arg servers "${SERVERS[*]}" \
     --arg restarted "${restarted}" --arg destroyed "${DESTROYED_HOSTS},${OPTIONS[--also]:-}" \
     --arg current "${IS_DATA_CURRENT}" <<<"${state}")
   lines=$(jq -r '.lines[]' <<<"${forecast}")
-  announce_consequences "${lines}"
-  if is_true .promotes <<<"${forecast}"; then add_irreversible 'promoting a replica'; fi
+  announce_planned_effects "${lines}"
+  if is_true .promotes <<<"${forecast}"; then add_irreversible_effect 'promoting a replica'; fi
   # Make recover.sh ask the operator whether the other servers could have kept running without this host. If so, a
   # failover may have happened that this host's etcd has not seen. With only two servers that is impossible, because one
   # server alone has no quorum.
   if ((${#SERVERS[@]} > 2)) && is_true .trusts_leaders <<<"${forecast}"; then
-    if has_marker id && was_data_current; then confirmed='no'; fi
-    request_option --hold-promotions "${confirmed}"
+    if has_marker_file id && was_etcd_data_up_to_date; then confirmed='no'; fi
+    request_prompt_for_option --hold-promotions "${confirmed}"
   fi
 }
 
@@ -44,33 +44,33 @@ read_state_to_restore() (
   trap stop_temporary_etcd EXIT
   IS_SNAPSHOT_VERIFIED='yes' restore_snapshot "${file}" "${copy}" || return
   start_temporary_etcd "${copy}.log" "${copy}" "${LOOPBACK_ETCD}" "${LOOPBACK_ETCD}" || return
-  load_key_root || return
-  { read_records && get_stored_value "/host_statuses/${HOST}"; } \
+  load_etcd_key_prefix || return
+  { read_etcd_database_state && get_control_plane_etcd_value "/host_statuses/${HOST}"; } \
     | jq -sc '{instances: .[0].instances, keys: .[0].patroni, written_at: .[1].updated_at}'
 )
 
-announce_age() {
+announce_restored_data_age() {
   local state="$1"
   local written_at age='unknown'
   if [[ "${RESTORED_FILE}" == "${BACKUP_FILE}" ]]; then
-    age=$(get_age_of_source)
+    age=$(get_age_of_restored_backup)
   elif is_true .written_at <<<"${state}"; then
     written_at=$(jq -r .written_at <<<"${state}")
     written_at=$(date -d "${written_at}" +%s)
     age=$(get_age "${written_at}")
   fi
-  announce_consequence 'etcd' "age of that data: ${age}"
+  announce_planned_effect 'etcd' "age of that data: ${age}"
 }
 
 # Prints the hosts whose Postgres instances may be down. Those are the other hosts whose Control Plane does not answer,
 # and this host if it is a new machine.
-list_hosts_without_instances() {
+list_hosts_with_postgres_down() {
   local survivors host listening
   local -a client_urls=()
   survivors=$(get_surviving_servers)
-  if has_generated_config . && ! has_marker new-machine; then survivors+=" ${HOST}"; fi
+  if has_generated_config . && ! has_marker_file new-machine; then survivors+=" ${HOST}"; fi
   for host in "${CLIENTS[@]}"; do client_urls+=("${API_URL_OF["${host}"]}"); done
-  listening=$(get_listening 1.3 "${client_urls[@]}")
+  listening=$(get_listening_endpoints 1.3 "${client_urls[@]}")
   for host in "${HOSTS[@]}"; do
     if ! is_listed "${host}" "${survivors}" && ! is_listed "${API_URL_OF["${host}"]}" "${listening}"; then
       echo "${host}"

@@ -29,7 +29,7 @@ advance_provider_slots() {
 
 # On each given primary, advances the replication origin of every subscription whose provider is still down. The
 # subscription then resumes after the last commit that it has applied, instead of applying commits twice.
-advance_subscriptions() {
+advance_subscription_origins() {
   local database="$1" name="$2" primaries="$3"
   local sql instance missed
   # Change: psql CREATE FUNCTION pg_temp. ... (to read the WAL)

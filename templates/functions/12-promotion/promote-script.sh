@@ -2,13 +2,13 @@
 
 # Runs the promote script if any node is held without a primary, any instance is quarantined, or a promotion is
 # unfinished. This host's files are checked before etcd to save time, because a held node accepts no writes meanwhile.
-start_promotions() {
+run_promote_script_if_needed() {
   local records
   if has_any_file plan-recovery/{holds,stopped}/*; then records='local'; else records=$(list_promotion_keys); fi
   if [[ -n "${records}" ]]; then run_promote_script --apply; fi
 }
 
-resume_promotions() {
+resume_unfinished_promotions() {
   local records
   records=$(read_etcd get --prefix --keys-only plan-recovery/promotions/)
   if [[ -n "${records}" ]]; then run_promote_script --apply --finish-only; fi

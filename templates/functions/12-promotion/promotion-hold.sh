@@ -10,20 +10,20 @@
 # Blocks promotions in each node with replicas whose restored Patroni leader key may be out of date. The key is trusted
 # only if the primary's host is still running, and the restored data is current. The data is current if this host's etcd
 # was running when quorum was lost.
-hold_promotions() {
+block_unsafe_promotions() {
   local nodes node leader_host lost_hosts=''
-  nodes=$(get_replicated_nodes)
+  nodes=$(get_nodes_with_replicas)
   if [[ -z "${nodes}" ]]; then return 0; fi
-  if ! has_marker nodes; then record_restored_leaders <<<"${nodes}"; fi
+  if ! has_marker_file nodes; then record_restored_leaders <<<"${nodes}"; fi
   if is_restored_data_current; then lost_hosts=$(list_lost_hosts | paste -sd ','); fi
   while read -r node; do
     leader_host=$(jq -r '.leader as $leader | .instances[] | select(.id == $leader).host' <<<"${node}")
     if ! is_restored_data_current; then
-      hold_node "${node}" ''
-    elif has_kept_running "${leader_host}" "${lost_hosts}"; then
+      block_node_promotion "${node}" ''
+    elif has_host_kept_running "${leader_host}" "${lost_hosts}"; then
       quarantine_lost_replicas "${node}" "${lost_hosts}"
     elif is_true '.leader != "plan-recovery-hold"' <<<"${node}"; then
-      hold_node "${node}" "${lost_hosts}"
+      block_node_promotion "${node}" "${lost_hosts}"
     fi </dev/null
   done <<<"${nodes}"
 }
@@ -32,7 +32,7 @@ is_restored_data_current() { [[ "${PREFLIGHT[current]:-}" == 'yes' ]] && ! is_fr
 
 # Succeeds if a host can be assumed to have kept running through the incident. It must not be among the lost hosts. A
 # client host's Control Plane must also be listening, because otherwise the machine may have rebooted or been replaced.
-has_kept_running() {
+has_host_kept_running() {
   local host="$1" lost_hosts="$2"
   if [[ -z "${host}" ]] || is_listed "${host}" "${lost_hosts}"; then return 1; fi
   ! is_one_of "${host}" "${CLIENTS[@]}" || is_listening "${API_URL_OF["${host}"]}" 1.3
@@ -45,7 +45,7 @@ list_lost_hosts() {
   for host in "${OTHER_SERVERS[@]}"; do
     if ! is_listed "${host}" "${PREFLIGHT[survivors]}"; then echo "${host}"; fi
   done
-  list_silent_machines "${CLIENTS[*]}"
+  list_unresponsive_hosts "${CLIENTS[*]}"
 }
 
 # Saves which instance was each node's primary at the restore, so that a rollback can tell whether that has changed. A
@@ -60,13 +60,13 @@ record_restored_leaders() {
 # fenced hosts, because a later promotion need not wait for those, as in an ordinary failover. If Patroni is paused, no
 # host is recorded: a paused Patroni does not demote its primary, so only the operator can confirm that the primary is
 # gone.
-hold_node() {
+block_node_promotion() {
   local node="$1" fenced_hosts="$2"
   local scope record
   scope=$(jq -r .scope <<<"${node}")
   record=$(jq -c --arg hosts "${fenced_hosts}" \
     'if .is_paused then {fenced: [], was_paused: true} else {fenced: ($hosts / ",")} end' <<<"${node}")
-  show_hold "${scope}"
+  write_promotion_hold_file "${scope}"
   # Also delete Patroni's member keys, which were restored with etcd and may be stale. A running Patroni writes its key
   # again, so from then on the member keys show which instances are really running.
   # Change: etcdctl txn (holds a node: writes plan-recovery/holds/<node> and /patroni/<node>/leader, and deletes failover and members/ there)
@@ -84,7 +84,7 @@ END
 
 # Records in a local file that a node's promotion is blocked, so that triage.sh and watch.sh can report that even while
 # etcd is down.
-show_hold() {
+write_promotion_hold_file() {
   local scope="$1"
   run mkdir -p -- plan-recovery/holds
   run touch -- "plan-recovery/holds/${scope}"
@@ -92,7 +92,7 @@ show_hold() {
 
 # Promotes an instance of a held node, by writing the instance's name to Patroni's leader key. The etcd transaction
 # changes nothing if a script on another host has just promoted an instance of that node.
-hand_over_leader_key() {
+set_patroni_leader_key() {
   local scope="$1" instance="$2"
   # Irreversible: etcdctl txn (writes an instance to /patroni/<node>/leader, which promotes it)
   run etcdctl_timed txn <<END
@@ -102,31 +102,31 @@ put /patroni/${scope}/leader ${instance}
 
 
 END
-  forget_hold "${scope}"
+  delete_promotion_hold_record "${scope}"
 }
 
 # Deletes the keys and the file that block promotions in a node. This is for a node that has a primary again or no
 # longer exists, so nothing is promoted.
-drop_hold() {
+remove_stale_promotion_hold() {
   local scope="$1"
   local leader
   leader=$(read_etcd get --print-value-only "/patroni/${scope}/leader")
   # Rarely: a held node has been removed from its database
   # Change: etcdctl del /patroni/<node>/leader
   if [[ "${leader}" == 'plan-recovery-hold' ]]; then run etcdctl_timed del "/patroni/${scope}/leader"; fi
-  forget_hold "${scope}"
+  delete_promotion_hold_record "${scope}"
 }
 
 # Deletes the promotion holds, if any, of nodes that have just been removed from a database.
-drop_holds() {
+remove_holds_of_dropped_nodes() {
   local database="$1" nodes="$2"
   local node
   for node in ${nodes//,/ }; do
-    if [[ -e "plan-recovery/holds/${database}:${node}" ]]; then drop_hold "${database}:${node}"; fi
+    if [[ -e "plan-recovery/holds/${database}:${node}" ]]; then remove_stale_promotion_hold "${database}:${node}"; fi
   done
 }
 
-forget_hold() {
+delete_promotion_hold_record() {
   local scope="$1"
   # Change: etcdctl del plan-recovery/holds/<node>
   run etcdctl_timed del "plan-recovery/holds/${scope}"
@@ -134,24 +134,24 @@ forget_hold() {
 }
 
 # Prints each node, as DATABASE:NODE, that is recorded as held either in etcd or in this host's files.
-list_recorded_holds() {
+list_recorded_promotion_holds() {
   local records="$1"
-  { list_local_holds && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u
+  { list_promotion_hold_files && jq -r '.holds | keys[]' <<<"${records}"; } | sort -u
 }
 
 # Prints the nodes whose promotion is still blocked by a hold. Normally only etcd is read, because this host's files can
 # still list a hold that another host has ended. If a rollback has stopped instances, the files are read too, because
 # the nodes of those instances are about to be held again.
-list_active_holds() {
+list_active_promotion_holds() {
   local records="$1"
   if has_any_file plan-recovery/stopped/*; then
-    list_recorded_holds "${records}"
+    list_recorded_promotion_holds "${records}"
   else
     jq -r '.holds | keys[]' <<<"${records}"
   fi
 }
 
-list_local_holds() {
+list_promotion_hold_files() {
   local file
   for file in plan-recovery/holds/*:*; do
     if [[ -e "${file}" ]]; then echo "${file##*/}"; fi
@@ -162,6 +162,6 @@ list_local_holds() {
 # a hold, and the node has at least one instance.
 get_held_node() {
   local scope="$1"
-  get_replicated_nodes \
+  get_nodes_with_replicas \
     | jq -c --arg scope "${scope}" 'select(.scope == $scope and .leader == "plan-recovery-hold" and .instances != [])'
 }

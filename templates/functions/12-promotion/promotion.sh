@@ -14,23 +14,23 @@ lift_promotion_holds() {
   HELD_NODES=()
   # Rarely: a rollback has stopped instances
   resume_stopped_instances
-  records=$(read_records)
-  readmit_instances "${records}"
-  scopes=$(list_recorded_holds "${records}")
+  records=$(read_etcd_database_state)
+  release_quarantined_instances "${records}"
+  scopes=$(list_recorded_promotion_holds "${records}")
   if [[ -n "${scopes}" ]]; then
-    lift_holds "${scopes}"
+    promote_held_nodes_when_ready "${scopes}"
     wait
-    records=$(read_records)
+    records=$(read_etcd_database_state)
     # Let quarantined instances rejoin only if no new primary still has default_transaction_read_only on. A replica that
     # Patroni copies from such a primary would inherit the setting.
-    if is_true 'all(.promotions[]; .read_only == [])' <<<"${records}"; then readmit_instances "${records}"; fi
+    if is_true 'all(.promotions[]; .read_only == [])' <<<"${records}"; then release_quarantined_instances "${records}"; fi
   fi
   finish_promotions "${records}"
 }
 
 # Polls the held nodes in turn until each is promoted or has to stay held, so that a slow node does not delay the
 # others. A node's instances are queried immediately before its promotion, so the decision never rests on old answers.
-lift_holds() {
+promote_held_nodes_when_ready() {
   local scopes="$1"
   local scope verdict fields outcome may_settle waiting deadline next_report
   deadline=$(get_deadline "${DEADLINE_FRESH}")
@@ -38,24 +38,24 @@ lift_holds() {
   while true; do
     waiting=''
     for scope in ${scopes}; do
-      verdict=$(assess_hold "${scope}")
+      verdict=$(decide_held_node_promotion "${scope}")
       fields=$(jq -r '"\(.outcome) \(.may_settle)"' <<<"${verdict}")
       read -r outcome may_settle <<<"${fields}"
-      if [[ "${may_settle}" == 'true' ]] && is_before "${deadline}"; then
+      if [[ "${may_settle}" == 'true' ]] && is_before_deadline "${deadline}"; then
         waiting+="${waiting:+ }${scope}"
         continue
       fi
-      report_hold "${verdict}"
+      report_promotion_decision "${verdict}"
       case "${outcome}" in
-        lifted) drop_hold "${scope}" ;;
-        promote) promote_winner "${scope}" "${verdict}" ;;
+        lifted) remove_stale_promotion_hold "${scope}" ;;
+        promote) promote_chosen_instance "${scope}" "${verdict}" ;;
         lost) ;;
         *) HELD_NODES+=("${scope}") ;;
       esac
     done
     scopes="${waiting}"
     if [[ -z "${scopes}" ]]; then return 0; fi
-    if ! is_before "${next_report}"; then
+    if ! is_before_deadline "${next_report}"; then
       info "Waiting for the instances of ${scopes// /, } to start and to apply their WAL"
       next_report=$(($(get_uptime) + 12))
     fi
@@ -64,14 +64,14 @@ lift_holds() {
 }
 
 # Prints the held nodes, the unfinished promotions, and the instances on this host that are waiting to be readmitted.
-list_promotion_work() {
+list_pending_promotions() {
   local records="$1"
-  { list_local_holds && jq_list_promotion_work -r --arg host "${HOST}" <<<"${records}"; } | sort -u
+  { list_promotion_hold_files && jq_list_promotion_work -r --arg host "${HOST}" <<<"${records}"; } | sort -u
 }
 
 # Queries the instances of a node whose promotion is blocked by a hold, and decides whether one can be promoted. Prints
 # the decision as JSON: see jq_decide_hold. The outcome is `lifted` if the node is no longer held, or no longer exists.
-assess_hold() {
+decide_held_node_promotion() {
   local scope="$1"
   local node answers
   node=$(get_held_node "${scope}")
@@ -79,7 +79,7 @@ assess_hold() {
     echo '{"outcome":"lifted"}'
     return
   fi
-  answers=$(observe_held_node "${scope%%:*}" "${node}")
+  answers=$(query_held_node_instances "${scope%%:*}" "${node}")
   jq_decide_hold -nc --arg destroyed "${DESTROYED_HOSTS},${OPTIONS[--also]:-}" --arg named "${OPTIONS[--promote]:-}" \
     <<<"${node} ${answers}"
 }
@@ -88,7 +88,7 @@ assess_hold() {
 # instance, that is whether its data is on this host. For a running instance, it is its state, and whether it has the
 # latest commits of each other running instance. Comparing LSNs would not be enough: after a failover, two instances may
 # have written different WAL up to the same LSN.
-observe_held_node() {
+query_held_node_instances() {
   local database="$1" node="$2"
   local listing id host is_registered running='' directory sql states commits others description
   local -a questions=()
@@ -119,7 +119,7 @@ observe_held_node() {
 
 # Promotes the chosen instance. Patroni would then rewind the node's other instances to follow it, so any instance that
 # may have additional commits is quarantined first.
-promote_winner() {
+promote_chosen_instance() {
   local scope="$1" verdict="$2"
   local fields winner record is_replaying may_lag instances instance host elsewhere=''
   fields=$(jq -r '(.left_out + .outdated != []) as $may_lag | .winner
@@ -128,7 +128,7 @@ promote_winner() {
   instances=$(jq -c '.outdated[] | {id, host, created_at}' <<<"${verdict}")
   for instance in ${instances}; do
     host=$(jq -r .host <<<"${instance}")
-    host=$(get_controlling_host "${host}")
+    host=$(get_host_that_can_restart_instance "${host}")
     # Rarely: --promote names one of two instances with commits of their own
     if [[ "${host}" == "${HOST}" ]]; then
       quarantine_running_instance "${scope}" "${instance}"
@@ -141,33 +141,33 @@ promote_winner() {
     HELD_NODES+=("${scope}")
     return
   fi
-  if ! park_slots "${scope}" "${winner}" "${may_lag}" "${is_replaying}"; then
+  if ! rename_slots_before_promotion "${scope}" "${winner}" "${may_lag}" "${is_replaying}"; then
     if ! is_listed "${winner}" "${OPTIONS[--promote]:-}"; then
       warn "${winner} is not promoted, because its Spock slots could not be checked: plan-recovery/log says why. Run \
 bash recover.sh again or, to promote it regardless, bash recover.sh --promote ${winner}"
       HELD_NODES+=("${scope}")
       return
     fi
-    note_missing_rows "${scope%%:*}" "${winner}-unchecked" "the other nodes may have skipped rows of ${winner}"
+    warn_and_record_missing_rows "${scope%%:*}" "${winner}-unchecked" "the other nodes may have skipped rows of ${winner}"
   elif [[ "${is_replaying}" == 'true' ]]; then
     # Rarely: --promote names an instance with WAL left to apply
-    note_missing_rows "${scope%%:*}" "${winner}-unchecked" "${winner} was promoted before its last commits could be compared"
+    warn_and_record_missing_rows "${scope%%:*}" "${winner}-unchecked" "${winner} was promoted before its last commits could be compared"
   fi
   instances=$(jq -c '.left_out[] | {id, created_at}' <<<"${verdict}")
   for instance in ${instances}; do quarantine_instance "${instance}" "${record}"; done
-  hand_over_leader_key "${scope}" "${winner}"
-  start_job open_promoted_node "${scope}"
+  set_patroni_leader_key "${scope}" "${winner}"
+  start_job make_promoted_node_writable "${scope}"
 }
 
 # Tells the operator which instance of a held node is promoted, or why the node stays held and what to do next.
-report_hold() {
+report_promotion_decision() {
   local verdict="$1"
   local absent replaceable line
-  if is_interviewing; then announce_verdict "${verdict}"; fi
+  if can_prompt_operator; then announce_promotion_data_loss "${verdict}"; fi
   absent=$(jq -r 'select(.outcome == "absent").missing[].host' <<<"${verdict}")
-  replaceable=$(ask_each "${absent}" name_if_removable)
+  replaceable=$(query_each_in_parallel "${absent}" print_host_if_removable)
   jq_describe_hold -r --arg host "${HOST}" --arg recovery_host "${RECOVERY_HOST}" --arg replaceable "${replaceable}" \
     <<<"${verdict}" | while IFS= read -r line; do info "${line}"; done
 }
 
-name_if_removable() { offer_removal "$1" "$1"; }
+print_host_if_removable() { print_host_removal_advice "$1" "$1"; }

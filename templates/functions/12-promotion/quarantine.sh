@@ -59,10 +59,10 @@ quarantine_running_instance() {
   quarantine_instance "${instance}" '{"is_diverged":true}'
   restart_instance "${id}"
   wait_for "${DEADLINE_FRESH}" "${id} to leave ${scope}" "stop the Patroni of ${id} yourself" \
-    gone probe_member_key "${scope}" "${id}"
+    gone probe_patroni_member_key "${scope}" "${id}"
 }
 
-probe_member_key() {
+probe_patroni_member_key() {
   local scope="$1" instance="$2"
   local key
   key=$(etcdctl_timed get --keys-only "/patroni/${scope}/members/${instance}") || return
@@ -71,13 +71,13 @@ probe_member_key() {
 
 # Lets this host's quarantined instances rejoin their nodes. If an instance may have commits that its primary lacks, its
 # data directory is first moved aside, and Patroni then takes a new copy from the primary.
-readmit_instances() {
+release_quarantined_instances() {
   local records="$1"
   local entries entry id database instance directory roles verdict
   entries=$(jq -r --arg host "${HOST}" '.quarantine[] | select(.host == $host) | "\(.id);\(.database);\(.)"' <<<"${records}")
   for entry in ${entries}; do
     IFS=';' read -r id database instance <<<"${entry}"
-    directory=$(get_instance_directory "${database}" "${id}") || die_unreadable "${database}"
+    directory=$(get_instance_directory "${database}" "${id}") || die_database_unreadable "${database}"
     # A missing pgdata may only mean that its disk is not mounted. That disk may have unique commits, so the instance
     # stays quarantined.
     if [[ ! -d "${directory}/pgdata" ]] && ! compgen -G "${directory}/pgdata.set-aside-*" >/dev/null; then
@@ -89,9 +89,9 @@ for good, create the empty directory. Then run bash recover.sh again"
     # directory must then stay where it is.
     roles=$(get_etcd_roles "instance-${id}")
     verdict='none'
-    if ! is_listed "instance-${id}" "${roles}"; then verdict=$(probe_own_commits "${instance}" "${directory}"); fi
+    if ! is_listed "instance-${id}" "${roles}"; then verdict=$(probe_diverged_commits "${instance}" "${directory}"); fi
     # Rarely: an instance has commits that its new primary lacks
-    if [[ "${verdict}" != 'none' ]]; then set_aside_instance "${database}" "${id}" "${directory}" "${verdict}"; fi
+    if [[ "${verdict}" != 'none' ]]; then move_diverged_pgdata_aside "${database}" "${id}" "${directory}" "${verdict}"; fi
     # Change: etcdctl user grant-role instance-<instance> ...
     run etcdctl_timed user grant-role "instance-${id}" "instance-${id}"
     # Change: etcdctl del plan-recovery/quarantine/<instance>
@@ -100,19 +100,19 @@ for good, create the empty directory. Then run bash recover.sh again"
   done
 }
 
-set_aside_instance() {
+move_diverged_pgdata_aside() {
   local database="$1" instance="$2" directory="$3" verdict="$4"
   local target place
   target="${directory}/pgdata.set-aside-$(date +%s)"
   place="its data is in ${target} on ${HOST}"
   if [[ "${verdict}" == 'replicated' ]]; then
     # The commits that the new primary lacks all came from other Spock nodes, so no warning about lost rows is saved.
-    # check_gaps detects whether the new primary has received them since.
+    # record_skipped_commits detects whether the new primary has received them since.
     info "${instance} had applied some last changes of other nodes before its primary did: ${place}"
   elif [[ "${verdict}" == 'own' ]]; then
-    note_missing_rows "${database}" "${instance}" "${instance} had commits that its primary lacks: ${place}"
+    warn_and_record_missing_rows "${database}" "${instance}" "${instance} had commits that its primary lacks: ${place}"
   else
-    note_missing_rows "${database}" "${instance}" "${instance} may have had commits that its primary lacks: ${place}"
+    warn_and_record_missing_rows "${database}" "${instance}" "${instance} may have had commits that its primary lacks: ${place}"
   fi
   # Change: mv <instance directory>/pgdata <instance directory>/pgdata.set-aside-<time>
   run mv -T -- "${directory}/pgdata" "${target}"
@@ -120,7 +120,7 @@ set_aside_instance() {
 }
 
 # Warns that rows may be missing, and saves the warning in etcd, so that verification on the recovery host reports it.
-note_missing_rows() {
+warn_and_record_missing_rows() {
   local database="$1" subject="$2" note="$3"
   # Change: etcdctl put plan-recovery/repairs/<instance> ...
   run etcdctl_timed put "plan-recovery/repairs/${database}/${subject}" "${note}"

@@ -8,17 +8,17 @@
 
 # Sets OUTDATED to the instances that a rollback must stop, as lines of SCOPE INSTANCE HOST. For each node whose primary
 # may have changed since the restore, those are all instances except the current primary.
-select_outdated_instances() {
+select_instances_to_stop() {
   local current=''
   OUTDATED=''
-  if ! has_marker nodes; then return 0; fi
-  if has_marker outdated; then
+  if ! has_marker_file nodes; then return 0; fi
+  if has_marker_file outdated; then
     OUTDATED=$(<"${RUN_DIR}/outdated")
     return
   fi
-  if has_started; then
+  if has_started_restored_cluster; then
     if is_listening "${RECOVERY_ETCD}" && load_credentials "${DATA_DIR}"; then
-      current=$(ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" get_replicated_nodes 2>/dev/null 3>&2) || current=''
+      current=$(ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}" get_nodes_with_replicas 2>/dev/null 3>&2) || current=''
     fi
     OUTDATED=$(jq_list_outdated_instances -sr --slurpfile restored "${RUN_DIR}/nodes" <<<"${current}")
   fi
@@ -30,7 +30,7 @@ require_stoppable_instances() {
   if [[ -z "${OUTDATED}" ]]; then return 0; fi
   while read -r scope instance host; do
     warn "${scope} may have a new primary, but the original etcd data could promote ${instance}, so that instance has to be stopped"
-    if ! is_listed "${instance}" "${OPTIONS[--stopped]:-}"; then require_instance_control "${instance}" "${host}"; fi
+    if ! is_listed "${instance}" "${OPTIONS[--stopped]:-}"; then require_can_stop_instance "${instance}" "${host}"; fi
   done <<<"${OUTDATED}"
 }
 
@@ -40,7 +40,7 @@ stop_outdated_instances() {
   if [[ -z "${OUTDATED}" ]]; then return 0; fi
   run mkdir -p -- plan-recovery/stopped
   while read -r scope instance host; do
-    show_hold "${scope}"
+    write_promotion_hold_file "${scope}"
     run write_file "plan-recovery/stopped/${instance}" <<<"${scope} ${host}"
     if ! is_listed "${instance}" "${OPTIONS[--stopped]:-}"; then stop_instance "${instance}" </dev/null; fi
   done <<<"${OUTDATED}"
@@ -49,7 +49,7 @@ stop_outdated_instances() {
 # Deletes this host's files that list the nodes whose promotion is blocked, because a rollback discards the etcd keys
 # that block those promotions. A node's file is kept if the rollback has stopped one of its instances, because that node
 # will be held again.
-forget_restored_holds() {
+delete_obsolete_hold_files() {
   local file
   for file in plan-recovery/holds/*:*; do
     if has_any_file plan-recovery/stopped/* && has_match -F -- "${file##*/} " plan-recovery/stopped/*; then continue; fi
@@ -64,11 +64,11 @@ resume_stopped_instances() {
   for file in plan-recovery/stopped/*; do
     if [[ ! -e "${file}" ]]; then continue; fi
     read -r scope host <"${file}"
-    node=$(get_replicated_nodes | jq -c --arg scope "${scope}" 'select(.scope == $scope)')
+    node=$(get_nodes_with_replicas | jq -c --arg scope "${scope}" 'select(.scope == $scope)')
     if [[ -n "${node}" ]]; then
-      hold_node "${node}" ''
+      block_node_promotion "${node}" ''
       start_instance "${file##*/}" "${host}"
-      poll_until "${DEADLINE_FRESH}" "${file##*/} to start" '/.*' probe_member_key "${scope}" "${file##*/}" || true
+      poll_until "${DEADLINE_FRESH}" "${file##*/} to start" '/.*' probe_patroni_member_key "${scope}" "${file##*/}" || true
     fi
     run rm -- "${file}"
   done

@@ -17,7 +17,7 @@
 # Terminates any process that is using one of a replica's Spock slots. Then prints {obstacle, progress, peers}: any
 # reason why the slots cannot be renamed, and the state of replication with each other node. Fails if a query gets no
 # answer, unless an obstacle has been found.
-observe_slots() {
+free_and_inspect_spock_slots() {
   local database="$1" name="$2" instance="$3"
   # When: the database has other nodes
   # Change: psql SELECT pg_terminate_backend(...) (the process that holds one of the replica's Spock slots)
@@ -29,12 +29,12 @@ observe_slots() {
 # Renames an instance's Spock slots before its promotion, so that no subscriber can connect until it has been checked.
 # Does nothing in a database with one node. Returns a failure, with no slot renamed, if the slots cannot be inspected or
 # cannot be renamed. Any error after the renaming has begun exits the script.
-park_slots() {
+rename_slots_before_promotion() {
   local scope="$1" instance="$2" may_lag="$3" is_replaying="${4:-false}"
   local database="${scope%%:*}" name facts fields obstacle progress peers earlier record sql
   name=$(retry_once get_database "${database}" | jq -r '.spec | select(.nodes[1]).database_name') || abort
   if [[ -z "${name}" ]]; then return 0; fi
-  facts=$(retry_once observe_slots "${database}" "${name}" "${instance}") || return
+  facts=$(retry_once free_and_inspect_spock_slots "${database}" "${name}" "${instance}") || return
   fields=$(jq -r '"\(.obstacle);\(.peers);\(.progress)"' <<<"${facts}") || abort
   IFS=';' read -r obstacle peers progress <<<"${fields}"
   if [[ -n "${obstacle}" ]]; then
@@ -45,10 +45,10 @@ park_slots() {
 
   # Record the promotion in etcd before renaming the slots, so that a rerun after an interruption knows to rename them
   # back. Record it again afterwards, because only then is it known which slots could be kept.
-  earlier=$(get_promotion "${scope}") || abort
+  earlier=$(get_promotion_progress "${scope}") || abort
   record=$(jq_record_promotion -nc --arg instance '' --argjson may_lag "${may_lag}" \
     <<<"${earlier} ${peers} ${progress}") || abort
-  save_promotion "${scope}" "${record}" || abort
+  save_promotion_progress "${scope}" "${record}" || abort
   sql=$(sql_park_slots is_replaying="${is_replaying}") || abort
   sql+=$'\n'";${SQL_LIST_PEERS}"
   # When: the database has other nodes
@@ -56,24 +56,24 @@ park_slots() {
   # Change: psql SELECT pg_copy_logical_replication_slot(...) (copies each Spock slot to plan_recovery_<subscriber>)
   # Irreversible: psql SELECT pg_drop_replication_slot(...) (each original, even one that is invalid or too far ahead to be copied)
   peers=$(retry_once ask_instance "${database}" "${instance}" "${name}" "${sql}") \
-    || die_unanswered "${instance}" "its replication slots may have been left renamed, and ${scope} has no primary yet"
+    || die_instance_query_failed "${instance}" "its replication slots may have been left renamed, and ${scope} has no primary yet"
   record=$(jq_record_promotion -nc --arg instance "${instance}" --argjson may_lag "${may_lag}" \
     <<<"${earlier} ${peers} ${progress}") || abort
-  save_promotion "${scope}" "${record}" || abort
+  save_promotion_progress "${scope}" "${record}" || abort
   # When: the database has other nodes
   advance_provider_slots "${database}" "${name}" "${progress}" || abort
   # When: an instance is left out, or the replica has no copy of a slot yet
   if is_true '.read_only[0]' <<<"${record}"; then set_read_only "${database}" "${instance}" on || abort; fi
 }
 
-get_promotion() {
+get_promotion_progress() {
   local scope="$1"
   local record
   record=$(read_etcd get --print-value-only "plan-recovery/promotions/${scope}") || return
   echo "${record:-null}"
 }
 
-save_promotion() {
+save_promotion_progress() {
   local scope="$1" record="$2"
   if is_true '.is_promoted and .peers == {} and .read_only == []' <<<"${record}"; then
     # Change: etcdctl del plan-recovery/promotions/<node>
@@ -98,15 +98,15 @@ set_read_only() {
 # Waits for a promotion, and then prepares the new primary for writes: creates its missing slots, and advances its
 # sequences if it may lack commits. A slot never sends what was written before it existed, so the node becomes writable
 # only afterwards, and stays read-only if a step fails.
-open_promoted_node() {
+make_promoted_node_writable() {
   local scope="$1"
   local database="${scope%%:*}" record fields missing may_lag instances name primary standbys sql instance
-  record=$(get_promotion "${scope}")
+  record=$(get_promotion_progress "${scope}")
   fields=$(jq -r 'values | select(.is_promoted | not)
     | "\([.peers | to_entries[] | select(.value.has_slot | not).key]) \(.may_lag) \(.read_only | join(" "))"' <<<"${record}")
   if [[ -z "${fields}" ]]; then return 0; fi
   read -r missing may_lag instances <<<"${fields}"
-  name=$(get_database "${database}" | jq -r .spec.database_name) || die_unreadable "${database}"
+  name=$(get_database "${database}" | jq -r .spec.database_name) || die_database_unreadable "${database}"
   if ! poll_until "${DEADLINE_FRESH}" "the promotion of ${scope}" 'primary .*' probe_primary "${scope}"; then
     warn "${scope} has no primary yet. Check its Patroni log, then run bash recover.sh again"
     return 0
@@ -128,7 +128,7 @@ open_promoted_node() {
       'start it, then run this script again'
   done
   record=$(jq -c '.is_promoted = true | .read_only = []' <<<"${record}")
-  save_promotion "${scope}" "${record}"
+  save_promotion_progress "${scope}" "${record}"
   info "${primary} is now the primary of ${scope}"
   if [[ -n "${standbys}" ]]; then
     warn "commits on ${scope} wait for a synchronous standby (${standbys}). Bring one back, or see no-primary.md"

@@ -13,9 +13,9 @@ finish_promotions() {
   local scopes scope databases database
   scopes=$(jq -r '[.promotions | to_entries[] | select(.value.is_promoted | not).key] - (.holds | keys) | .[]' \
     <<<"${records}")
-  for scope in ${scopes}; do start_job open_promoted_node "${scope}"; done
+  for scope in ${scopes}; do start_job make_promoted_node_writable "${scope}"; done
   wait
-  if [[ -n "${scopes}" ]]; then records=$(read_records); fi
+  if [[ -n "${scopes}" ]]; then records=$(read_etcd_database_state); fi
   databases=$(jq -r '[.promotions | to_entries[] | select(.value.is_promoted).key / ":" | .[0]] | unique[]' <<<"${records}")
   for database in ${databases}; do resume_subscribers "${database}" "${records}"; done
   wait_for_jobs # reports failed jobs last, so that one failed node does not block the others
@@ -26,7 +26,7 @@ resume_subscribers() {
   local plan name primaries silent pair scope peer own theirs slots progress
   local -a pairs resumed=()
   info "Looking for the nodes of ${database} that have to subscribe to a new primary"
-  if ! plan=$(plan_subscriptions "${database}" "${records}"); then
+  if ! plan=$(list_resumable_subscribers "${database}" "${records}"); then
     warn "could not read database ${database}, so its nodes do not receive the changes of a new primary yet. A later step tries again"
     return 0
   fi
@@ -35,9 +35,9 @@ resume_subscribers() {
     info "Not answering yet: ${silent} of database ${database}. A later step resumes the replication with the new primary"
   fi
   if [[ -z "${primaries}" ]]; then return 0; fi
-  advance_subscriptions "${database}" "${name}" "${primaries}"
+  advance_subscription_origins "${database}" "${name}" "${primaries}"
   # Rarely: a host has moved
-  if ((${#pairs[@]} > 0)); then repoint_subscriptions "${database}"; fi
+  if ((${#pairs[@]} > 0)); then update_subscription_addresses "${database}"; fi
   for pair in "${pairs[@]}"; do
     read -r scope peer own theirs slots <<<"${pair}"
     progress='{}'
@@ -52,14 +52,14 @@ resume_subscribers() {
   # the loop above has renamed its replication slot back as well.
   for pair in "${resumed[@]}"; do
     read -r scope peer own theirs _ <<<"${pair}"
-    check_gaps "${scope}" "${peer}" "${name}" "${own}" "${theirs}"
+    record_skipped_commits "${scope}" "${peer}" "${name}" "${own}" "${theirs}"
   done </dev/null
 }
 
 # Finds the subscribers that can resume replication from a promoted node now. Prints the database's name in Postgres,
 # and then the result of jq_plan_subscriptions. First waits, up to a deadline, for the primaries of the promoted nodes
 # and of the nodes with an instance on this host.
-plan_subscriptions() {
+list_resumable_subscribers() {
   local database="$1" records="$2"
   local description fields name instances deadline profiles plan
   description=$(get_database "${database}") || return
@@ -69,7 +69,7 @@ plan_subscriptions() {
   while true; do
     profiles=$(ask_instances 30 "${database}" "${name}" "${instances}" profile "${SQL_NODE_PROFILE}") || return
     plan=$(jq_plan_subscriptions -nr --arg host "${HOST}" <<<"${records} ${description} ${profiles}") || return
-    if [[ -z "${plan%%$'\n'*}" ]] || ! is_before "${deadline}"; then break; fi
+    if [[ -z "${plan%%$'\n'*}" ]] || ! is_before_deadline "${deadline}"; then break; fi
     info "Waiting for the primary of ${plan%%$'\n'*} in database ${database}"
     sleep 2
   done
@@ -79,7 +79,7 @@ plan_subscriptions() {
 # Exits if one of the given nodes (a JSON array) has a newly promoted primary that has not been compared with the other
 # given nodes yet. Until that comparison, its missed commits are unknown, so a repair could mistake a row that never
 # arrived for a deleted row.
-require_checked_promotions() {
+require_promotions_finished() {
   local database="$1" nodes="$2"
   local unchecked
   unchecked=$(get_keys_below "plan-recovery/promotions/${database}:" | jq -r --argjson nodes "${nodes}" \
@@ -98,7 +98,7 @@ resume_subscriber() {
   # earlier run has made the correction, or the subscriber has been added again as a new copy.
   if [[ -n "${slot}" ]] && ! is_listed "${slot}" "${slots}"; then
     info "Resuming replication from ${scope} to ${peer}"
-    check_subscriber "$@"
+    correct_subscriber_position "$@"
   fi
   sql=$(sql_unpark_slot peer="${peer}" slot="${slot}")
   # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a subscriber its slot back)
@@ -106,23 +106,23 @@ resume_subscriber() {
   run query_instance "${database}" "${own}" "${name}" "${sql}"
 }
 
-check_subscriber() {
+correct_subscriber_position() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5" progress="$6"
   local database="${scope%%:*}" node="${scope#*:}" record state losses loss
-  record=$(get_promotion "${scope}")
+  record=$(get_promotion_progress "${scope}")
   state=$(jq_compare_subscriber -nc --arg node "${node}" --arg peer "${peer}" <<<"${record} ${progress}")
   record=$(jq -c --arg peer "${peer}" --argjson state "${state}" \
     '.peers[$peer].sent_until //= $state.received_until' <<<"${record}")
-  save_promotion "${scope}" "${record}"
+  save_promotion_progress "${scope}" "${record}"
   losses=$(jq -c '.losses[]' <<<"${state}")
-  for loss in ${losses}; do record_loss "${database}" "${loss}"; done
+  for loss in ${losses}; do record_missed_commits "${database}" "${loss}"; done
   if is_true .is_ahead <<<"${state}"; then
     info "${peer} has the last commits of the old primary of ${scope}. They will be copied to the new primary when all nodes are up"
   fi
-  move_subscription "${database}" "${peer}" "${name}" "${own}" "${theirs}" "${state}"
+  set_subscription_resume_lsn "${database}" "${peer}" "${name}" "${own}" "${theirs}" "${state}"
 }
 
-move_subscription() {
+set_subscription_resume_lsn() {
   local database="$1" peer="$2" name="$3" own="$4" theirs="$5" state="$6"
   local fields slot position time sql exact='null'
   fields=$(jq -r '"\(.slot) \(.position) \(.time)"' <<<"${state}")
@@ -131,7 +131,7 @@ move_subscription() {
     sql=$(sql_find_resume_position peer="${peer}" time="${time}")
     # Change: psql SELECT pg_current_xact_id() (an empty transaction)
     exact=$(retry_once ask_instance "${database}" "${own}" "${name}" "${sql}") \
-      || die_unanswered "${own}" "the subscription of ${peer} has not been repositioned, and is not replicating yet"
+      || die_instance_query_failed "${own}" "the subscription of ${peer} has not been repositioned, and is not replicating yet"
   fi
   if [[ "${exact}" != 'null' ]]; then position="${exact}"; fi
   sql=$(sql_move_subscription slot="${slot}" position="${position}")
@@ -144,29 +144,29 @@ move_subscription() {
 # promoted node can miss commits, because the peer does not resend what the old primary had confirmed. The peer can miss
 # commits too, because a slot that was copied to a replica skips every commit until it has built a consistent snapshot.
 # If a node does not answer, the promotion stays unfinished in etcd, so that a later script checks again.
-check_gaps() {
+record_skipped_commits() {
   local scope="$1" peer="$2" name="$3" own="$4" theirs="$5"
   local database="${scope%%:*}" node="${scope#*:}" record directions losses loss status=0
-  record=$(get_promotion "${scope}")
+  record=$(get_promotion_progress "${scope}")
   if [[ "${theirs}" != 'removed' ]]; then
     info "Checking the replication between ${scope} and ${peer} for gaps (skipped commits)"
     directions=$(jq -r --arg peer "${peer}" --arg here "${node},${own}" --arg there "${peer},${theirs}" '.peers[$peer]
       | "\($here),\($there),\(.sent_until | values)", "\($there),\($here),\(.received_until)"' <<<"${record}")
-    losses=$(ask_each "${directions}" find_loss "${database}" "${name}") || status=$?
-    for loss in ${losses}; do record_loss "${database}" "${loss}"; done
+    losses=$(query_each_in_parallel "${directions}" find_skipped_commits "${database}" "${name}") || status=$?
+    for loss in ${losses}; do record_missed_commits "${database}" "${loss}"; done
   fi
   if ((status != 0)); then
     warn "could not tell whether ${scope} or ${peer} has missed commits. A later step checks that again"
     return 0
   fi
   record=$(jq -c --arg peer "${peer}" 'del(.peers[$peer])' <<<"${record}")
-  save_promotion "${scope}" "${record}"
+  save_promotion_progress "${scope}" "${record}"
 }
 
 # A subscriber may have skipped a provider's commits from the time `after` onward. Prints when that period ends, which
 # is just before the next commit that the subscriber has applied from the provider. `from` and `to` are the primaries of
 # the provider and the subscriber. Fails if either does not answer, or if the subscriber does not catch up.
-find_end_of_gap() {
+find_end_of_skipped_commits() {
   local database="$1" name="$2" provider="$3" from="$4" to="$5" after="$6"
   local sql caught_up
   sql="${SQL_COMMIT_CLOCK}"
@@ -179,11 +179,11 @@ find_end_of_gap() {
 # Checks whether a subscriber has skipped commits of a provider. Finds the period after a promotion from which the
 # subscriber has applied no commit. If the provider did commit in that period, prints {node, origin, after, before}.
 # Otherwise prints nothing.
-find_loss() {
+find_skipped_commits() {
   local database="$1" name="$2" direction="$3"
   local provider from subscriber to after before sql answer
   IFS=, read -r provider from subscriber to after <<<"${direction}"
-  before=$(find_end_of_gap "${database}" "${name}" "${provider}" "${from}" "${to}" "${after}") || return
+  before=$(find_end_of_skipped_commits "${database}" "${name}" "${provider}" "${from}" "${to}" "${after}") || return
   sql=$(sql_has_own_commits after="${after}" before="${before}") || return
   answer=$(ask_instance "${database}" "${from}" "${name}" "${sql}") || return
   if [[ "${answer}" == 'false' ]]; then return 0; fi

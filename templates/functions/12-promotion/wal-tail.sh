@@ -6,7 +6,7 @@
 #   replicated   it has some, but all of them came from other Spock nodes
 #   own          at least one of them originated on this instance
 #   possible     the WAL does not give a reliable answer
-probe_own_commits() {
+probe_diverged_commits() {
   local instance="$1" directory="$2"
   local wal="${directory}/pgdata/pg_wal" fields is_diverged timeline position history file checksum
   if [[ ! -d "${directory}/pgdata" ]]; then echo none && return; fi
@@ -25,14 +25,14 @@ probe_own_commits() {
       echo possible && return
     fi
   done
-  if [[ "${position}" == 'null' ]]; then echo none; else probe_wal_tail "${instance}" "${directory}"; fi
+  if [[ "${position}" == 'null' ]]; then echo none; else probe_wal_after_promotion_lsn "${instance}" "${directory}"; fi
 }
 
 # Looks for commits in the WAL after the LSN at which another instance was promoted. pg_waldump exits with an error both
 # at the normal end of the WAL and when it cannot read the WAL at all. To tell these apart, it must first succeed in
 # reading a record before that LSN. The segment files are named explicitly, because pg_waldump otherwise takes the
 # segment size from an arbitrary file, and fails if that file is only preallocated.
-probe_wal_tail() {
+probe_wal_after_promotion_lsn() {
   local instance="$1" directory="$2"
   local wal="${directory}/pgdata/pg_wal" timeline position start earlier before first last records stop='' status=0
   local -a segments
@@ -48,7 +48,7 @@ probe_wal_tail() {
   last="${segments[-1]##*/}"
   records=$(read_wal "${instance}" "${directory}" --limit 1 --start "${earlier}" "${before}" "${last}" 2>&1) \
     || status=$?
-  check_answer "${unreadable}" 'pg_waldump' "${status}" "${records}"
+  report_unexpected_outcome "${unreadable}" 'pg_waldump' "${status}" "${records}"
   if ((status != 0)); then
     debug "could not read the WAL in ${directory}: ${records}"
     echo possible
@@ -56,30 +56,30 @@ probe_wal_tail() {
   fi
   { records=$(read_wal "${instance}" "${directory}" --rmgr Transaction --start "${start}" "${first}" "${last}"); } \
     2>"${SCRATCH}/wal-error" || status=$?
-  check_answer "${unreadable}" 'pg_waldump' "${status}" "$(<"${SCRATCH}/wal-error")"
-  if [[ "${first}" != "${before}" ]] && { [[ "${last}" == "${before}" ]] || is_preallocated "${wal}/${first}"; }; then
+  report_unexpected_outcome "${unreadable}" 'pg_waldump' "${status}" "$(<"${SCRATCH}/wal-error")"
+  if [[ "${first}" != "${before}" ]] && { [[ "${last}" == "${before}" ]] || is_unused_segment "${wal}/${first}"; }; then
     stop="${position}" # the next segment was never begun
   elif ((status == 0)); then
     stop=$((16#${last:8:8} << 32 | 16#${last:16} << 24 | 0xFFFFFF))
   elif ((status == 1)); then
-    stop=$(get_stop_position "${SCRATCH}/wal-error")
+    stop=$(get_waldump_stop_lsn "${SCRATCH}/wal-error")
   fi
   if is_end_of_wal "${directory}" "${stop}"; then
-    classify_commits "${instance}" "${records}"
+    classify_commits_by_origin "${instance}" "${records}"
   else
     debug "could not read the WAL in ${directory} to its end: $(<"${SCRATCH}/wal-error")"
     echo possible
   fi
 }
 
-is_preallocated() {
+is_unused_segment() {
   local segment="$1"
   is_successful '^1 .*(differ|eof on)|^2 .*no such file' cmp -n 8192 -- "${segment}" /dev/zero
 }
 
 # Prints the LSN at which pg_waldump stopped, as a number, taken from its last error message. Prints nothing if the
 # message has no LSN, as when a file could not be opened or another program failed.
-get_stop_position() {
+get_waldump_stop_lsn() {
   local error_file="$1"
   local message
   message=$(sed '/^$/d' -- "${error_file}" | tail -n 1)
@@ -93,7 +93,7 @@ get_stop_position() {
 is_end_of_wal() {
   local directory="$1" stop="$2"
   local checkpoint checkpoint_offset=32
-  checkpoint=$(get_response '^1 .*(skip past end|no such file)' \
+  checkpoint=$(get_output_allowing_failure '^1 .*(skip past end|no such file)' \
     od -An -td8 -N8 -j "${checkpoint_offset}" -- "${directory}/pgdata/global/pg_control") || abort
   [[ -n "${stop}" && "${checkpoint}" =~ ^\ *[0-9]+$ ]] && ((stop >= checkpoint))
 }
@@ -101,7 +101,7 @@ is_end_of_wal() {
 # Classifies the commits in pg_waldump's output. Prints `none` if there are no commits, `own` if any originated on this
 # instance, and `replicated` if all came from other Spock nodes. If all were replicated into a database with only one
 # node, they cannot have come from Spock. No other node is then known to have them, and the result is `possible`.
-classify_commits() {
+classify_commits_by_origin() {
   local instance="$1" records="$2"
   local database description commits own
   commits=$(sed -nE '/desc: (COMMIT|PREPARE)/p' <<<"${records}")

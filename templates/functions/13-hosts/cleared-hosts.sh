@@ -6,15 +6,15 @@
 # that is recorded in etcd under plan-recovery/cleared/. Each removal deletes that record.
 # Reason: a node that started on old data would lack every change made since it was dropped.
 
-list_cleared_hosts() { read_etcd get --prefix --keys-only plan-recovery/cleared/ | sed -n 's|.*/||p'; }
+list_hosts_cleared_of_old_data() { read_etcd get --prefix --keys-only plan-recovery/cleared/ | sed -n 's|.*/||p'; }
 
-record_cleared_host() {
+record_host_cleared_of_old_data() {
   local host="$1"
   # Change: etcdctl put plan-recovery/cleared/${host}
   run etcdctl_timed put "plan-recovery/cleared/${host}" <<<yes
 }
 
-forget_cleared_hosts() {
+delete_host_cleared_records() {
   local hosts="$1"
   local host
   # Change: etcdctl del plan-recovery/cleared/<host>
@@ -25,10 +25,10 @@ forget_cleared_hosts() {
 # recovery host, it prints the directories that must be moved aside. On any other host, it prints the databases that are
 # waiting for this host to confirm in etcd that it has moved them. The recovery host need not confirm that, because the
 # re-add script runs there and inspects the disk itself.
-list_clearing_work() {
+list_pending_instance_cleanup() {
   local records="$1"
   if [[ "${HOST}" == "${RECOVERY_HOST}" ]]; then
-    list_dropped_directories "${records}"
+    list_dropped_instance_directories "${records}"
   else
     jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}"
   fi
@@ -36,13 +36,13 @@ list_clearing_work() {
 
 # Prints the directories of this host's instances that have been dropped. Each is checked against the database's current
 # spec, because these scripts record a host's removal before they send the API request, which may then have failed.
-list_dropped_directories() {
+list_dropped_instance_directories() {
   local records="$1"
   local databases database directories spec
   databases=$(jq_list_waiting_databases -r --arg host "${HOST}" <<<"${records}") || return
   for database in ${databases}; do
     directories=$(list_instance_directories)
-    spec=$(get_stored_value "/database_specs/${database}") || die_unreadable "${database}"
+    spec=$(get_control_plane_etcd_value "/database_specs/${database}") || die_database_unreadable "${database}"
     jq_list_dropped_directories -r --arg host "${HOST}" --arg id "${database}" --arg directories "${directories}" \
       <<<"${spec:-null}" || return
   done
@@ -51,29 +51,29 @@ list_dropped_directories() {
 announce_dropped_instances() {
   local records="$1"
   local work directories
-  work=$(list_clearing_work "${records}")
+  work=$(list_pending_instance_cleanup "${records}")
   if [[ -z "${work}" ]]; then return 0; fi
-  directories=$(list_dropped_directories "${records}")
+  directories=$(list_dropped_instance_directories "${records}")
   announce_old_instances "${directories}"
-  announce_consequence "${HOST}" 'is recorded as ready for new copies of its dropped instances. A later step makes those copies'
+  announce_planned_effect "${HOST}" 'is recorded as ready for new copies of its dropped instances. A later step makes those copies'
 }
 
-clear_dropped_instances() {
+move_dropped_instances_aside() {
   local records directories RECOVERY_ID RUN_DIR
   RECOVERY_ID=$(read_etcd get --print-value-only plan-recovery)
   RUN_DIR="plan-recovery/${RECOVERY_ID%.*}"
-  records=$(read_records)
-  directories=$(list_dropped_directories "${records}")
-  exit_at_mount_point 1 "${directories}"
+  records=$(read_etcd_database_state)
+  directories=$(list_dropped_instance_directories "${records}")
+  exit_if_any_is_mount_point 1 "${directories}"
   if [[ -n "${directories}" ]]; then run mkdir -p -- "${RUN_DIR}"; fi
   set_instances_aside "${directories}"
-  record_cleared_host "${HOST}"
+  record_host_cleared_of_old_data "${HOST}"
 }
 
-# Sets CLEARING_WORK. It is not empty if this host still has to move the data of its dropped instances aside, or to
+# Sets PENDING_INSTANCE_CLEANUP. It is not empty if this host still has to move the data of its dropped instances aside, or to
 # confirm in etcd that it has done so.
-assess_dropped_instances() {
+check_pending_instance_cleanup() {
   local records
-  records=$(read_records)
-  CLEARING_WORK=$(list_clearing_work "${records}")
+  records=$(read_etcd_database_state)
+  PENDING_INSTANCE_CLEANUP=$(list_pending_instance_cleanup "${records}")
 }

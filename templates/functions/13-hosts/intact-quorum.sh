@@ -2,34 +2,34 @@
 # scripts expect the recovery ID that phase 4 writes to etcd, so that ID is written here instead.
 
 # Requires that the cluster has quorum, is not divided, and has no unfinished recovery. Unlike require_restored_cluster,
-# this also accepts a cluster that this plan has not restored. It then sets IS_UNANNOUNCED, which means that a recovery
+# this also accepts a cluster that this plan has not restored. It then sets MUST_PUBLISH_RECOVERY_ID, which means that a recovery
 # ID still has to be written to etcd.
 require_cluster_with_quorum() {
   local published
   export ETCDCTL_ENDPOINTS="${RECOVERY_ETCD}"
   published=$(get_published_recovery_id) \
     || die 75 "etcd at ${RECOVERY_ETCD} does not answer" 'run this script again in a minute'
-  if is_own_recovery "${published}"; then
+  if is_recovery_of_this_bundle "${published}"; then
     require_restored_cluster
     return
   fi
-  select_latest_run
+  select_latest_recovery_dir
   require_no_partial_rollback
-  if [[ -d "${RUN_DIR}" ]]; then select_next_run; fi
+  if [[ -d "${RUN_DIR}" ]]; then select_next_recovery_dir; fi
   require_no_unfinished_recovery
-  require_undivided_cluster "${published}"
-  IS_UNANNOUNCED='yes'
+  require_no_split_cluster "${published}"
+  MUST_PUBLISH_RECOVERY_ID='yes'
 }
 
 # Exits if the cluster may be split in two: a server that the API lists is not a voting member of etcd, or reports a
 # different recovery ID. Either can mean that a recovery with another bundle is unfinished. This host may then be in the
 # restored cluster, or still in the old one.
-require_undivided_cluster() {
+require_no_split_cluster() {
   local published="$1"
   local voters host other
   load_host_entries
   voters=$(get_voters)
-  survey_servers "${OTHER_SERVERS[*]}"
+  probe_etcd_servers "${OTHER_SERVERS[*]}"
   for host in "${OTHER_SERVERS[@]}"; do
     if is_registered "${host}" && ! is_listed "${host}" "${voters}"; then
       die 78 "${host} is not a voting member, so a recovery may be unfinished" \
@@ -45,12 +45,12 @@ require_undivided_cluster() {
   done
 }
 
-announce_replacement() {
+publish_replacement_recovery_id() {
   local recovery_id
   recovery_id=$(generate_recovery_id)
   run mkdir -p -- "${RUN_DIR}"
-  set_marker quorum-intact # Tells later scripts that there is nothing to roll back or resume here.
-  record_database_state
+  create_marker_file quorum-intact # Tells later scripts that there is nothing to roll back or resume here.
+  record_preexisting_failures
   # Change: etcdctl put plan-recovery ...
   run etcdctl_timed put plan-recovery "${recovery_id}"
 }

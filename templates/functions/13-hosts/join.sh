@@ -2,10 +2,10 @@
 # Sets RUN_DIR, the directory for this recovery's state. A joining host has no etcd login yet, and so cannot read the
 # recovery's ID. It therefore reuses the directory of an unfinished attempt if there is one, and otherwise chooses a new
 # one.
-select_run_to_join() {
-  select_latest_run
+select_run_directory_for_join() {
+  select_latest_recovery_dir
   require_no_partial_rollback
-  if is_abandoned || is_in_state rejoined; then select_next_run; fi
+  if is_recovery_abandoned || is_recovery_in_state rejoined; then select_next_recovery_dir; fi
 }
 
 # Succeeds if the restored cluster lists a host as healthy, and that host serves the API.
@@ -18,7 +18,7 @@ has_joined() {
 }
 
 # Requires that the cluster no longer has an entry for the joining host.
-require_unregistered() {
+require_host_not_registered() {
   local host="$1"
   if is_registered "${host}"; then
     die 78 "the cluster still has a host entry for ${host}" \
@@ -26,10 +26,10 @@ require_unregistered() {
   fi
 }
 
-clear_host() {
-  begin_own_run
+prepare_host_to_join_as_new() {
+  begin_or_resume_recovery
   record_machine_id
-  set_marker cleared
+  create_marker_file cleared
   set_aside "$@"
   make_credentials_synchronous
 }
@@ -47,7 +47,7 @@ join_cluster() {
   fi
   # Change: POST <the API of the joining host>/v1/cluster/join
   run api_request "${DEADLINE_JOIN}" -S -w '\n%{http_code}' -H 'Content-Type: application/json' \
-    --data-binary "@${SCRATCH}/join-token" "${api_url}/v1/cluster/join" || is_peer_failure || abort
+    --data-binary "@${SCRATCH}/join-token" "${api_url}/v1/cluster/join" || is_http_or_network_error || abort
   http_status=$(tail -n 1 -- "${SCRATCH}/output")
   if [[ "${http_status}" != 204 ]]; then
     die_timed_out "the join failed: $(<"${SCRATCH}/output")" \
@@ -59,7 +59,7 @@ verify_rejoined_server() {
   local count
   flush_credentials
   wait_for "${DEADLINE_JOIN}" "${HOST} to become a voting member" \
-    "check the log of ${SERVICE}, and that every server can reach ${PEER_URL}" voter probe_membership "${HOST}"
+    "check the log of ${SERVICE}, and that every server can reach ${PEER_URL}" voter probe_etcd_member_role "${HOST}"
   wait_for_healthy_hosts "${HOST}"
   count=$(get_voters | wc -l)
   report_fault_tolerance "${count}"
@@ -73,11 +73,11 @@ report_split_brain() {
 
 # Warns if this host has too little disk space for the instances that it will get back. Their sizes were recorded when
 # the host was removed. The check runs on the new machine itself, because no other host can see its disk.
-check_room_for_instances() {
+check_disk_space_for_instances() {
   local needed directory free
   needed=$(get_keys_below plan-recovery/removed/ \
     | jq --arg host "${HOST}" '[.[] | (.size // 0) * (.hosts[$host].instances | length)] | add // 0 | . / 1048576 | ceil')
-  directory=$(get_instance_storage)
+  directory=$(get_instance_parent_directory)
   free=$(df --output=avail --block-size=1M -- "${directory}" | tail -n 1)
   if ((needed > free)); then
     warn "the databases of ${HOST} need ${needed} MB, but ${directory} has ${free// /} MB free. Make room before they are copied"

@@ -3,13 +3,13 @@
 # node.
 
 # Requires that no directory of a dropped database instance is a mount point.
-require_movable_instances() {
+require_no_instance_mount_points() {
   local directories
   directories=$(list_instance_directories)
-  exit_at_mount_point 78 "${directories}"
+  exit_if_any_is_mount_point 78 "${directories}"
 }
 
-exit_at_mount_point() {
+exit_if_any_is_mount_point() {
   local status="$1" directories="$2"
   local directory
   while IFS= read -r directory; do
@@ -24,18 +24,18 @@ announce_old_instances() {
   local directories="$1"
   local directory
   while IFS= read -r directory && [[ -n "${directory}" ]]; do
-    announce_consequence "${directory##*/}" 'has been dropped. Its data here is set aside, not deleted'
+    announce_planned_effect "${directory##*/}" 'has been dropped. Its data here is set aside, not deleted'
   done <<<"${directories}"
 }
 
 # Tells the operator what happens when this host joins the cluster as a new host. The cluster lists no instances on such
 # a host, so every instance directory here belongs to a dropped instance, and is moved aside.
-announce_cleared_host() {
+announce_joining_as_new_host() {
   local directories
-  if has_generated_config .; then announce_consequence "${HOST}" 'has old Control Plane data, which is set aside'; fi
+  if has_generated_config .; then announce_planned_effect "${HOST}" 'has old Control Plane data, which is set aside'; fi
   directories=$(list_instance_directories)
   announce_old_instances "${directories}"
-  announce_consequence databases "are not interrupted. Copying their instances to ${HOST} is a later step"
+  announce_planned_effect databases "are not interrupted. Copying their instances to ${HOST} is a later step"
 }
 
 set_old_instances_aside() {
@@ -61,6 +61,6 @@ set_instances_aside() {
       run mv -T --backup=numbered -- "${directory}" "${target}/${directory##*/}"
       info "Moved ${directory} to ${target}"
     fi
-    forget_old_instance "${directory##*/}"
+    remove_old_instance_unit "${directory##*/}"
   done
 }

@@ -1,14 +1,14 @@
 announce_returning_instances() {
   local records consequences
-  records=$(read_records)
+  records=$(read_etcd_database_state)
   consequences=$(jq -r --arg host "${HOST}" \
     '.instances[] | select(.host == $host).scope | "\(.) keeps its instance on \($host)"' <<<"${records}")
-  announce_consequences "${consequences}"
-  announce_repointing
+  announce_planned_effects "${consequences}"
+  announce_restart_for_new_addresses
   announce_dropped_instances "${records}"
-  announce_promotion_work "${records}"
+  announce_pending_promotions "${records}"
 }
 
-announce_repointing() {
-  if must_repoint_instances; then announce_consequence "${HOST}" 'restarts its database instances with the new addresses'; fi
+announce_restart_for_new_addresses() {
+  if must_update_patroni_addresses; then announce_planned_effect "${HOST}" 'restarts its database instances with the new addresses'; fi
 }

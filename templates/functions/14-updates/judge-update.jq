@@ -1,6 +1,6 @@
 # Classifies a database update as completed, running, superseded or failed. Reads the update's API task. Prints
 # $note (what these scripts saved in etcd about the update) with the task's id and that outcome added.
-# get_noted_update explains the outcomes.
+# get_last_database_update explains the outcomes.
 input | ($note.status // .status) as $status | $note + {$task, outcome: (
   if $status == "completed" then "completed"
   elif ($status | IN("pending", "running")) and ($note.released or ($cancelling | not)) then "running"

@@ -3,7 +3,7 @@
 
 # Prints {obstacles, needs}: the problems that could make the copy of a node fail, and the software versions that a new
 # host needs (see SQL_FIND_OBSTACLES). Queries only the existing instances that the update request keeps.
-get_obstacles() {
+get_node_copy_obstacles() {
   local database_file="$1" request_file="$2" survivors="$3"
   local database name instances='' has_scripts offset accepts_any_name
   database=$(jq -r .id "${database_file}") || return
@@ -14,7 +14,7 @@ get_obstacles() {
       "${request_file}" "${database_file}") || return
   fi
   has_scripts=$(api_query /v1/openapi.json 'any(.. | objects; has("post_init"))' 2>/dev/null) || has_scripts=null
-  accepts_any_name=$(get_behavior accepts-any-database-name) || return
+  accepts_any_name=$(get_version_feature_flag accepts-any-database-name) || return
   offset=$(get_control_plane_utc_offset) || return
   {
     jq -c --arg id "${database}" '{$id, spec}' "${request_file}" || return
@@ -25,8 +25,8 @@ get_obstacles() {
 }
 
 # Warns about the first ten problems that could make the copy of a node fail. Reads the result of
-# get_obstacles.
-warn_of_obstacles() {
+# get_node_copy_obstacles.
+warn_of_node_copy_obstacles() {
   local database="$1"
   local text
   jq -r '(.obstacles[:10][] | "\(if .is_blocking then "cannot" else "may fail to" end) rebuild a node: \(.text)"),
@@ -40,11 +40,11 @@ require_copyable_database() {
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local survivors result
   survivors=$(jq '.spec.nodes | map(select(.source_node | not)) | length' "${request_file}")
-  result=$(get_obstacles "${directory}/database.json" "${request_file}" "${survivors}")
+  result=$(get_node_copy_obstacles "${directory}/database.json" "${request_file}" "${survivors}")
   if is_true .is_unanswered <<<"${result}"; then # a node that is starting may answer by now
-    result=$(get_obstacles "${directory}/database.json" "${request_file}" "${survivors}")
+    result=$(get_node_copy_obstacles "${directory}/database.json" "${request_file}" "${survivors}")
   fi
-  warn_of_obstacles "${database}" <<<"${result}"
+  warn_of_node_copy_obstacles "${database}" <<<"${result}"
   if is_true 'any(.obstacles[]; .is_blocking)' <<<"${result}"; then
     die 78 "a new node of database ${database} could not be copied" "follow the warnings above, then run this script again. ${fix}"
   fi

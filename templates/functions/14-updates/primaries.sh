@@ -2,10 +2,10 @@
 
 # Runs SQL on every instance of a database. The SQL must return true on a primary, and do nothing on a replica. Fails if
 # some node has no instance that returned true. Does nothing if this host cannot query the database.
-change_primaries() {
+run_sql_on_primaries() {
   local database="$1" sql="$2"
   local database_file="${SCRATCH}/primaries.json" name instances answers
-  get_database "${database}" >"${database_file}" || die_unreadable "${database}"
+  get_database "${database}" >"${database_file}" || die_database_unreadable "${database}"
   if ! can_query_database "${database_file}"; then return 0; fi
   name=$(jq -r .spec.database_name "${database_file}") || return
   instances=$(jq -r '.instances[]?.id' "${database_file}") || return
@@ -18,7 +18,7 @@ change_primaries() {
 # Drops orphaned slots and renames misnamed ones, after the given nodes (separated by commas or newlines) have been
 # removed or added. That is needed only if Spock and the Control Plane spell the database's name differently in slot
 # names.
-correct_slots() {
+fix_misnamed_replication_slots() {
   local database="$1" nodes="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local is_respelled peers sql
@@ -29,5 +29,5 @@ correct_slots() {
   sql=$(sql_correct_slots peers="${peers}")
   # Change: psql SELECT pg_copy_logical_replication_slot(...) (gives a new node's slots the names that Spock asks for)
   # Irreversible: psql SELECT pg_drop_replication_slot(...) (those that the Control Plane has left for these nodes)
-  change_primaries "${database}" "${sql}" || warn "could not correct the replication slots of database ${database}: plan-recovery/log says why"
+  run_sql_on_primaries "${database}" "${sql}" || warn "could not correct the replication slots of database ${database}: plan-recovery/log says why"
 }

@@ -2,7 +2,7 @@
 
 # Writes a database's closed nodes to a local file, or removes the file if there are none. triage.sh and watch.sh read
 # that file, so they can report closed nodes without etcd.
-show_closed_nodes() {
+record_closed_nodes() {
   local database="$1" nodes="$2"
   if [[ -n "${nodes}" ]]; then
     run mkdir -p -- plan-recovery/closed

@@ -10,7 +10,7 @@ def describe_update($request; $query):
         (.services[]? | "service \(.service_id) on \(.host_ids | join(" and "))")] | join(", "))];
 
 # Returns the line of the plan that says that misnamed replication slots of $nodes will be renamed or dropped (see
-# correct_slots). Returns no line if the database's name causes no such slots.
+# fix_misnamed_replication_slots). Returns no line if the database's name causes no such slots.
 def describe_slot_correction($nodes):
   [select($nodes != [] and (.request.spec.database_name | is_respelled_by_spock))
     | "! Renames or drops the replication slots of \($nodes | join(", ")) that the Control Plane has misnamed"];

@@ -2,7 +2,7 @@
 
 update_database() {
   local database="$1" kind="$2" query="$3" watcher="${4:-}"
-  attempt_update "${database}" "${kind}" "${query}" "${watcher}"
+  send_database_update "${database}" "${kind}" "${query}" "${watcher}"
   require_completed_task "the update of ${database}"
 }
 
@@ -10,35 +10,35 @@ update_database() {
 # opening. An update can outlast the script, so the script saves it in etcd, as `update` in the database's removal
 # record. The next run then waits for the same task instead of sending the request again. The caller deletes `update`
 # when it is no longer needed.
-attempt_update() {
+send_database_update() {
   local database="$1" kind="$2" query="$3" watcher="${4:-}"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local task
   task=$(find_update_to_resume "${database}" "${kind}")
   if [[ -z "${task}" ]]; then
-    if ! is_cancelling "${database}"; then require_no_hold "${database}" "${directory}/${kind}.json"; fi
+    if ! is_cancelling "${database}"; then require_no_promotion_hold "${database}" "${directory}/${kind}.json"; fi
     require_unchanged_spec "${database}"
     # Rarely: --cancel-task is given
     if is_cancelling "${database}"; then cancel_stuck_tasks "${database}"; fi
     # Rarely: the last update was cancelled
-    save_cancelled_work "${database}"
-    note_update "${database}" "${kind}"
+    record_cancelled_task_resources "${database}"
+    record_pending_update "${database}" "${kind}"
     info "Sending the update of ${database}"
     task=$(run_api_task POST "/v1/databases/${database}${query:+?${query}}" "${directory}/${kind}.json")
     # shellcheck disable=SC2016  # jq variables
     edit_removal_record "${database}" --arg task "${task}" '.update.task = $task'
-    get_stored_value "/database_specs/${database}" >"${directory}/stored.json"
+    get_control_plane_etcd_value "/database_specs/${database}" >"${directory}/stored.json"
   fi
   wait_for_task "the update of ${database}" "/v1/databases/${database}/tasks/${task}" "${database}" "${watcher}"
-  forget_instance_access "${database}"
-  flush_after_task "${database}"
+  clear_instance_credential_cache "${database}"
+  flush_instance_files_after_task "${database}"
   # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile task "${SCRATCH}/task.json" '.update.status = $task[0].status'
 }
 
 # Exits if a node in the update request is held, that is, blocked from promoting an instance. An update fails unless
 # each node has a primary. Waiting would not help, because only these scripts can give a held node a primary.
-require_no_hold() {
+require_no_promotion_hold() {
   local database="$1" request_file="$2"
   local held
   held=$(get_keys_below "/patroni/${database}:" | jq -r --slurpfile request "${request_file}" \
@@ -55,7 +55,7 @@ require_unchanged_spec() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local current
-  current=$(get_stored_value "/database_specs/${database}") || die_unreadable "${database}"
+  current=$(get_control_plane_etcd_value "/database_specs/${database}") || die_database_unreadable "${database}"
   if [[ "${current}" != "$(<"${directory}/stored.json")" ]]; then
     die 75 "the spec of database ${database} has changed since this script read it" \
       'run this script again, which starts from the new spec'
@@ -65,10 +65,10 @@ require_unchanged_spec() {
 # Records a database update in etcd before the request is sent, because the response with the task's id may never
 # arrive. The record has the id of the database's latest task so far. Task ids sort by time, so a later run can identify
 # the update as the first one with a higher id.
-note_update() {
+record_pending_update() {
   local database="$1" kind="$2"
   local latest cancelling=false
-  latest=$(get_database_tasks "${database}" | jq -r 'map(.task_id) | max // ""') || die_unreadable "${database}"
+  latest=$(get_database_tasks "${database}" | jq -r 'map(.task_id) | max // ""') || die_database_unreadable "${database}"
   if is_cancelling "${database}"; then cancelling=true; fi
   # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --arg kind "${kind}" --arg after "${latest}" --argjson cancelling "${cancelling}" \
@@ -81,7 +81,7 @@ note_update() {
 #   failed               the update failed, or --cancel-task is about to cancel it. An update that was itself sent with
 #                        --cancel-task is left to run
 #   superseded           the update failed, and somebody else has updated the database since
-get_noted_update() {
+get_last_database_update() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local note updates task is_superseded cancelling=false
@@ -104,7 +104,7 @@ find_update_to_resume() {
   local database="$1" kind="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local update
-  update=$(get_noted_update "${database}") || die_unreadable "${database}"
+  update=$(get_last_database_update "${database}") || die_database_unreadable "${database}"
   jq_find_update_to_resume -nr --argjson update "${update:-null}" --arg kind "${kind}" \
     "${directory}/request.json" "${directory}/${kind}.json"
 }
@@ -116,7 +116,7 @@ cancel_stuck_tasks() {
   local database="$1"
   local tasks task
   tasks=$(get_database_tasks "${database}" | jq -r '.[] | select(.status | IN("pending", "running")).task_id') \
-    || die_unreadable "${database}"
+    || die_database_unreadable "${database}"
   for task in ${tasks}; do cancel_task "${database}" "${task}"; done
   mark_database_failed "${database}"
 }
@@ -133,9 +133,9 @@ cancel_task() {
   fi
 }
 
-announce_cancellation() {
+announce_task_cancellation() {
   local database="$1"
   if ! is_cancelling "${database}"; then return 0; fi
-  announce_consequence "${database}" 'has its running tasks cancelled'
-  add_irreversible "cancelling the tasks of ${database}"
+  announce_planned_effect "${database}" 'has its running tasks cancelled'
+  add_irreversible_effect "cancelling the tasks of ${database}"
 }

@@ -3,7 +3,7 @@
 
 # Prints true if the running Control Plane is recent enough to have the named behaviour, or else false. A development
 # build counts as an old version.
-get_behavior() {
+get_version_feature_flag() {
   local behavior="$1"
   local version release first
   local -A since=(

@@ -6,14 +6,14 @@
 # etcd, and then has the API delete the rest.
 # Reason: the API then has nothing to do on the lost hosts, and deletes no data directory.
 
-has_node_outside() {
+has_node_on_other_hosts() {
   local database="$1" hosts="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   # shellcheck disable=SC2016  # a jq variable
   is_true --arg hosts "${hosts}" '[.spec.nodes[].host_ids[]] - $hosts / "," != []' "${directory}/request.json"
 }
 
-is_being_deleted() {
+is_database_being_deleted() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   is_true 'has("deleted")' "${directory}/record.json"
@@ -28,7 +28,7 @@ require_consent_to_delete() {
   local databases=("$@")
   local database unconfirmed='' restorable='' lost='' choices=''
   for database in "${databases[@]}"; do
-    if is_being_deleted "${database}"; then continue; fi
+    if is_database_being_deleted "${database}"; then continue; fi
     if has_backup_repository "${database}" && has_locale "${database}" && ! is_deletion_confirmed "${database}"; then
       warn "database ${database} has a locale, so you will have to restore it yourself. Deleting it keeps its backups"
       lost+="${lost:+,}${database}"
@@ -69,7 +69,7 @@ require_restorable_spec() {
   fi
 }
 
-describe_deletion() {
+describe_database_deletion() {
   local database="$1"
   if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
     echo "Delete database ${database}, which has no node left, so that it can be restored from its backups"
@@ -86,30 +86,30 @@ delete_database() {
   hosts=$(select_lost_hosts "${hosts}")
   require_hosts_still_down "${hosts}"
   require_unchanged_spec "${database}"
-  forget_cleared_hosts "${hosts}"
+  delete_host_cleared_records "${hosts}"
   add_to_summary "Dropping: database ${database}"
-  if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then request_restoration "${database}"; fi
+  if is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then save_database_restore_request "${database}"; fi
   # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile request "${directory}/request.json" '.deleted //= $request[0]'
   instances=$(jq -r '.instances[]?.id' "${directory}/database.json")
-  revoke_logins "${instances}"
-  show_closed_nodes "${database}" ''
+  delete_instance_etcd_users "${instances}"
+  record_closed_nodes "${database}" ''
   remove_database_services "${database}"
-  forget_instance_resources "${database}"
-  delete_database_entry "${database}"
+  drop_lost_resources_from_etcd "${database}"
+  delete_database_through_api "${database}"
   add_to_summary "Dropped: database ${database}"
   log "Dropped: database ${database}"
   nodes=$(jq -r '[.spec.nodes[].name] | join(",")' "${directory}/request.json")
-  drop_holds "${database}" "${nodes}"
+  remove_holds_of_dropped_nodes "${database}" "${nodes}"
   if ! is_listed "${database}" "${OPTIONS['--restore-database']:-}"; then
     info "To create ${database} again, with restore_config if it has backups, see its spec in ${DATA_DIR}/${RUN_DIR}/specs"
   fi
 }
 
-delete_database_entry() {
+delete_database_through_api() {
   local database="$1"
   local task
-  disconnect_database "${database}"
+  remove_psql_service "${database}"
   # Irreversible: DELETE ${RECOVERY_API}/v1/databases/${database}?force=true
   task=$(run_api_task DELETE "/v1/databases/${database}?force=true")
   wait_for "${DEADLINE_TASK}" "the deletion of ${database}" "add --cancel-task ${database}" \
@@ -123,11 +123,11 @@ delete_database_entry() {
 # Edits the Control Plane's list of a database's resources in etcd, so that deleting the database does not wait for lost
 # hosts. Keeps only the resources that can still be deleted: the network, the backup schedules, Patroni's keys in etcd,
 # and the monitors on hosts that are up. None of these is a directory, so no data is deleted.
-forget_instance_resources() {
+drop_lost_resources_from_etcd() {
   local database="$1"
   local healthy stored
   healthy=$(jq -c 'map(select(.status.state == "healthy").id)' <<<"${HOST_ENTRIES}")
-  stored=$(get_stored_value "/resource_state/${database}" \
+  stored=$(get_control_plane_etcd_value "/resource_state/${database}" \
     | jq_keep_deletable_resources -c --argjson healthy "${healthy}")
   if [[ -z "${stored}" ]]; then return 0; fi
   # Irreversible: etcdctl put <key root>/resource_state/${database} (bypasses the API, to drop the lost instances)
@@ -141,11 +141,11 @@ forget_instance_resources() {
 #   source_node    the node to restore: the one with the latest backup that the Control Plane knows of
 #   attempt        the id of the new repository in the last restore request, by which a rerun recognizes its database
 #   revised        the old spec with the versions and the repositories of that attempt
-request_restoration() {
+save_database_restore_request() {
   local database="$1"
   local request tasks order
-  request=$(get_request_with_ports "${database}") || die_unreadable "${database}"
-  tasks=$(get_database_tasks "${database}") || die_unreadable "${database}"
+  request=$(get_request_with_ports "${database}") || die_database_unreadable "${database}"
+  tasks=$(get_database_tasks "${database}") || die_database_unreadable "${database}"
   order=$(jq_order_restoration -nc --arg database "${database}" <<<"${request} ${tasks}")
   # Change: etcdctl put plan-recovery/restore/${database}
   run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${order}"

@@ -9,16 +9,16 @@
 get_node_to_rebuild() {
   local database="$1"
   local node
-  node=$(get_named_node --rebuild "${database}")
-  if [[ -n "${node}" ]] && ! has_marker "dropped.${database}.${node}"; then echo "${node}"; fi
+  node=$(get_node_from_option --rebuild "${database}")
+  if [[ -n "${node}" ]] && ! has_marker_file "dropped.${database}.${node}"; then echo "${node}"; fi
 }
 
 # Warns that --rebuild is ignored for a node that this recovery has already rebuilt. Operators rerun the same command
 # after an interruption, and that must not drop the new copy.
-warn_if_rebuilt() {
+warn_if_node_already_rebuilt() {
   local database="$1"
   local node
-  node=$(get_named_node --rebuild "${database}")
+  node=$(get_node_from_option --rebuild "${database}")
   if [[ -z "${node}" ]]; then return 0; fi
   warn "${database}:${node} has been rebuilt before, so --rebuild is ignored. To rebuild it again, first run: \
 rm ${DATA_DIR}/${RUN_DIR}/dropped.${database}.${node}"
@@ -26,18 +26,18 @@ rm ${DATA_DIR}/${RUN_DIR}/dropped.${database}.${node}"
 
 # Succeeds if a node that --rebuild names has been dumped to a file, and is no longer in the database's spec. A dump
 # alone is not enough: until the node is removed from the spec, it may receive changes that the dump lacks.
-is_set_aside() {
+is_node_dumped_and_removed() {
   local database="$1" node="$2"
   local hosts
   hosts=$(get_node_hosts "${database}" "${node}") || abort
-  [[ -z "${hosts}" ]] && has_marker "dumped.${database}.${node}"
+  [[ -z "${hosts}" ]] && has_marker_file "dumped.${database}.${node}"
 }
 
 require_rebuildable_node() {
   local database="$1" node="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local choices hosts
-  if is_set_aside "${database}" "${node}"; then return 0; fi
+  if is_node_dumped_and_removed "${database}" "${node}"; then return 0; fi
   # shellcheck disable=SC2016  # a jq variable
   if ! is_true -s --arg node "${node}" 'any(.[0].spec.nodes[]; .name == $node) and .[1].spec.nodes != []' \
     "${directory}"/{request,removal}.json; then
@@ -50,7 +50,7 @@ require_rebuildable_node() {
       "run pg_dump on ${hosts%%,*}, then see A database on other hosts in systemd.md"
   fi
   require_room_for_dump "${database}"
-  require_node_images "${database}" "${hosts}"
+  require_registry_for_node_images "${database}" "${hosts}"
   warn "${database}:${node} will refuse writes, and is then dropped. Any data that only this node has is saved in \
 ${DATA_DIR}/${RUN_DIR}/${database}.${node}.dump"
 }
@@ -70,13 +70,13 @@ require_room_for_dump() {
 
 # Makes the node that --rebuild names read-only, waits until the other nodes have its last commits, and dumps it to a
 # file.
-set_node_aside() {
+dump_node_before_rebuild() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local node dump_file name primaries instance others other error
   node=$(get_node_to_rebuild "${database}")
   dump_file="${RUN_DIR}/${database}.${node}.dump"
-  if is_set_aside "${database}" "${node}"; then return 0; fi
+  if is_node_dumped_and_removed "${database}" "${node}"; then return 0; fi
   name=$(jq -r .spec.database_name "${directory}/database.json")
   primaries=$(get_database "${database}" | jq -c '[.instances[] | select(.postgres.role == "primary")]')
   instance=$(jq -r --arg node "${node}" 'first(.[] | select(.node_name == $node).id)' <<<"${primaries}")
@@ -87,7 +87,7 @@ set_node_aside() {
   fi
   for other in ${others}; do
     if catch_up "${database}" "${name}" "${node}" "${instance}" "${other}"; then continue; fi
-    add_repair_note "${database}" "${other} did not catch up with the old ${node}, whose rows are in ${DATA_DIR}/${dump_file}"
+    save_missing_rows_warning "${database}" "${other} did not catch up with the old ${node}, whose rows are in ${DATA_DIR}/${dump_file}"
   done
   if [[ -e "${dump_file}" ]]; then run mv --backup=numbered -T -- "${dump_file}" "${dump_file}.old"; fi
   info "Dumping ${database}:${node} to ${DATA_DIR}/${dump_file}"

@@ -13,7 +13,7 @@ require_hosts_down() {
   local hosts="$1"
   local host closed fix='run bash recover.sh there. To remove it anyway, stop its Control Plane first'
   # Probing a host that is powered off takes a full timeout, so all hosts are probed in parallel.
-  closed=$(ask_each "${hosts//,/ }" name_if_closed) || return
+  closed=$(query_each_in_parallel "${hosts//,/ }" name_if_ports_closed) || return
   for host in ${hosts//,/ }; do
     if ! is_listed "${host}" "${closed}"; then
       if ! poll_until "${DEADLINE_FRESH}" "the ports of ${host} to close" 'closed|serving|uninitialized' \
@@ -29,7 +29,7 @@ require_hosts_down() {
   done
 }
 
-name_if_closed() {
+name_if_ports_closed() {
   local host="$1"
   probe_lost_host "${host}" | sed -n "s/^closed\$/${host}/p"
 }
@@ -57,12 +57,12 @@ probe_lost_host() {
   addresses+=" ${FORMER_ADDRESS_OF["${host}"]:-}"
   for address in ${addresses}; do
     for url in "${api_url}" "${PEER_URL_OF["${host}"]:-${PEER_URL}}" ${CLIENT_URL_OF["${host}"]:-}; do
-      endpoints+=("$(get_url_at "${url}" "${address}")") || return
+      endpoints+=("$(get_url_with_address "${url}" "${address}")") || return
     done
   done
-  listening=$(get_listening 1.3 "${endpoints[@]}") || return # allows for one lost packet
+  listening=$(get_listening_endpoints 1.3 "${endpoints[@]}") || return # allows for one lost packet
   for address in ${addresses}; do
-    url=$(get_url_at "${api_url}" "${address}") || return
+    url=$(get_url_with_address "${api_url}" "${address}") || return
     if ! is_listed "${url}" "${listening}"; then continue; fi
     state=$(probe_api "${url}") || return
     if [[ "${state}" != 'silent' ]]; then listening="${state}"; fi
@@ -70,11 +70,11 @@ probe_lost_host() {
   echo "${listening:-closed}"
 }
 
-exit_if_removed() {
+exit_if_host_removed() {
   local host="$1"
   local state members
   state=$(probe_host_entry "${host}")
-  members=$(get_members_of "${host}")
+  members=$(get_etcd_members_of_host "${host}")
   if [[ "${state}" == 'absent' && -z "${members}" ]]; then exit_already_done; fi
 }
 
@@ -91,7 +91,7 @@ select_lost_hosts() {
 # database that would be deleted.
 # Finds the databases that have instances or services on the lost hosts, and validates all of their updates before the
 # first one is sent. Sets REMOVALS to the databases with a surviving node, and DELETIONS to those without.
-plan_removals() {
+plan_lost_host_removals() {
   local lost_hosts="$1"
   local database directory hosts lost
   local -a promoting=()
@@ -101,16 +101,16 @@ plan_removals() {
     hosts=$(jq -r --arg lost "${lost_hosts}" '
       [(.spec | .nodes, .services | .[]?.host_ids[]), (.instances, .service_instances | .[]?.host_id)]
       | map(select(IN($lost / "," | .[]))) | unique | join(",")' "${directory}/database.json")
-    if [[ -z "${hosts}" ]] && has_node_outside "${database}" "${HOST}"; then continue; fi
+    if [[ -z "${hosts}" ]] && has_node_on_other_hosts "${database}" "${HOST}"; then continue; fi
     # If this host is a new machine, etcd still lists instances here whose data is gone. They would make the update
     # fail, so this host has to leave the database too.
-    lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
+    lost=$(list_instances_without_data "${database}") || die_database_unreadable "${database}"
     if [[ -n "${lost}" ]]; then
       require_all_instances_lost "${database}" "${lost}"
       warn "database ${database} has no data on ${HOST}, so ${HOST} is removed from that database too. If a disk is only unmounted, mount it first"
       hosts+="${hosts:+,}${HOST}"
     fi
-    if is_being_deleted "${database}" || ! has_node_outside "${database}" "${hosts}"; then
+    if is_database_being_deleted "${database}" || ! has_node_on_other_hosts "${database}" "${hosts}"; then
       DELETIONS+=("${database}")
     elif [[ -n "${hosts}" ]]; then
       plan_removal "${database}" "${hosts}" 'add --also'
@@ -154,18 +154,18 @@ plan_removal() {
     --arg rebuilt "${rebuilt}" --arg cancelling "${OPTIONS['--cancel-task']:-}" \
     --arg accepted "${OPTIONS['--accept-divergence']:-}" "${directory}/request.json" \
     | jq_plan_removal -c >"${directory}/removal-plan.json"
-  read_removal "${database}" .request >"${directory}/removal.json"
+  read_removal_plan "${database}" .request >"${directory}/removal.json"
   # Rarely: --rebuild is given
   if [[ -n "${rebuilt}" ]]; then
     require_rebuildable_node "${database}" "${rebuilt}"
   else
-    warn_if_rebuilt "${database}"
+    warn_if_node_already_rebuilt "${database}"
   fi
   require_valid_update "${database}" "${directory}/removal.json" "${hosts}" "${fix_for_lost_host}"
-  require_way_back "${database}" "${hosts}"
+  require_nodes_can_be_rebuilt "${database}" "${hosts}"
 }
 
-read_removal() {
+read_removal_plan() {
   local database="$1" filter="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   jq -rc "${filter}" "${directory}/removal-plan.json"
@@ -174,18 +174,18 @@ read_removal() {
 # Prints the hosts that leave a database, separated by commas.
 get_removed_hosts() {
   local database="$1"
-  read_removal "${database}" '.hosts | join(",")'
+  read_removal_plan "${database}" '.hosts | join(",")'
 }
 
 # Exits if a node that is to be dropped could not be copied again from a surviving node, because dropping a node is
 # irreversible. The check is skipped if no copy will be needed: --retire says that no machine will replace the hosts,
 # and --rebuild names no node.
-require_way_back() {
+require_nodes_can_be_rebuilt() {
   local database="$1" hosts="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local nodes rebuilt host replaced=''
-  nodes=$(read_removal "${database}" '.dropped[]')
-  rebuilt=$(read_removal "${database}" .rebuilt)
+  nodes=$(read_removal_plan "${database}" '.dropped[]')
+  rebuilt=$(read_removal_plan "${database}" .rebuilt)
   for host in ${hosts//,/ }; do
     if ! is_listed "${host}" "${OPTIONS[--retire]:-}"; then replaced+="${replaced:+,}${host}"; fi
   done
@@ -199,7 +199,7 @@ is_awaiting_promotion() {
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local state
   is_true 'any(.spec.nodes[]; .host_ids[1])' "${directory}/request.json" || return 1
-  state=$(probe_primaries "${database}" "${directory}/removal.json") || abort
+  state=$(probe_node_primaries "${database}" "${directory}/removal.json") || abort
   [[ "${state}" != 'ready' ]]
 }
 
@@ -212,11 +212,11 @@ wait_for_primaries() {
   local state primaries hosts
   state=$(jq -r .state "${directory}/database.json")
   if ! is_one_of "${state}" available degraded || is_cancelling "${database}"; then return 0; fi
-  primaries=$(probe_primaries "${database}" "${directory}/removal.json") || primaries='' # the wait below retries
+  primaries=$(probe_node_primaries "${database}" "${directory}/removal.json") || primaries='' # the wait below retries
   if [[ "${primaries}" == 'ready' ]]; then return 0; fi
-  require_no_hold "${database}" "${directory}/removal.json" # waiting does not end a promotion hold
+  require_no_promotion_hold "${database}" "${directory}/removal.json" # waiting does not end a promotion hold
   if ! poll_until "${DEADLINE_API}" "the remaining nodes of ${database} (--cancel-task ${database} skips this)" ready \
-    probe_primaries "${database}" "${directory}/removal.json"; then
+    probe_node_primaries "${database}" "${directory}/removal.json"; then
     hosts=$(get_removed_hosts "${database}")
     die_timed_out "timed out after $((DEADLINE_API * WAIT_FACTOR)) s waiting for the remaining nodes of ${database}: ${LAST_STATE}" \
       "if a primary still runs on ${hosts}, power its host off, so that its replica takes over. Then run this script again"
@@ -229,7 +229,7 @@ wait_for_primaries() {
 require_removable_host() {
   local lost_hosts="$1"
   local updates_databases database directory
-  updates_databases=$(get_behavior updates-databases-on-host-removal) || return
+  updates_databases=$(get_version_feature_flag updates-databases-on-host-removal) || return
   if [[ "${updates_databases}" == 'false' ]]; then return 0; fi
   load_databases || return
   for database in "${DATABASES[@]}"; do
@@ -242,15 +242,15 @@ require_removable_host() {
 
 # Lists the nodes and services of each host that is about to leave a database, so that they can be added again later.
 # Writes the list to record.json, the local copy of the database's removal record in etcd.
-plan_removal_record() {
+save_placement_of_removed_hosts() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local rebuilt hosts rebuilt_hosts voters size record
-  rebuilt=$(read_removal "${database}" .rebuilt)
+  rebuilt=$(read_removal_plan "${database}" .rebuilt)
   hosts=$(get_removed_hosts "${database}")
   rebuilt_hosts=$(get_node_hosts "${database}" "${rebuilt}")
   voters=$(get_voters)
-  get_request_with_ports "${database}" >"${directory}/with-ports.json" || die_unreadable "${database}"
+  get_request_with_ports "${database}" >"${directory}/with-ports.json" || die_database_unreadable "${database}"
   size=$(get_disk_usage "${database}" | jq 'map(.size) | max')
   record=$(jq_record_removed_hosts -nc --arg hosts "${hosts}" --arg rebuilt "${rebuilt_hosts}" \
     --arg voters "${voters}" --argjson size "${size}" "${directory}"/{with-ports,database,progress,record}.json)
@@ -278,9 +278,9 @@ save_database_specs() {
   run mv -T -- "${RUN_DIR}/specs.new" "${RUN_DIR}/specs"
 }
 
-describe_removal() {
+describe_host_removal_plan() {
   local database="$1"
-  read_removal "${database}" . | jq_format_actions -r
+  read_removal_plan "${database}" . | jq_format_actions -r
 }
 
 remove_database_hosts() {
@@ -295,32 +295,32 @@ remove_database_hosts() {
   lost=$(select_lost_hosts "${removed}")
   require_hosts_down "${lost}"
   # Rarely: a host has moved
-  repoint_subscriptions "${database}"
-  actions=$(read_removal "${database}" '.actions[].action')
+  update_subscription_addresses "${database}"
+  actions=$(read_removal_plan "${database}" '.actions[].action')
   for action in ${actions}; do
     case "${action}" in
       dump)
         # Rarely: --rebuild is given
-        set_node_aside "${database}"
+        dump_node_before_rebuild "${database}"
         ;;
-      repair) repair_survivors "${database}" ;;
-      accept) accept_survivors "${database}" ;;
-      remove) send_removal "${database}" "${lost}" ;;
+      repair) repair_surviving_nodes "${database}" ;;
+      accept) accept_node_divergence "${database}" ;;
+      remove) send_host_removal_update "${database}" "${lost}" ;;
       *) die 69 "unknown action ${action}" 'copy the reviewed bundle again' ;;
     esac
   done
 }
 
-send_removal() {
+send_host_removal_update() {
   local database="$1" lost_hosts="$2"
   local hosts nodes rebuilt dropped
   hosts=$(get_removed_hosts "${database}")
-  nodes=$(read_removal "${database}" '.dropped | join(",")')
-  rebuilt=$(read_removal "${database}" .rebuilt)
-  plan_removal_record "${database}"
-  dropped=$(assess_removal "${database}" '.dropped[]')
+  nodes=$(read_removal_plan "${database}" '.dropped | join(",")')
+  rebuilt=$(read_removal_plan "${database}" .rebuilt)
+  save_placement_of_removed_hosts "${database}"
+  dropped=$(assess_host_removal "${database}" '.dropped[]')
   require_hosts_still_down "${lost_hosts}"
-  forget_cleared_hosts "${hosts}"
+  delete_host_cleared_records "${hosts}"
   add_to_summary "Dropping: ${dropped//$'\n'/$'\n'Dropping: }"
   # Irreversible: POST ${RECOVERY_API}/v1/databases/${database}?remove_host=... (drops the nodes on the lost hosts)
   update_database "${database}" removal "${hosts:+remove_host=}${hosts//,/'&remove_host='}"
@@ -329,24 +329,24 @@ send_removal() {
   if [[ -n "${rebuilt}" ]]; then run touch -- "${RUN_DIR}/dropped.${database}.${rebuilt}"; fi
   edit_removal_record "${database}" 'del(.update)'
   # Rarely: Spock spells the database's name differently
-  correct_slots "${database}" "${nodes}"
+  fix_misnamed_replication_slots "${database}" "${nodes}"
   # When: a dropped node had replicas
-  drop_holds "${database}" "${nodes}"
+  remove_holds_of_dropped_nodes "${database}" "${nodes}"
 }
 
-revoke_removed_logins() {
+delete_removed_etcd_users() {
   local lost_hosts="$1"
   local database directory instances
   for database in "${DATABASES[@]}"; do
     directory="${SHARED_SCRATCH}/databases/${database}"
     instances=$(jq -r --arg lost "${lost_hosts}" '.hosts[$lost / "," | .[]].instances[]?' "${directory}/record.json")
-    revoke_logins "${instances}"
+    delete_instance_etcd_users "${instances}"
   done
 }
 
 # Deletes the etcd users of removed instances, which the Control Plane leaves behind. If an old disk booted with a valid
 # user, its Patroni could start the dropped instance as a writable primary.
-revoke_logins() {
+delete_instance_etcd_users() {
   local instances="$1"
   local instance users
   for instance in ${instances}; do
@@ -361,10 +361,10 @@ revoke_logins() {
 # Deletes the saved `update` entry from each database's removal record in etcd, if that update has finished removing
 # hosts. The entry is left behind when a script is interrupted during the update, and would make a later removal look
 # finished too.
-forget_finished_removals() {
+clear_finished_removal_updates() {
   local database update
   for database in "${DATABASES[@]}"; do
-    update=$(get_noted_update "${database}") || die_unreadable "${database}"
+    update=$(get_last_database_update "${database}") || die_database_unreadable "${database}"
     if is_true '.kind == "removal" and .outcome == "completed"' <<<"${update:-null}"; then
       edit_removal_record "${database}" 'del(.update)'
     fi
@@ -372,15 +372,15 @@ forget_finished_removals() {
 }
 
 # Removes a host from the Control Plane, and then any etcd member that it still has, such as one from a failed join.
-remove_host_entry() {
+remove_host_from_cluster() {
   local host="$1"
   local state task=''
-  forget_finished_removals
+  clear_finished_removal_updates
   state=$(probe_host_entry "${host}")
   if [[ "${state}" != 'absent' ]]; then
     # Earlier steps have already made changes, so if these checks fail, the script exits with 75 (try again) rather than
     # 78 (refused, nothing changed).
-    (require_hosts_still_down "${host}" && require_removable_host "${host}") || exit_as_temporary "$?"
+    (require_hosts_still_down "${host}" && require_removable_host "${host}") || exit_with_retry_status "$?"
     # When: the Control Plane is 1.0 or later
     record_remaining_voters "${host}"
     # Change: etcdctl del plan-recovery/retired/${host}
@@ -397,9 +397,9 @@ remove_host_entry() {
   remove_etcd_member "${host}"
 }
 
-exit_as_temporary() {
+exit_with_retry_status() {
   local status="$1"
-  is_reported "${status}" || fail_with "${status}" || abort
+  is_die_exit_status "${status}" || fail_with "${status}" || abort
   exit 75
 }
 
@@ -409,7 +409,7 @@ exit_as_temporary() {
 record_remaining_voters() {
   local host="$1"
   local updates_databases voters database
-  updates_databases=$(get_behavior updates-databases-on-host-removal)
+  updates_databases=$(get_version_feature_flag updates-databases-on-host-removal)
   if [[ "${updates_databases}" == 'false' ]]; then return 0; fi
   voters=$(get_voters)
   load_databases
@@ -422,7 +422,7 @@ record_remaining_voters() {
 remove_etcd_member() {
   local host="$1"
   local member_ids member_id
-  member_ids=$(get_members_of "${host}" | awk '{ print $1 }')
+  member_ids=$(get_etcd_members_of_host "${host}" | awk '{ print $1 }')
   for member_id in ${member_ids}; do
     # Irreversible: etcdctl member remove <the member of ${host}>
     run etcdctl_timed member remove "${member_id}"
@@ -438,7 +438,7 @@ is_retirement_pending() {
   [[ -z "${retired}" ]]
 }
 
-record_retirement() {
+record_host_retirement() {
   local host="$1"
   # Change: etcdctl put plan-recovery/retired/${host}
   run etcdctl_timed put "plan-recovery/retired/${host}" <<<yes

@@ -32,12 +32,12 @@ list_unreachable_repositories() {
   if is_true 'any(.. | objects.custom_options // {} | keys[]; test("path|host|port|endpoint"))' <<<"${request}"; then
     return 0 # these options override the location, so it cannot be tested
   fi
-  places=$(list_repositories "${request}" | jq_list_shared_repositories -Rnr)
+  places=$(list_backup_repositories "${request}" | jq_list_shared_repositories -Rnr)
   while read -r number place; do
     if [[ "${place}" =~ ^//([^/:]+[.][^/:]+)(:[0-9]+)? ]]; then
       is_listening "${BASH_REMATCH[1]}${BASH_REMATCH[2]:-:443}" 10 || echo "${number} ${place#//}"
     elif [[ "${place}" == /[!/]* ]]; then
-      is_responding "${place}" && [[ -d "${place}/databases/${database}" ]] || echo "${number} ${place}"
+      is_file_system_responding "${place}" && [[ -d "${place}/databases/${database}" ]] || echo "${number} ${place}"
     fi
   done <<<"${places}"
 }

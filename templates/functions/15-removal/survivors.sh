@@ -17,7 +17,7 @@ get_survivor_progress() {
       'first(.instances[]? | select(.node_name == $node and .postgres.role == "primary").id)' "${database_file}") || return
     if [[ -z "${primary}" ]]; then
       progress='null'
-    elif poll_progress "${database}" "${primary}" "${name}"; then
+    elif poll_replication_progress "${database}" "${primary}" "${name}"; then
       progress=$(<"${SCRATCH}/query-result")
     else
       warn "could not query ${primary}: $(<"${SCRATCH}/query-error")"
@@ -30,18 +30,18 @@ get_survivor_progress() {
 # Queries the replication progress of a primary, with retries, because the API can list a restarted primary before its
 # host name resolves again. The retries only keep the removal from being refused needlessly. They are therefore skipped
 # with --accept-divergence, or if another surviving node has already timed out.
-poll_progress() {
+poll_replication_progress() {
   local database="$1" instance="$2"
   local subject="${instance} to answer"
   if is_divergence_accepted "${database}" || [[ -e "${SCRATCH}/survivor-timed-out" ]]; then
-    poll_until 0 "${subject}" yes probe_progress "$@"
-  elif ! poll_until "${DEADLINE_FRESH}" "${subject}" yes probe_progress "$@"; then
+    poll_until 0 "${subject}" yes probe_replication_progress "$@"
+  elif ! poll_until "${DEADLINE_FRESH}" "${subject}" yes probe_replication_progress "$@"; then
     : >"${SCRATCH}/survivor-timed-out"
     return 1
   fi
 }
 
-probe_progress() {
+probe_replication_progress() {
   local database="$1" instance="$2" name="$3"
   query_instance "${database}" "${instance}" "${name}" "${SQL_PROGRESS}" \
     >"${SCRATCH}/query-result" 2>"${SCRATCH}/query-error" && echo yes || echo no
@@ -49,7 +49,7 @@ probe_progress() {
 
 # Compares how much each surviving node has received from the lost nodes, and writes the result to progress.json (see
 # jq_compare_progress). The survivors are the nodes in removal.json, the request that removes the lost hosts.
-compare_survivors() {
+compare_surviving_nodes() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local nodes lost_nodes will_repair=true
@@ -57,7 +57,7 @@ compare_survivors() {
   get_database "${database}" >"${directory}/status.json"
   nodes=$(jq -r '.spec.nodes[].name' "${directory}/removal.json")
   mapfile -t surviving_nodes <<<"${nodes}"
-  lost_nodes=$(read_removal "${database}" '.lost | join(",")')
+  lost_nodes=$(read_removal_plan "${database}" '.lost | join(",")')
   if is_divergence_accepted "${database}"; then will_repair=false; fi
 
   if [[ -z "${lost_nodes}" ]] || ((${#surviving_nodes[@]} == 1)); then
@@ -76,14 +76,14 @@ require_comparable_survivors() {
   local database directory nodes findings finding unknown=''
   for database in "${databases[@]}"; do
     directory="${SHARED_SCRATCH}/databases/${database}"
-    nodes=$(read_removal "${database}" .survivors)
+    nodes=$(read_removal_plan "${database}" .survivors)
     get_source_of_truth "${database}" "${nodes}" >/dev/null # exits if the chosen source is not a survivor
-    compare_survivors "${database}"
+    compare_surviving_nodes "${database}"
     findings=$(jq -r '.findings[]' "${directory}/progress.json")
     if [[ -z "${findings}" ]]; then continue; fi
     while read -r finding; do info "Database ${database}: ${finding}"; done <<<"${findings}"
     if is_true .losses "${directory}/progress.json"; then
-      preview_convergence "${database}"
+      preview_row_repair "${database}"
     elif ! is_divergence_accepted "${database}"; then
       unknown+="${unknown:+,}${database}"
     fi
@@ -101,30 +101,30 @@ is_divergence_accepted() {
 
 # In a dry run, shows which rows differ between the surviving nodes: either the changes that the repair would apply, or
 # the differences that --accept-divergence would leave.
-preview_convergence() {
+preview_row_repair() {
   local database="$1"
   local hosts status=0
   hosts=$(get_removed_hosts "${database}")
   if is_dry_run && may_read_rows; then run_repair_script "${database}" --also "${hosts}," || status=$?; fi
-  if ((status == 78)) && ! is_divergence_accepted "${database}"; then die_diverged "${database}"; fi
+  if ((status == 78)) && ! is_divergence_accepted "${database}"; then die_nodes_diverged "${database}"; fi
 }
 
 # Copies the commits that a surviving node has missed, by running the repair script. The repair must run before the lost
 # node is removed. It needs the lost node's entry in Spock to tell which rows came from that node. It also needs the WAL
 # that the lost node's slot retains, to tell which rows that node has deleted.
-repair_survivors() {
+repair_surviving_nodes() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local hosts nodes recorded status=0
-  recorded=$(get_losses "${database}") || die_unreadable "${database}"
+  recorded=$(get_recorded_missed_commits "${database}") || die_database_unreadable "${database}"
   if [[ "${recorded}" == '[]' ]] && is_true '.losses == []' "${directory}/progress.json"; then return 0; fi
   hosts=$(get_removed_hosts "${database}")
-  nodes=$(read_removal "${database}" .survivors)
-  require_checked_promotions "${database}" "${nodes}"
+  nodes=$(read_removal_plan "${database}" .survivors)
+  require_promotions_finished "${database}" "${nodes}"
   # When: a surviving node has missed commits
   run_repair_script "${database}" --apply --also "${hosts}," || status=$?
   if ((status == 78)); then
-    die_diverged "${database}"
+    die_nodes_diverged "${database}"
   elif ((status != 0)); then
     die 75 "could not compare the rows of database ${database}, so its lost nodes stay in the database" \
       'see the error above, then run this script again'
@@ -134,18 +134,18 @@ repair_survivors() {
 # Leaves the rows of the surviving nodes as they are, and saves any differences in etcd for verification to report.
 # Deletes the records of which node has missed which commits. Those would be misleading, because a node that is later
 # copied from a survivor would lack the same commits without having such a record.
-accept_survivors() {
+accept_node_divergence() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local findings
   findings=$(jq -r '.findings[]' "${directory}/progress.json")
-  if [[ -n "${findings}" ]]; then add_repair_note "${database}" "${findings}"; fi
-  forget_losses "${database}"
+  if [[ -n "${findings}" ]]; then save_missing_rows_warning "${database}" "${findings}"; fi
+  delete_missed_commit_records "${database}"
 }
 
 # Exits because the surviving nodes of a database still have different rows. The repair script has already printed the
 # reason.
-die_diverged() {
+die_nodes_diverged() {
   local database="$1"
   info "Database ${database} has not been repaired, so its lost nodes stay. To remove them and leave the rows as they are, add --accept-divergence ${database}"
   exit 78

@@ -1,4 +1,4 @@
-# Builds the input that the checks of all databases share: the etcd keys from read_records, and this run's options and
+# Builds the input that the checks of all databases share: the etcd keys from read_etcd_database_state, and this run's options and
 # state. The Control Plane's resources are left out, because they contain private keys.
 {etcd: del(.resources), run: {$purpose, $host, $data_dir, $voters, $restart,
   is_from_backup: ($source == "backup"), failed_before: ($failed / "\n" - [""]), approved: ($approved / ","),

@@ -5,7 +5,7 @@
 # Prints how many seconds to wait until a Patroni member key in etcd proves that its Patroni is connected. A Patroni can
 # lose its connection when etcd restarts, but a new etcd leader renews every lease, so even the key of a disconnected
 # Patroni survives for one TTL after the last restart.
-get_lease_wait() {
+get_seconds_until_leases_expire() {
   local records="$1"
   local ttl marker modified now age restarted=0 margin=2
   ttl=$(jq '[.patroni | to_entries[] | select(.key | endswith("/config")) | .value.ttl // 30] | max // 0' <<<"${records}")
@@ -19,7 +19,7 @@ get_lease_wait() {
   echo "$((ttl > 0 && age < ttl + margin ? ttl + margin - age : 0))"
 }
 
-wait_for_leases() {
+wait_for_patroni_leases_to_expire() {
   local deadline="$1"
   local remaining
   remaining=$((deadline - $(get_uptime)))
@@ -37,7 +37,7 @@ list_patroni_members() {
 # To save time, the databases are first checked while the script waits for stale Patroni leases to expire. This function
 # prints the reports of that early check that are still valid. No Patroni member or leader may have changed since, and a
 # report must be neither BROKEN nor waiting for something to catch up.
-keep_valid_reports() {
+filter_still_valid_reports() {
   local reports="$1" members_before="$2" records="$3"
   local members
   members=$(list_patroni_members "${records}")

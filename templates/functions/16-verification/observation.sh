@@ -4,7 +4,7 @@
 # Queries the API and every instance of a database for verification. Prints the results (the "facts") as several JSON
 # objects, which jq_assess_database merges. `context` has the etcd keys and options that all databases share: see
 # inspect_databases.
-observe_database() {
+gather_database_facts() {
   local database="$1" context="$2"
   local description selection name baseline facts round answers='' bulk notes='' silent
   if ! description=$(get_database "${database}"); then
@@ -25,20 +25,20 @@ observe_database() {
   fi
 
   for round in states probes arrivals; do
-    answers+=$(ask_round "${database}" "${name}" "${round}" "${facts} ${answers}") || return
+    answers+=$(run_verification_query_round "${database}" "${name}" "${round}" "${facts} ${answers}") || return
   done
   baseline=$(base64 -d <<<"${baseline}" | gzip -cdf) || return
   selection=$(jq_merge_answers -nc <<<"${baseline:-null} ${facts} ${answers}") || return
   { read -r facts && read -r bulk; } <<<"${selection}"
   echo "${facts}"
-  compare_nodes "${database}" "${bulk}" || return
+  compare_node_metadata_and_schemas "${database}" "${bulk}" || return
   silent=$(jq -r '.instances[] | select(.state | not).id' <<<"${facts}") || return
-  if [[ -n "${silent}" ]]; then observe_silence "${database}" "${silent}"; fi
+  if [[ -n "${silent}" ]]; then diagnose_unresponsive_instances "${database}" "${silent}"; fi
 }
 
 # Runs one of the three rounds of verification queries on a database's instances, and prints the results. `known` has
 # everything gathered so far, which determines the queries of this round: see jq_list_questions.
-ask_round() {
+run_verification_query_round() {
   local database="$1" database_name="$2" round="$3" known="$4"
   local listing instances subject argument age sql
   local -a questions=()
@@ -79,7 +79,7 @@ ask_round() {
 
 # Prints how the nodes differ in their replication metadata and their schemas. Only the differences are printed, because
 # the complete data can take megabytes. The operator can accept the schema differences by giving their ID to --approve.
-compare_nodes() {
+compare_node_metadata_and_schemas() {
   local database="$1" bulk="$2"
   local gaps differences id
   gaps=$(jq_find_gaps -c <<<"${bulk}") && differences=$(jq_compare_schemas -r <<<"${bulk}") || return
@@ -91,10 +91,10 @@ compare_nodes() {
 
 # Prints the possible reasons why these instances have not answered: an operator has stopped them, their data directory
 # is missing, or their names do not resolve.
-observe_silence() {
+diagnose_unresponsive_instances() {
   local database="$1" instances="$2"
   local stopped lost unresolved
-  stopped=$(list_stopped_instances "${database}") && lost=$(list_lost_instances "${database}") || return
+  stopped=$(list_stopped_instances "${database}") && lost=$(list_instances_without_data "${database}") || return
   unresolved=$(list_unresolved_instances "${database}" "${instances}") || return
   jq -nc --arg stopped "${stopped}" --arg without_data "${lost}" --arg unresolved "${unresolved}" \
     '{$stopped, $without_data, $unresolved} | map_values(. / "\n")'

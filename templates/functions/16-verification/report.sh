@@ -26,7 +26,7 @@ require_healthy_databases() {
     die 75 "the Control Plane has recovered, but these databases are not healthy: ${broken//,/, }" \
       'follow the table above, then run this script again'
   elif [[ -n "${unverified}" ]]; then
-    report_remote_verifications "${reports}"
+    advise_verifying_on_other_hosts "${reports}"
     die 75 "the Control Plane has recovered, but these databases could not be verified: ${unverified//,/, }" \
       "run this script again. If they cannot be queried from ${HOST}, check them on their own hosts, then add --skip-verification ${unverified}"
   elif [[ -n "${unfinished}" ]]; then

@@ -5,12 +5,12 @@
 verify_databases() {
   local chosen="${1:-}"
   REPORTS=$(assess_databases "${chosen}")
-  act_on_reports "${REPORTS}"
-  if has_action restart "${REPORTS}"; then
+  run_verification_actions "${REPORTS}"
+  if has_requested_action restart "${REPORTS}"; then
     REPORTS=$(assess_databases "${chosen}")
-    act_on_reports "${REPORTS}"
+    run_verification_actions "${REPORTS}"
   fi
-  compare_doubtful_rows apply
+  compare_rows_where_needed apply
   report_databases "${REPORTS}"
   require_healthy_databases "${REPORTS}"
 }
@@ -22,11 +22,11 @@ assess_databases() {
   local unknown database advice
   wait_for "${DEADLINE_FRESH}" 'the list of databases' 'check the Control Plane log' '.*' list_databases 2>/dev/null
   chosen="${chosen:-${LAST_STATE}}"
-  if [[ -n "${chosen}" ]]; then settle_databases "${chosen}" verdict "${DEADLINE_FRESH}"; fi
-  has_marker from-backup || return 0
+  if [[ -n "${chosen}" ]]; then check_databases_until_stable "${chosen}" verdict "${DEADLINE_FRESH}"; fi
+  has_marker_file from-backup || return 0
   unknown=$(list_unknown_databases) || die 75 'could not list the deployed databases' 'run this script again'
   for database in ${unknown}; do
-    advice=$(describe_created_database "${database}")
+    advice=$(describe_database_not_in_backup "${database}")
     jq -n --arg id "${database}" --arg advice "${advice}" '{$id, obstacle: "not in backup", $advice}' \
       | jq_assess_database -sc
   done
@@ -35,21 +35,21 @@ assess_databases() {
 # Checks each database repeatedly, because its instances may still be starting or catching up. Prints a database's
 # report once waiting can no longer change it, or when the time limit is reached. `purpose` is `verdict` for the final
 # verification, or `opening` for the check before a new node is opened to clients.
-settle_databases() {
+check_databases_until_stable() {
   local pending="$1" purpose="$2" limit="$3"
   local records remaining deadline members early_reports reports=''
   local -a bulky=(/resource_state/ plan-recovery/baselines/)
   if [[ "${pending}" != *[[:space:]]* ]]; then bulky=("${bulky[@]/%/${pending}}"); fi
-  records=$(read_records "${bulky[@]}")
-  remaining=$(get_lease_wait "${records}")
+  records=$(read_etcd_database_state "${bulky[@]}")
+  remaining=$(get_seconds_until_leases_expire "${records}")
   info "Checking database ${pending//[[:space:]]/, }"
   if ((remaining > 0)); then
     deadline=$(($(get_uptime) + remaining))
     early_reports=$(inspect_databases "${pending}" "${purpose}" "${records}" '')
-    wait_for_leases "${deadline}"
+    wait_for_patroni_leases_to_expire "${deadline}"
     members=$(list_patroni_members "${records}")
-    records=$(read_records "${bulky[@]}")
-    early_reports=$(keep_valid_reports "${early_reports}" "${members}" "${records}")
+    records=$(read_etcd_database_state "${bulky[@]}")
+    early_reports=$(filter_still_valid_reports "${early_reports}" "${members}" "${records}")
     pending=$(jq -nr --arg all "${pending}" '([$all | scan("\\S+")] - [inputs.id])[]' <<<"${early_reports}")
     if [[ -n "${early_reports}" ]]; then echo "${early_reports}"; fi
     if [[ -z "${pending}" ]]; then return 0; fi
@@ -58,11 +58,11 @@ settle_databases() {
   while true; do
     reports=$(inspect_databases "${pending}" "${purpose}" "${records}" "${reports}")
     pending=$(jq -r 'select(.is_settled | not).id' <<<"${reports}")
-    if [[ -z "${pending}" ]] || ! is_before "${deadline}"; then break; fi
+    if [[ -z "${pending}" ]] || ! is_before_deadline "${deadline}"; then break; fi
     jq -c 'select(.is_settled)' <<<"${reports}"
     info "Waiting for the instances and subscriptions of ${pending//$'\n'/, }"
     sleep 5
-    records=$(read_records "${bulky[@]}")
+    records=$(read_etcd_database_state "${bulky[@]}")
   done
   echo "${reports}"
 }
@@ -73,24 +73,24 @@ inspect_databases() {
   local chosen="$1" purpose="$2" records="$3" earlier="$4"
   local voters restart context batch failed='' source=''
   voters=$(list_voting_members) || die_etcd_unreadable
-  restart=$(describe_restarting_instance INSTANCE)
-  if has_marker failed-before; then failed=$(<"${RUN_DIR}/failed-before"); fi
-  if has_marker from-backup; then source='backup'; fi
-  remember_instance_access "${records}"
+  restart=$(describe_how_to_restart_instance INSTANCE)
+  if has_marker_file failed-before; then failed=$(<"${RUN_DIR}/failed-before"); fi
+  if has_marker_file from-backup; then source='backup'; fi
+  cache_instance_credentials "${records}"
   context=$(jq_build_context -c --arg purpose "${purpose}" --arg host "${HOST}" --arg data_dir "${DATA_DIR}" \
     --arg voters "${voters}" --arg restart "${restart}" --arg source "${source}" \
     --rawfile failed /dev/fd/4 --arg approved "${OPTIONS[--approve]:-}" \
     --arg compared "${OPTIONS[--compare]:-},${OPTIONS['--source-of-truth']:-}" \
     --arg skips_rows "${OPTIONS['--skip-rows']:-}" 4<<<"${failed}" <<<"${records}")
   tr ' ' '\n' <<<"${chosen}" | paste -d ' ' - - - - | while read -r batch; do # four at a time
-    ask_each "${batch}" inspect_database "${context} ${earlier}"
+    query_each_in_parallel "${batch}" inspect_database "${context} ${earlier}"
   done
 }
 
 inspect_database() {
   local context="$1" database="$2"
   local facts='' report
-  if facts=$(observe_database "${database}" "${context}") && report=$(jq_assess_database -sc <<<"${facts}") \
+  if facts=$(gather_database_facts "${database}" "${context}") && report=$(jq_assess_database -sc <<<"${facts}") \
     && [[ -n "${report}" ]]; then
     echo "${report}"
   else
@@ -100,19 +100,19 @@ inspect_database() {
 }
 
 # Succeeds if the verification report of any database asks for the given kind of action, such as `restart`.
-has_action() {
+has_requested_action() {
   local action="$1" reports="$2"
   # shellcheck disable=SC2016  # a jq variable
   is_true -s --arg action "${action}" 'any(.[].actions[]; startswith($action))' <<<"${reports}"
 }
 
-act_on_reports() {
+run_verification_actions() {
   local reports="$1"
   local actions database action argument
   actions=$(jq -r '"\(.id) \(.actions[])"' <<<"${reports}")
   while read -r database action argument; do
     case "${action}" in
-      note) add_repair_note "${database}" "${argument}" ;;
+      note) save_missing_rows_warning "${database}" "${argument}" ;;
       forget) # another host's warning about missing rows is now in a local file, so delete it from etcd
         # Rarely: rows may be missing
         # Change: etcdctl del plan-recovery/repairs/<instance>
@@ -124,9 +124,9 @@ act_on_reports() {
         ;;
       restart)
         # Rarely: a subscription has not noticed that its provider was lost
-        restart_worker "${database}" "${argument}"
+        restart_spock_apply_worker "${database}" "${argument}"
         ;;
-      *) ;; # the action `compare` is handled by compare_doubtful_rows
+      *) ;; # the action `compare` is handled by compare_rows_where_needed
     esac </dev/null
   done <<<"${actions}"
 }
@@ -138,12 +138,12 @@ accept_schema_differences() {
   read -r id differences <<<"${approval}"
   # Change: etcdctl put plan-recovery/schemas/<database>
   base64 -d <<<"${differences}" | run etcdctl_timed put "plan-recovery/schemas/${database}"
-  use_up_approvals "${database}" "[\"${id}\"]"
+  mark_approval_ids_used "${database}" "[\"${id}\"]"
 }
 
 # Restarts a Spock apply worker that is waiting on a dead connection. A provider that loses power may come back at
 # another address. Nothing then resets the subscriber's old connection, and TCP takes a quarter of an hour to time out.
-restart_worker() {
+restart_spock_apply_worker() {
   local database="$1" worker="$2"
   local instance slot name sql
   read -r instance slot name <<<"${worker}"
@@ -155,7 +155,7 @@ restart_worker() {
 
 # Runs the repair script, in the mode `apply` or `preview`, for each database whose report asks for a row comparison.
 # Then assesses that database again with the result, and updates REPORTS.
-compare_doubtful_rows() {
+compare_rows_where_needed() {
   local mode="$1"
   local doubtful database status outcome report others
   local -a arguments=()
@@ -166,7 +166,7 @@ compare_doubtful_rows() {
     # When: a node may have missed something
     run_repair_script "${database}" "${arguments[@]}" || status=$?
     if ((status == 64)); then exit "${status}"; fi
-    outcome=$(get_verdict "${database}" | jq -c --arg mode "${mode}" --argjson status "${status}" \
+    outcome=$(get_comparison_result "${database}" | jq -c --arg mode "${mode}" --argjson status "${status}" \
       '{verdict: {run, notes, findings, remarks, is_unfinished}, comparison: {$mode, $status}}')
     report=$(jq --arg id "${database}" 'select(.id == $id or .id == null) | ., (select(.id) | {earlier_run: .verdict.run})' \
       <<<"${REPORTS} ${outcome}" | jq_assess_database -sc)

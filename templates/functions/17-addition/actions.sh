@@ -3,22 +3,22 @@
 
 # Gives a database its replaced hosts back. Applies the first action of the plan, reads the database's state again, and
 # plans again, until no action is left.
-extend_database() {
+add_hosts_back_to_database() {
   local database="$1"
   local action is_update known
-  action=$(read_action '.action // empty')
+  action=$(read_current_action '.action // empty')
   while [[ -n "${action}" ]]; do
-    require_no_old_data "${database}"
+    require_no_stale_instance_data "${database}"
     apply_action "${database}" "${action}"
     known=$(jq -nc 'input | .last_transition = input.actions[0].transition' \
       "${SCRATCH}"/{observation,addition-plan}.json)
     # Reload the spec only if this action has updated the database. Otherwise a reload could pick up a change that
     # somebody else has made to the spec, and the next update would not detect that change and stop.
-    is_update=$(read_action 'has("request")')
+    is_update=$(read_current_action 'has("request")')
     if [[ "${is_update}" == 'true' ]]; then load_database "${database}"; fi
     observe_addition "${database}" "${known}"
-    plan_actions "${database}"
-    action=$(read_action '.action // empty')
+    plan_addition_actions "${database}"
+    action=$(read_current_action '.action // empty')
   done
 }
 
@@ -32,23 +32,23 @@ apply_action() {
       ;;
     withdraw)
       # Rarely: an earlier attempt has failed
-      withdraw_hosts "${database}"
+      undo_failed_host_addition "${database}"
       ;;
     add) add_hosts "${database}" ;;
     complete)
       # When: a node is copied
-      complete_copies "${database}"
+      finish_copied_nodes "${database}"
       ;;
     verify) require_verified_nodes "${database}" ;;
     accept)
       # When: a node is copied
-      accept_copies "${database}"
+      record_new_nodes_as_complete "${database}"
       ;;
     open)
       # When: a node is copied
-      open_nodes "${database}"
+      open_nodes_to_clients "${database}"
       ;;
-    forget) forget_closed_nodes "${database}" ;;
+    forget) clear_closed_node_records "${database}" ;;
     back-up)
       # When: the database has backups
       take_first_backups "${database}"
@@ -58,59 +58,59 @@ apply_action() {
 }
 
 # Prints the result of a jq filter on the current action, which is the first in the plan for adding hosts to a database.
-read_action() {
+read_current_action() {
   local filter="$1"
   jq -rc ".actions[0] | ${filter}" "${SCRATCH}/addition-plan.json"
 }
 
 # Saves the progress of adding hosts to a database, by replacing the database's removal record in etcd. The new record
 # comes from a field of the current action: `record_before` before the action's update is sent, or `record` afterwards.
-save_record() {
+save_addition_progress() {
   local database="$1" field="$2"
   # shellcheck disable=SC2016  # jq variables
   edit_removal_record "${database}" --slurpfile plan "${SCRATCH}/addition-plan.json" --arg field "${field}" \
     '$plan[0].actions[0][$field]'
 }
 
-withdraw_hosts() {
+undo_failed_host_addition() {
   local database="$1"
-  save_request "${database}" withdrawal
+  write_update_request "${database}" withdrawal
   # Irreversible: POST ${RECOVERY_API}/v1/databases/${database} (deletes the half-added instances)
   update_database "${database}" withdrawal ''
-  save_record "${database}" record
+  save_addition_progress "${database}" record
 }
 
 add_hosts() {
   local database="$1"
   local hosts closed resumed query=''
-  save_request "${database}" addition
+  write_update_request "${database}" addition
   # The plan has been recomputed since the preflight checks, so check again that there is a node to copy from.
   if has_nodes_to_copy "${database}"; then require_source_node "${database}" "${SCRATCH}/addition.json"; fi
-  hosts=$(read_action '.unfinished_hosts | join(",")')
+  hosts=$(read_current_action '.unfinished_hosts | join(",")')
   if [[ -n "${hosts}" ]]; then
-    add_repair_note "${database}" "an earlier attempt to add ${hosts} did not finish, so its copy may be incomplete"
+    save_missing_rows_warning "${database}" "an earlier attempt to add ${hosts} did not finish, so its copy may be incomplete"
   fi
-  save_record "${database}" record_before
-  closed=$(read_action '.record_before.closed[]')
-  show_closed_nodes "${database}" "${closed}"
+  save_addition_progress "${database}" record_before
+  closed=$(read_current_action '.record_before.closed[]')
+  record_closed_nodes "${database}" "${closed}"
   resumed=$(find_update_to_resume "${database}" addition)
   # When: a node is copied
-  if [[ -z "${resumed}" ]] && has_nodes_to_copy "${database}"; then prepare_sources "${database}"; fi
-  if [[ -z "${resumed}" ]] && ! mark_patroni_configs "${database}"; then
+  if [[ -z "${resumed}" ]] && has_nodes_to_copy "${database}"; then prepare_copy_source_nodes "${database}"; fi
+  if [[ -z "${resumed}" ]] && ! mark_patroni_configs_outdated "${database}"; then
     info "This update changes Patroni's etcd passwords in database ${database}. If it stalls, the primaries step down"
     query='force_update=true'
   fi
   # Change: POST ${RECOVERY_API}/v1/databases/${database} (with force_update, if nothing could be marked)
   update_database "${database}" addition "${query}" check_node_copies
-  report_reset_services "${database}"
-  save_record "${database}" record
+  warn_of_lost_service_tokens "${database}"
+  save_addition_progress "${database}" record
 }
 
-prepare_sources() {
+prepare_copy_source_nodes() {
   local database="$1"
   local sources
-  sources=$(read_action '[.copies[].source]')
-  extend_own_addresses "${database}"
+  sources=$(read_current_action '[.copies[].source]')
+  update_spock_local_dsns "${database}"
   omit_generated_columns "${database}" "${sources}"
 }
 
@@ -119,15 +119,15 @@ prepare_sources() {
 # primaries step down if the update then stalls.
 # Fails in three cases, in which the caller has to use force_update: an instance has a new address and needs new
 # certificates, a running task would overwrite the edited records, or the Control Plane is 0.6 and lacks the field.
-mark_patroni_configs() {
+mark_patroni_configs_outdated() {
   local database="$1"
   local state has_moved marked
   state=$(probe_database_state "${database}") || abort
-  has_moved=$(read_action .has_moved_instances) || abort
+  has_moved=$(read_current_action .has_moved_instances) || abort
   if [[ "${has_moved}" != 'false' ]] || [[ "${state}" == 'modifying' ]]; then return 1; fi
   # Rarely: the last update was cancelled
-  save_cancelled_work "${database}" || abort # first, as it ignores history older than the edit below
-  marked=$(get_stored_value "/resource_state/${database}" | jq_mark_patroni_configs -c) || abort
+  record_cancelled_task_resources "${database}" || abort # first, as it ignores history older than the edit below
+  marked=$(get_control_plane_etcd_value "/resource_state/${database}" | jq_mark_patroni_configs -c) || abort
   if [[ -z "${marked}" ]]; then return 1; fi
   require_unchanged_spec "${database}" || abort
   # Change: etcdctl put <key root>/resource_state/${database} (bypasses the API, to have patroni.yaml rewritten)
@@ -154,90 +154,90 @@ check_node_copies() {
     'remove the cause, then run this script again, which deletes the new node and copies it again'
 }
 
-report_reset_services() {
+warn_of_lost_service_tokens() {
   local database="$1"
   local services
-  services=$(read_action '.reset_services | join(", ")')
+  services=$(read_current_action '.reset_services | join(", ")')
   if [[ -n "${services}" ]]; then
     warn "database ${database}: service ${services} has lost its tokens and users. Create them again"
   fi
 }
 
-complete_copies() {
+finish_copied_nodes() {
   local database="$1"
   local nodes
-  nodes=$(read_action '.nodes[]')
+  nodes=$(read_current_action '.nodes[]')
   # Rarely: Spock spells the database's name differently
-  correct_slots "${database}" "${nodes}"
+  fix_misnamed_replication_slots "${database}" "${nodes}"
   complete_nodes "${database}" "${nodes}"
-  remove_column_lists "${database}"
+  remove_temporary_column_lists "${database}"
 }
 
 require_verified_nodes() {
   local database="$1"
   local report nodes findings finding
   info "Verifying the new nodes of database ${database}"
-  report=$(settle_databases "${database}" opening "${DEADLINE_API}")
-  if has_action restart "${report}"; then
-    act_on_reports "${report}"
-    report=$(settle_databases "${database}" opening "${DEADLINE_API}")
+  report=$(check_databases_until_stable "${database}" opening "${DEADLINE_API}")
+  if has_requested_action restart "${report}"; then
+    run_verification_actions "${report}"
+    report=$(check_databases_until_stable "${database}" opening "${DEADLINE_API}")
   fi
   findings=$(jq -r '.findings[] | select(.status == "broken" or .status == "unknown").text' <<<"${report}")
   if [[ -z "${findings}" ]]; then return 0; fi
-  nodes=$(read_action '.nodes | join(", ")')
+  nodes=$(read_current_action '.nodes | join(", ")')
   while read -r finding; do warn "database ${database}: ${finding}"; done <<<"${findings}"
   die 75 "${database}:${nodes//, /, ${database}:} stays closed to clients" \
     "follow the warnings above (see Closed nodes in replacing-hosts.md), then run this script again. To open it \
 as it is, add --skip-verification ${database}"
 }
 
-accept_copies() {
+record_new_nodes_as_complete() {
   local database="$1"
   local nodes
-  nodes=$(read_action '.nodes[]')
-  if [[ -n "${nodes}" ]] && ! retry_once record_baseline "${database}" >/dev/null; then
+  nodes=$(read_current_action '.nodes[]')
+  if [[ -n "${nodes}" ]] && ! retry_once save_node_metadata "${database}" >/dev/null; then
     warn "could not record the new nodes of database ${database} as complete. Take a backup, which records them"
   fi
-  save_record "${database}" record
+  save_addition_progress "${database}" record
 }
 
-open_nodes() {
+open_nodes_to_clients() {
   local database="$1"
   local nodes hosts
-  nodes=$(read_action '.nodes | join(", ")')
-  hosts=$(read_action '.hosts[]')
-  save_request "${database}" opening
+  nodes=$(read_current_action '.nodes | join(", ")')
+  hosts=$(read_current_action '.hosts[]')
+  write_update_request "${database}" opening
   require_valid_update "${database}" "${SCRATCH}/opening.json" '' 'run recover.sh --replace'
   if [[ -n "${nodes}" ]]; then info "Opening ${database}:${nodes//, /, ${database}:} to clients"; fi
   if [[ -n "${hosts}" ]]; then info "Adding the replicas and services of database ${database}"; fi
-  save_record "${database}" record_before
+  save_addition_progress "${database}" record_before
   # Change: POST ${RECOVERY_API}/v1/databases/${database} (opens the new nodes, and adds their replicas and services)
-  attempt_update "${database}" opening ''
+  send_database_update "${database}" opening ''
   # When: the Control Plane does not restart an opened node
-  retry_opening_after_restart "${database}"
-  advise_on_failed_opening "${database}"
+  restart_nodes_and_retry_update "${database}"
+  advise_restart_of_new_instances "${database}"
   require_completed_task "the update of ${database}"
-  extend_own_addresses "${database}"
-  report_reset_services "${database}"
-  forget_closed_nodes "${database}"
+  update_spock_local_dsns "${database}"
+  warn_of_lost_service_tokens "${database}"
+  clear_closed_node_records "${database}"
 }
 
 # If the update that opens the nodes has failed, tells the operator how to restart their instances. A closed node needs
 # a restart to get its own port back, and a firewall may have kept this host from requesting that restart.
-advise_on_failed_opening() {
+advise_restart_of_new_instances() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local instance host restart
   if is_true '.status == "completed"' "${SCRATCH}/task.json"; then return 0; fi
   jq -nr 'input.closed as $nodes | input.instances[]? | select(IN(.node_name; $nodes[]?)) | "\(.id) \(.host_id)"' \
     "${directory}"/{record,database}.json | while read -r instance host; do
-    restart=$(describe_restarting_instance "${instance}")
+    restart=$(describe_how_to_restart_instance "${instance}")
     warn "if the error below is that ${instance} on ${host} refuses connections or could not be restarted, ${restart}"
   done
 }
 
-forget_closed_nodes() {
+clear_closed_node_records() {
   local database="$1"
-  show_closed_nodes "${database}" ''
-  save_record "${database}" record
+  record_closed_nodes "${database}" ''
+  save_addition_progress "${database}" record
 }

@@ -46,7 +46,7 @@ def describe_sending($kind; $request; $preparations):
   else $preparations + describe_update($request; "") end;
 
 # Returns the lines of the plan that describe the changes to Spock's catalogs and to etcd that precede the update.
-# prepare_sources and mark_patroni_configs make those changes.
+# prepare_copy_source_nodes and mark_patroni_configs_outdated make those changes.
 def describe_preparations($copies):
   [($copies | select(. != []) | "Edits Spock's catalogs: adds each node's instances to its own connection string, and leaves out the "
       + "generated columns of \(map(.source) | unique | names) during the copy"),

@@ -20,45 +20,45 @@ materialized views of ${nodes//$'\n'/, } yourself"
     return 0
   fi
   for node in ${nodes}; do complete_node "${database}" "${node}"; done
-  repair_copies "${database}" "${nodes}"
+  repair_rows_of_copied_nodes "${database}" "${nodes}"
 }
 
 complete_node() {
   local database="$1" node="$2"
-  get_database "${database}" >"${SCRATCH}/completion.json" || die_unreadable "${database}"
-  wait_for_profiles "${database}" "${node}" 'ready|copying .*'
+  get_database "${database}" >"${SCRATCH}/completion.json" || die_database_unreadable "${database}"
+  wait_for_initial_sync "${database}" "${node}" 'ready|copying .*'
   # Rarely: an earlier run has left a table being copied
   if [[ "${LAST_STATE}" != 'ready' ]]; then wait_for_table_copies "${database}" "${node}"; fi
-  mark_as_rebuilt "${database}" "${node}"
+  mark_node_as_rebuilt "${database}" "${node}"
   restore_settings_and_grants "${database}" "${node}"
-  fill_gaps "${database}" "${node}" extension,set,table
-  copy_own_sets "${database}" "${node}"
-  fill_gaps "${database}" "${node}" subscription
+  create_missing_objects "${database}" "${node}" extension,set,table
+  copy_custom_set_tables "${database}" "${node}"
+  create_missing_objects "${database}" "${node}" subscription
   restore_sequences "${database}" "${node}"
-  refresh_views "${database}" "${node}"
+  refresh_materialized_views "${database}" "${node}"
   report_uncopied_data "${database}" "${node}"
   report_missing_objects "${database}" "${node}"
 }
 
-wait_for_profiles() {
+wait_for_initial_sync() {
   local database="$1" node="$2" expected="$3"
   wait_for "${DEADLINE_API}" "the primaries of ${database}" "check Patroni there, or add --skip-verification ${database}" \
-    "${expected}" probe_profiles "${database}" "${node}"
+    "${expected}" probe_initial_sync "${database}" "${node}"
 }
 
 # Prints ready if the primary of every node answers, and the rebuilt node has finished copying its tables. Also saves
 # each node's replication sets, subscriptions and sequences to profiles-NODE.json.
-probe_profiles() {
+probe_initial_sync() {
   local database="$1" node="$2"
   local profiles_file="${SCRATCH}/profiles-${node}.json"
-  get_profiles "${database}" "${SCRATCH}/completion.json" \
-    | add_baseline "${database}" "${node}" >"${profiles_file}" \
+  get_node_replication_metadata "${database}" "${SCRATCH}/completion.json" \
+    | add_saved_metadata "${database}" "${node}" >"${profiles_file}" \
     && jq_describe_readiness -nr "${SCRATCH}/completion.json" "${profiles_file}"
 }
 
-# Prints the result of a jq filter on profiles-NODE.json, where probe_profiles has saved the replication sets,
+# Prints the result of a jq filter on profiles-NODE.json, where probe_initial_sync has saved the replication sets,
 # subscriptions and sequences of all nodes of the database.
-read_profiles() {
+read_node_metadata() {
   local node="$1" filter="$2"
   jq -r "${filter}" "${SCRATCH}/profiles-${node}.json"
 }
@@ -69,26 +69,26 @@ change_node() {
   local database="$1" node="$2" target="$3" sql="$4"
   local name instance
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json") || return
-  instance=$(read_profiles "${node}" ".profiles[\"${target}\"].instance") || return
-  run query_within "${DEADLINE_TRANSFER}" "${database}" "${instance}" "${name}" "${sql}" </dev/null
+  instance=$(read_node_metadata "${node}" ".profiles[\"${target}\"].instance") || return
+  run query_with_timeout "${DEADLINE_TRANSFER}" "${database}" "${instance}" "${name}" "${sql}" </dev/null
 }
 
 # Adds a placeholder for the rebuilt node to the baseline (each node's replication sets and sequences, as of the last
 # backup), if the node has no entry there. Otherwise the next backup would record the incomplete node as the expected
 # state.
-mark_as_rebuilt() {
+mark_node_as_rebuilt() {
   local database="$1" node="$2"
   local baseline
   baseline=$(jq_mark_as_rebuilt -c "${SCRATCH}/profiles-${node}.json")
   if [[ -z "${baseline}" ]]; then return 0; fi
-  save_baseline "${database}" <<<"${baseline}"
-  wait_for_profiles "${database}" "${node}" ready
+  store_node_metadata_in_etcd "${database}" <<<"${baseline}"
+  wait_for_initial_sync "${database}" "${node}" ready
 }
 
 # Creates what a rebuilt node lacks of the given kinds (such as extension, set, table or subscription), unless that
 # needs an operator's decision. A statement that fails only causes a warning, because verification will report whatever
 # is still missing.
-fill_gaps() {
+create_missing_objects() {
   local database="$1" node="$2" kinds="$3"
   local batches target sql
   batches=$(jq_find_gaps -c "${SCRATCH}/profiles-${node}.json" \
@@ -100,7 +100,7 @@ fill_gaps() {
     # Change: psql {CREATE EXTENSION,REFRESH MATERIALIZED VIEW} ... (on the rebuilt node)
     change_node "${database}" "${node}" "${target}" "${sql}" || warn_failed_statement "${database}" "${target}"
   done <<<"${batches}"
-  wait_for_profiles "${database}" "${node}" ready
+  wait_for_initial_sync "${database}" "${node}" ready
 }
 
 warn_failed_statement() {
@@ -114,7 +114,7 @@ warn_failed_statement() {
 # The rebuilt node's subscriptions to the other nodes are disabled first, and the source catches up with those nodes
 # before the copy starts. Any change that is missing from the copy is therefore still waiting in a disabled
 # subscription, and arrives when that subscription is enabled again.
-copy_own_sets() {
+copy_custom_set_tables() {
   local database="$1" node="$2"
   local order source providers provider sql
   order=$(jq_find_gaps -c "${SCRATCH}/profiles-${node}.json" \
@@ -126,7 +126,7 @@ copy_own_sets() {
     sql=$(sql_suspend_subscriptions order="${order}")
     # Change: psql SELECT spock.sub_disable(...) (on the rebuilt node, until its tables are copied)
     change_node "${database}" "${node}" "${node}" "${sql}"
-    for provider in ${providers}; do wait_until_received "${database}" "${node}" "${source}" "${provider}"; done
+    for provider in ${providers}; do wait_for_subscriber "${database}" "${node}" "${source}" "${provider}"; done
     sql=$(sql_copy_tables order="${order}")
     # Change: psql SELECT spock.{sub_add_repset,sub_resync_table}(...) (on the rebuilt node)
     change_node "${database}" "${node}" "${node}" "${sql}"
@@ -135,12 +135,12 @@ copy_own_sets() {
   if is_true '.profiles[.rebuilt].subscriptions | all(.is_enabled)' "${SCRATCH}/profiles-${node}.json"; then
     return 0
   fi
-  fill_gaps "${database}" "${node}" subscription
+  create_missing_objects "${database}" "${node}" subscription
   sql="${SQL_ENABLE_SUBSCRIPTIONS}"
   # Change: psql SELECT spock.sub_enable(...) (on the rebuilt node)
   change_node "${database}" "${node}" "${node}" "${sql}"
-  providers=$(read_profiles "${node}" '.profiles[.rebuilt].subscriptions | keys[]')
-  for provider in ${providers}; do wait_until_received "${database}" "${node}" "${node}" "${provider}"; done
+  providers=$(read_node_metadata "${node}" '.profiles[.rebuilt].subscriptions | keys[]')
+  for provider in ${providers}; do wait_for_subscriber "${database}" "${node}" "${node}" "${provider}"; done
 }
 
 # Waits until Spock has copied the tables to the rebuilt node. Gives up if the copy stops making progress, or after a
@@ -150,7 +150,7 @@ wait_for_table_copies() {
   local subject="the tables of ${node} in ${database}" deadline progress=''
   deadline=$(get_deadline 86400)
   until poll_until "${DEADLINE_TASK}" "${subject}" ready probe_table_copies "${database}" "${node}"; do
-    if [[ "${LAST_STATE}" == "${progress}" ]] || ! is_before "${deadline}"; then
+    if [[ "${LAST_STATE}" == "${progress}" ]] || ! is_before_deadline "${deadline}"; then
       LAST_STATE+=$(describe_open_transactions "${database}")
       die_timed_out "timed out waiting for ${subject}: ${LAST_STATE}" "run this script again to keep waiting. If it times out \
 again, the Postgres log of ${node} says why. To open it as it is, add --skip-verification ${database}"
@@ -164,11 +164,11 @@ again, the Postgres log of ${node} says why. To open it as it is, add --skip-ver
 probe_table_copies() {
   local database="$1" node="$2"
   local state name source
-  state=$(probe_profiles "${database}" "${node}") || return
+  state=$(probe_initial_sync "${database}" "${node}") || return
   echo "${state}"
   if [[ "${state}" != 'copying '* ]]; then return 0; fi
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json") || return
-  source=$(read_profiles "${node}" '.profiles[.profiles[.rebuilt].source // .rebuilt].instance') || return
+  source=$(read_node_metadata "${node}" '.profiles[.profiles[.rebuilt].source // .rebuilt].instance') || return
   restart_table_copies "${database}" "${node}" "${name}" || return
   commit_empty_transaction "${database}" "${source}" "${name}"
 }
@@ -176,7 +176,7 @@ probe_table_copies() {
 restart_table_copies() {
   local database="$1" node="$2" database_name="$3"
   local instance sql tables
-  instance=$(read_profiles "${node}" '.profiles[.rebuilt].instance') || return
+  instance=$(read_node_metadata "${node}" '.profiles[.rebuilt].instance') || return
   # Rarely: Spock has failed to copy a table
   # Change: psql CREATE SCHEMA plan_sandbox ... ALTER ROLE (to run a statement as the table's owner; never committed)
   sql="${SQL_RUN_AS_OWNER}${SQL_RESTART_TABLE_COPIES}"
@@ -188,14 +188,14 @@ restart_table_copies() {
   if [[ -n "${tables}" ]]; then warn "Spock failed to copy ${tables} to ${node} in database ${database}. Retrying"; fi
 }
 
-wait_until_received() {
+wait_for_subscriber() {
   local database="$1" node="$2" subscriber="$3" provider="$4"
   local name from to restart
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
-  from=$(read_profiles "${node}" ".profiles[\"${provider}\"].instance")
-  to=$(read_profiles "${node}" ".profiles[\"${subscriber}\"].instance")
+  from=$(read_node_metadata "${node}" ".profiles[\"${provider}\"].instance")
+  to=$(read_node_metadata "${node}" ".profiles[\"${subscriber}\"].instance")
   if ! catch_up "${database}" "${name}" "${provider}" "${from}" "${to}"; then
-    restart=$(describe_restarting_instance "${to}")
+    restart=$(describe_how_to_restart_instance "${to}")
     die 75 "${database}:${subscriber} does not catch up with ${provider}" \
       "check the Postgres log of ${to}. If it shows no error, the connection may be dead: ${restart}. Then run this script again"
   fi
@@ -215,13 +215,13 @@ restore_sequences() {
   done <<<"${sequences}"
 }
 
-refresh_views() {
+refresh_materialized_views() {
   local database="$1" node="$2"
   if is_true '.profiles[.rebuilt].views | all(.is_populated)' "${SCRATCH}/profiles-${node}.json"; then
     return 0
   fi
   info "Refreshing the materialized views of ${node} in database ${database}"
-  fill_gaps "${database}" "${node}" view
+  create_missing_objects "${database}" "${node}" view
 }
 
 # Warns about data that Spock could not copy from any other node: large objects, and the rows of unreplicated tables.
@@ -232,7 +232,7 @@ report_uncopied_data() {
   if [[ -z "${findings}" ]]; then return 0; fi
   while read -r kind text; do
     warn "database ${database}: ${text}"
-    if [[ "${kind}" == 'repair' ]]; then add_repair_note "${database}" "${text}"; fi
+    if [[ "${kind}" == 'repair' ]]; then save_missing_rows_warning "${database}" "${text}"; fi
   done <<<"${findings}"
 }
 
@@ -241,10 +241,10 @@ report_uncopied_data() {
 # update in favour of the row that has just been copied.
 # The repair script corrects a node that is closed to clients without asking. It asks for approval if the node is open,
 # as it is with --writes-paused.
-repair_copies() {
+repair_rows_of_copied_nodes() {
   local database="$1" copied="$2"
   local node sources status=0
-  sources=$(for node in ${copied}; do read_profiles "${node}" '.profiles[.rebuilt].source | values'; done)
+  sources=$(for node in ${copied}; do read_node_metadata "${node}" '.profiles[.rebuilt].source | values'; done)
   if [[ -n "${sources}" ]]; then run_repair_script "${database}" --apply || status=$?; fi
   if ((status == 78)); then # the repair script has said what it is waiting for
     info "Node ${copied//$'\n'/, } of database ${database} is not accepted yet, because its rows may differ from the source node's. If it is closed to clients, it stays closed. To continue without a repair, add --skip-verification ${database}"

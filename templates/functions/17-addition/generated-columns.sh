@@ -3,27 +3,27 @@
 
 # Makes Spock leave out generated columns on the given nodes (a JSON array), by setting temporary column lists in their
 # replication sets. Removes those lists from all other nodes. Fails if that cannot be done on every node.
-set_column_lists() {
+set_temporary_column_lists() {
   local database="$1" sources="$2"
   local sql
   sql=$(sql_set_column_lists sources="${sources}") || return
   # Change: psql UPDATE spock.replication_set_table ... (leaves out generated columns on the source, until the copy is complete)
-  change_primaries "${database}" "${sql}"
+  run_sql_on_primaries "${database}" "${sql}"
 }
 
 omit_generated_columns() {
   local database="$1" sources="$2"
-  set_column_lists "${database}" "${sources}" \
+  set_temporary_column_lists "${database}" "${sources}" \
     || warn "could not leave out the generated columns of database ${database}, so its copy may fail: plan-recovery/log says why"
 }
 
 # Removes the temporary column lists that kept generated columns out of a node's copy, and exits if that fails. A list
 # that stayed behind would keep any column that is added later from replicating. Verification ignores these lists, so
 # nothing else would report the problem.
-remove_column_lists() {
+remove_temporary_column_lists() {
   local database="$1"
   local problem="could not remove the temporary column lists of database ${database}: plan-recovery/log says why"
-  if set_column_lists "${database}" '[]'; then return 0; fi
+  if set_temporary_column_lists "${database}" '[]'; then return 0; fi
   if ! is_listed "${database}" "${OPTIONS['--skip-verification']:-}"; then
     die 75 "${problem}" 'check that each of its nodes has a primary, then run this script again'
   fi

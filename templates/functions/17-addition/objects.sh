@@ -4,7 +4,7 @@
 
 # Reads the replication metadata of a database's nodes, as a JSON object keyed by node. Adds each node's `objects`,
 # which describe its schema, settings and grants (see SQL_DESCRIBE_INSTANCE). Fails if a node does not answer.
-add_objects() {
+add_schema_objects() {
   local database="$1" database_name="$2"
   local profiles instances
   profiles=$(cat) || return
@@ -17,16 +17,16 @@ add_objects() {
 
 # Prints a line for each schema object, setting or grant that is missing or different on a copied node: see
 # jq_compare_objects.
-compare_objects() {
+compare_schema_objects() {
   local database="$1" node="$2"
   local name
   name=$(jq -r .spec.database_name "${SCRATCH}/completion.json")
-  read_profiles "${node}" .profiles | add_objects "${database}" "${name}" \
-    | add_baseline "${database}" "${node}" | jq_compare_objects -c \
+  read_node_metadata "${node}" .profiles | add_schema_objects "${database}" "${name}" \
+    | add_saved_metadata "${database}" "${node}" | jq_compare_objects -c \
     || die 75 "could not compare ${database}:${node} with its source" 'run this script again'
 }
 
-is_copy() {
+is_copied_node() {
   local node="$1"
   is_true '.profiles[.profiles[.rebuilt].source // ""]' "${SCRATCH}/profiles-${node}.json"
 }
@@ -34,8 +34,8 @@ is_copy() {
 restore_settings_and_grants() {
   local database="$1" node="$2"
   local statements sql
-  if ! is_copy "${node}"; then return 0; fi
-  statements=$(compare_objects "${database}" "${node}" | jq -c '.sql | values')
+  if ! is_copied_node "${node}"; then return 0; fi
+  statements=$(compare_schema_objects "${database}" "${node}" | jq -c '.sql | values')
   if [[ -z "${statements}" ]]; then return 0; fi
   info "Restoring the database-level settings and grants on ${node} in database ${database}"
   while read -r sql; do
@@ -52,32 +52,32 @@ restore_settings_and_grants() {
 report_missing_objects() {
   local database="$1" node="$2"
   local findings text
-  if ! is_copy "${node}"; then return 0; fi
-  findings=$(compare_objects "${database}" "${node}" \
+  if ! is_copied_node "${node}"; then return 0; fi
+  findings=$(compare_schema_objects "${database}" "${node}" \
     | jq -sr --arg node "${node}" '.[:10][].text, (.[10:] | select(. != []) | "\($node) differs in \(length) more objects")')
   if [[ -z "${findings}" ]]; then return 0; fi
   while read -r text; do
     warn "database ${database}: ${text}"
-    add_repair_note "${database}" "${text}"
+    save_missing_rows_warning "${database}" "${text}"
   done <<<"${findings}"
 }
 
 # Saves each node's replication sets, sequences and objects as the baseline, the state that the node should get if it is
 # ever rebuilt. Saves nothing while a rebuilt node is incomplete, because its incomplete state would become the expected
 # state.
-record_baseline() {
+save_node_metadata() {
   local database="$1"
   local database_file="${SCRATCH}/baseline-database.json" name profiles gaps baseline
   get_database "${database}" >"${database_file}" || return
   can_query_database "${database_file}" || return 0
   name=$(jq -r .spec.database_name "${database_file}") || return
-  profiles=$(get_profiles "${database}" "${database_file}" | add_objects "${database}" "${name}" \
-    | add_baseline "${database}") || return
+  profiles=$(get_node_replication_metadata "${database}" "${database_file}" | add_schema_objects "${database}" "${name}" \
+    | add_saved_metadata "${database}") || return
   is_true '.profiles != {}' <<<"${profiles}" || return
   gaps=$(jq_find_gaps -c <<<"${profiles}") || return
   baseline=$(jq_merge_baseline -nc <<<"${profiles} ${gaps}") || return
   if [[ -z "${baseline}" ]]; then return 0; fi
-  save_baseline "${database}" <<<"${baseline}" || return
+  store_node_metadata_in_etcd "${database}" <<<"${baseline}" || return
   # Tell the backup script that the saved metadata has changed, unless only sequences that feed a column have advanced.
   # Such sequences advance all the time, and their position can be recovered from the values in the column.
   if is_true -n '[input.baseline, input] | del(.[][].sequences[]? | select(.table).next) | first != last' \

@@ -4,13 +4,13 @@
 # new node turns out to have started on old data anyway, its update is cancelled.
 
 # Exits unless each of the hosts has moved aside the data directories of the instances that were dropped from it.
-require_cleared_hosts() {
+require_old_data_moved_aside() {
   local database="$1" hosts="$2"
   local cleared host
-  cleared=$(list_cleared_hosts)
+  cleared=$(list_hosts_cleared_of_old_data)
   if is_listed "${HOST}" "${hosts}"; then
-    assess_dropped_instances
-    if [[ -z "${CLEARING_WORK}" ]]; then cleared+=" ${HOST}"; fi
+    check_pending_instance_cleanup
+    if [[ -z "${PENDING_INSTANCE_CLEANUP}" ]]; then cleared+=" ${HOST}"; fi
   fi
   for host in ${hosts}; do
     if is_listed "${host}" "${cleared}"; then continue; fi
@@ -22,7 +22,7 @@ require_cleared_hosts() {
 # Exits if a host that gets an instance from the next action may still have the data of a dropped instance. Two cases
 # need no check. If --rebuild dropped the node from a running host, the Control Plane has deleted its data. If an
 # earlier run has already sent the update, this run can only wait for that update.
-require_no_old_data() {
+require_no_stale_instance_data() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local hosts kind resumed
@@ -30,10 +30,10 @@ require_no_old_data() {
     | select($recorded[$host] | IN(.nodes[]?.host_ids[]; $host) and (.is_rebuilt | not))' \
     "${directory}"/{record,addition-plan}.json)
   if [[ -z "${hosts}" ]]; then return 0; fi
-  kind=$(read_plan "${database}" '.actions[0].kind')
-  save_request "${database}" "${kind}"
+  kind=$(read_addition_plan "${database}" '.actions[0].kind')
+  write_update_request "${database}" "${kind}"
   resumed=$(find_update_to_resume "${database}" "${kind}")
-  if [[ -z "${resumed}" ]]; then require_cleared_hosts "${database}" "${hosts}"; fi
+  if [[ -z "${resumed}" ]]; then require_old_data_moved_aside "${database}" "${hosts}"; fi
 }
 
 # Cancels the update and exits if a new node has started on old data, because its copy would never finish. That can
@@ -49,7 +49,7 @@ cancel_copy_on_old_data() {
   while read -r node host initialized created && [[ -n "${node}" ]]; do
     created=$(date -d "${created}" +%s) || continue
     if ((initialized > created - 60)); then continue; fi
-    forget_cleared_hosts "${host}"
+    delete_host_cleared_records "${host}"
     cancel_task "${database}" "${path##*/}"
     die 1 "${database}:${node} has started on its old data on ${host}, so its copy cannot finish" \
       'if you need rows that only the old node had, dump them now (see Closed nodes in replacing-hosts.md). Then run this script again, which deletes that data and copies the node'

@@ -2,16 +2,16 @@
 # that string when the node subscribes to a new node. The Control Plane sets the string only once, to the instances that
 # the node was created with, so adding a node would fail if an existing node's primary was added later or has moved.
 
-extend_own_addresses() {
+update_spock_local_dsns() {
   local database="$1"
   local database_file="${SCRATCH}/addressed.json" name nodes node instances
-  get_database "${database}" >"${database_file}" || die_unreadable "${database}"
+  get_database "${database}" >"${database_file}" || die_database_unreadable "${database}"
   if ! can_query_database "${database_file}"; then return 0; fi
   name=$(jq -r .spec.database_name "${database_file}")
   nodes=$(jq -r '[.instances[]?.node_name] | unique[]' "${database_file}")
   for node in ${nodes}; do
     instances=$(jq -r --arg node "${node}" '.instances[] | select(.node_name == $node).id' "${database_file}")
-    if ! extend_own_address "${database}" "${name}" "${instances}"; then
+    if ! update_spock_local_dsn "${database}" "${name}" "${instances}"; then
       warn "could not update Spock's address of node ${node} in database ${database}: plan-recovery/log says why"
     fi
   done
@@ -19,12 +19,12 @@ extend_own_addresses() {
 
 # Adds a node's current instances to the connection string with which Spock connects to that node itself. Only the
 # primary accepts the statement, so each instance is tried in turn. Fails if none accepts it.
-extend_own_address() {
+update_spock_local_dsn() {
   local database="$1" database_name="$2" instances="$3"
   local instance addresses sql answer
-  addresses=$(for instance in ${instances}; do get_instance_access "${database}" "${instance}" || exit; done \
+  addresses=$(for instance in ${instances}; do get_instance_credentials "${database}" "${instance}" || exit; done \
     | jq -Rnc '[inputs / " " | {PeerHost: .[1], PeerPort: (.[2] | tonumber)}]') || return
-  if has_moves; then addresses=$(replace_former_addresses . <<<"${addresses}") || return; fi
+  if has_any_address_changed; then addresses=$(replace_former_addresses . <<<"${addresses}") || return; fi
   sql=$(sql_extend_own_address instances="${addresses}") || return
   for instance in ${instances}; do
     # Change: psql UPDATE spock.node_interface ... (adds a node's current instances to its own address)

@@ -10,11 +10,11 @@ plan_lost_instance_removals() {
   REMOVALS=() DELETIONS=()
   for database in "${DATABASES[@]}"; do
     directory="${SHARED_SCRATCH}/databases/${database}"
-    lost=$(list_lost_instances "${database}") || die_unreadable "${database}"
+    lost=$(list_instances_without_data "${database}") || die_database_unreadable "${database}"
     if [[ -n "${lost}" ]]; then require_all_instances_lost "${database}" "${lost}"; fi
     # shellcheck disable=SC2016  # a jq variable
-    if is_being_deleted "${database}" \
-      || { [[ -n "${lost}" ]] && ! has_node_outside "${database}" "${HOST}"; } \
+    if is_database_being_deleted "${database}" \
+      || { [[ -n "${lost}" ]] && ! has_node_on_other_hosts "${database}" "${HOST}"; } \
       || { is_deletion_confirmed "${database}" && is_deleted_since_backup "${database}"; }; then
       DELETIONS+=("${database}")
     elif [[ -z "${lost}" ]]; then
@@ -34,20 +34,20 @@ plan_lost_instance_removals() {
   require_consent_to_delete "${DELETIONS[@]}"
   if ((${#DELETIONS[@]} > 0)); then return 0; fi
   require_comparable_survivors "${REMOVALS[@]}"
-  for database in "${REMOVALS[@]}"; do plan_removal_record "${database}"; done
+  for database in "${REMOVALS[@]}"; do save_placement_of_removed_hosts "${database}"; done
 }
 
 # Plans the update of each database, and sets ADDITIONS to the databases that need one. A database needs an update if
 # one of the candidate hosts was removed from it, if its Patroni configuration lacks an etcd member, or if an earlier
 # run has not finished adding hosts to it.
-plan_additions() {
+plan_host_additions() {
   local candidates="$1"
   local observation database actions
   observation=$(observe_hosts "${candidates}")
   for database in "${DATABASES[@]}"; do
     if is_one_of "${database}" "${RESTORATIONS[@]}"; then continue; fi
     plan_addition "${database}" "${observation}"
-    actions=$(read_plan "${database}" '.actions[].action')
+    actions=$(read_addition_plan "${database}" '.actions[].action')
     if [[ -n "${actions}" ]]; then ADDITIONS+=("${database}"); fi
   done
 }
@@ -60,9 +60,9 @@ observe_hosts() {
   now=$(date -u +%Y%m%d-%H%M%S)
   up=$(list_hosts_up)
   voters=$(get_voters)
-  moves=$(list_moves)
+  moves=$(list_address_changes)
   retired=$(read_etcd get --prefix --keys-only plan-recovery/retired/)
-  accepts_any_name=$(get_behavior accepts-any-database-name)
+  accepts_any_name=$(get_version_feature_flag accepts-any-database-name)
   jq_observe_hosts -nc --arg api "${RECOVERY_API}" --arg host "${HOST}" --arg now "${now}" --arg up "${up}" \
     --argjson accepts_any_name "${accepts_any_name}" \
     --arg candidates "${candidates}" --arg voters "${voters}" --arg moves "${moves}" --arg retired "${retired}" \
@@ -73,23 +73,23 @@ plan_addition() {
   local database="$1" observation="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local update removal='null' known awaited is_outdated=false
-  update=$(get_noted_update "${database}") || die_unreadable "${database}"
-  if [[ -e "${directory}/removal-plan.json" ]]; then removal=$(read_removal "${database}" .); fi
+  update=$(get_last_database_update "${database}") || die_database_unreadable "${database}"
+  if [[ -e "${directory}/removal-plan.json" ]]; then removal=$(read_removal_plan "${database}" .); fi
   if is_listed "${database}" "${OPTIONS[--database]:-}"; then is_outdated=$(probe_outdated_patroni "${database}"); fi
   known=$(jq -sc --argjson is_patroni_outdated "${is_outdated}" \
     '.[0] + {removal: .[1], update: (.[2] // .[3].update), $is_patroni_outdated, last_transition: 0}' - \
     "${directory}/record.json" <<<"${observation} ${removal} ${update:-null}")
   observe_addition "${database}" "${known}"
-  plan_actions "${database}"
-  awaited=$(read_plan "${database}" '.awaited_hosts | join(", ")')
+  plan_addition_actions "${database}"
+  awaited=$(read_addition_plan "${database}" '.awaited_hosts | join(", ")')
   if [[ -n "${awaited}" ]]; then
     info "Database ${database} gets its nodes back once ${awaited} has joined too: because of the database's name, the Control Plane can only add them together"
   elif is_true .cannot_add_again "${directory}/addition-plan.json"; then
     die 78 "the node of database ${database} that --rebuild names would not be added again" \
       'make sure that its hosts are up, and add --all'
   fi
-  require_possible_addition "${database}"
-  require_no_old_data "${database}"
+  require_valid_host_addition "${database}"
+  require_no_stale_instance_data "${database}"
 }
 
 # Prints true if any instance's patroni.yaml lacks a voting member of etcd. Reads the files themselves, because these
@@ -107,7 +107,7 @@ probe_outdated_patroni() {
 # Writes observation.json, from which adding hosts to a database is planned. It combines the files of load_database with
 # the facts in `known`, and has these fields:
 #   request, state, record   the database as it is now
-#   update                   the last update that these scripts had sent when this run began: see get_noted_update
+#   update                   the last update that these scripts had sent when this run began: see get_last_database_update
 #   removal                  the plan for instances that must be removed first: see jq_plan_removal
 #   last_transition          the last row of the table in jq_plan_addition that this run has applied
 #   the hosts and options    see jq_observe_hosts
@@ -119,46 +119,46 @@ observe_addition() {
     - "${directory}"/{request,database,record}.json <<<"${known}" >"${directory}/observation.json"
 }
 
-plan_actions() {
+plan_addition_actions() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   jq_plan_addition -c "${directory}/observation.json" >"${directory}/addition-plan.json"
 }
 
-read_plan() {
+read_addition_plan() {
   local database="$1" filter="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   jq -rc "${filter}" "${directory}/addition-plan.json"
 }
 
-describe_addition() {
+describe_host_addition_plan() {
   local database="$1"
-  read_plan "${database}" . | jq_format_actions -r
+  read_addition_plan "${database}" . | jq_format_actions -r
 }
 
-announce_additions() {
+announce_host_additions() {
   local database consequences withdrawn=''
   for database in "${ADDITIONS[@]}"; do
-    consequences=$(read_plan "${database}" . | jq_list_addition_consequences -r --arg id "${database}")
-    announce_consequences "${consequences}"
-    announce_cancellation "${database}"
-    withdrawn+=$(read_plan "${database}" '.actions[].action | select(. == "withdraw")')
+    consequences=$(read_addition_plan "${database}" . | jq_list_addition_consequences -r --arg id "${database}")
+    announce_planned_effects "${consequences}"
+    announce_task_cancellation "${database}"
+    withdrawn+=$(read_addition_plan "${database}" '.actions[].action | select(. == "withdraw")')
   done
-  if [[ -n "${withdrawn}" ]]; then add_irreversible 'deleting what a failed attempt has added'; fi
+  if [[ -n "${withdrawn}" ]]; then add_irreversible_effect 'deleting what a failed attempt has added'; fi
 }
 
 # Writes the body of a planned database update to KIND.json. KIND is addition, withdrawal (which undoes a failed
 # addition) or opening (which admits clients). The file is empty if no such update is planned.
-save_request() {
+write_update_request() {
   local database="$1" kind="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
-  read_plan "${database}" ".actions[] | select(.kind == \"${kind}\").request" >"${directory}/${kind}.json"
+  read_addition_plan "${database}" ".actions[] | select(.kind == \"${kind}\").request" >"${directory}/${kind}.json"
 }
 
-require_possible_addition() {
+require_valid_host_addition() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
-  save_request "${database}" addition
+  write_update_request "${database}" addition
   if [[ ! -s "${directory}/addition.json" ]]; then return 0; fi
   require_valid_update "${database}" "${directory}/addition.json" '' 'run recover.sh --replace'
   if ! has_nodes_to_copy "${database}"; then return 0; fi
@@ -169,7 +169,7 @@ require_possible_addition() {
 has_nodes_to_copy() {
   local database="$1"
   local nodes
-  nodes=$(read_plan "${database}" '.actions[].copies[]?.name') || abort
+  nodes=$(read_addition_plan "${database}" '.actions[].copies[]?.name') || abort
   [[ -n "${nodes}" ]]
 }
 
@@ -187,18 +187,18 @@ require_source_node() {
 # Requires that new nodes can be closed to clients, or that writes are paused.
 # A new node accepts writes before its peers subscribe to it, and those rows never replicate. The argument lists the
 # databases that are restored from a backup and then get further nodes.
-require_safe_copies() {
+require_no_writes_to_new_nodes() {
   local restored="$1"
   local database copied=''
   for database in "${ADDITIONS[@]}"; do
     if ! has_nodes_to_copy "${database}"; then continue; fi
     copied+="${copied:+, }${database}"
     check_room_for_wal "${database}"
-    warn_of_kept_ports "${database}"
+    warn_of_reachable_closed_nodes "${database}"
   done
   for database in ${restored}; do copied+="${copied:+, }${database}"; done
   if [[ -z "${copied}" ]]; then return 0; fi
-  if [[ -z "${OPTIONS['--writes-paused']:-}" ]] && can_close_nodes; then
+  if [[ -z "${OPTIONS['--writes-paused']:-}" ]] && can_close_nodes_to_clients; then
     info "The new nodes of ${copied} stay closed to clients until they are verified"
     return 0
   fi
@@ -211,19 +211,19 @@ require_safe_copies() {
 
 # Succeeds if the API supports pg_hba_conf, which is needed to close a node. An older Control Plane would silently
 # ignore that field. The API's schema is checked instead of its version, because a build from source reports no version.
-can_close_nodes() {
+can_close_nodes_to_clients() {
   local answer http_error=22
-  answer=$(api_query /v1/openapi.json 'any(.. | objects; has("pg_hba_conf"))') || has_status "${http_error}" || abort
+  answer=$(api_query /v1/openapi.json 'any(.. | objects; has("pg_hba_conf"))') || has_exit_status "${http_error}" || abort
   [[ "${answer}" == 'true' ]]
 }
 
 # Warns about new nodes that keep their usual port while they are closed to clients (see can_move in closing.jq). Only a
 # pg_hba.conf rule then keeps clients out. That rule does not stop clients on the node's own host, and it makes libpq
 # fail instead of trying its next host.
-warn_of_kept_ports() {
+warn_of_reachable_closed_nodes() {
   local database="$1"
   local nodes
-  nodes=$(read_plan "${database}" '[.actions[].kept_ports[]?] | join(", ")')
+  nodes=$(read_addition_plan "${database}" '[.actions[].kept_ports[]?] | join(", ")')
   if [[ -z "${nodes}" ]]; then return 0; fi
   warn "${database}:${nodes//, /, ${database}:} keeps its port while it is closed. Stop any application or connection \
 pooler on its own host, and take it out of the host lists of libpq clients"

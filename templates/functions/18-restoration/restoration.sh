@@ -1,26 +1,26 @@
 # Requires that each database to be restored has backups of its source node.
 # Sets RESTORATIONS to the databases that can be restored now, and writes these files for each:
-#   order.json      the restore request from etcd: see request_restoration
+#   order.json      the restore request from etcd: see save_database_restore_request
 #   attempts.json   variants of the old spec with different repositories, one per line, in the order to try them
 #   creation.json   the API request that restores the first variant
-plan_restorations() {
+plan_database_restores() {
   local requested database directory
-  requested=$(list_requested_restorations) || die 75 'could not list the databases to restore' 'run this script again'
+  requested=$(list_databases_to_restore) || die 75 'could not list the databases to restore' 'run this script again'
   for database in ${requested}; do
     if ! is_listed "${database}" "${OPTIONS[--database]:-${database}}"; then continue; fi
-    plan_restoration "${database}"
+    plan_database_restore "${database}"
     directory="${SHARED_SCRATCH}/databases/${database}"
     if [[ -s "${directory}/creation.json" ]]; then RESTORATIONS+=("${database}"); fi
   done
 }
 
-plan_restoration() {
+plan_database_restore() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local candidates node host
   mkdir -p -- "${directory}"
   etcdctl_timed get --print-value-only "plan-recovery/restore/${database}" >"${directory}/order.json" \
-    || die_unreadable "${database}"
+    || die_database_unreadable "${database}"
   node="${OPTIONS['--source-node']:-$(jq -r .source_node "${directory}/order.json")}"
   candidates=$(jq -r '.request.spec | .backup_config as $inherited
     | [.nodes[] | select((.backup_config // $inherited).repositories[0]).name] | join(",")' "${directory}/order.json")
@@ -28,18 +28,18 @@ plan_restoration() {
     die 78 "database ${database} has no backups of a node ${node}" \
       "add --database ${database} --source-node NODE: ${candidates//,/ or }"
   fi
-  plan_attempts "${database}" "${node}"
+  plan_restore_attempts "${database}" "${node}"
   head -n 1 -- "${directory}/attempts.json" | build_creation_request "${database}" "${node}" >"${directory}/creation.json"
   if [[ ! -s "${directory}/creation.json" ]]; then
     warn "database ${database} is restored once a host of its node ${node} has joined. To restore another node, add \
 --database ${database} --source-node NODE: ${candidates//,/ or }"
   elif [[ ! -e "${directory}/database.json" ]]; then
     host=$(jq -r '.spec.nodes[0].host_ids[0]' "${directory}/creation.json")
-    require_cleared_hosts "${database}" "${host}"
+    require_old_data_moved_aside "${database}" "${host}"
   fi
 }
 
-plan_attempts() {
+plan_restore_attempts() {
   local database="$1" node="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local unreachable problem
@@ -90,35 +90,35 @@ restore_from_repository() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local task observation
-  if is_created_by_others "${database}"; then
+  if is_database_created_by_others "${database}"; then
     info "Database ${database} has been created by somebody else, and is left as it is"
-    show_closed_nodes "${database}" ''
-    end_restoration "${database}"
+    record_closed_nodes "${database}" ''
+    delete_restore_request "${database}"
     return
   fi
-  task=$(find_restoration_to_resume "${database}")
+  task=$(find_restore_task_to_resume "${database}")
   if [[ -n "${task}" ]]; then wait_for_restore "${database}" "${task}"; fi
-  if [[ -z "${task}" || -n "${RESTORE_FAILURE}" ]]; then try_repositories "${database}" "${task}"; fi
+  if [[ -z "${task}" || -n "${RESTORE_FAILURE}" ]]; then try_restore_from_each_repository "${database}" "${task}"; fi
   load_database "${database}"
   report_restore_point "${database}"
   report_dropped_repositories "${database}"
   observation=$(observe_hosts "${REGISTERED_HOSTS}")
   open_restored_node "${database}" "${observation}"
   record_missing_hosts "${database}" "${observation}"
-  end_restoration "${database}"
+  delete_restore_request "${database}"
   plan_addition "${database}" "${observation}"
-  show_remaining_plan "${database}"
-  extend_database "${database}"
+  show_plan_for_remaining_nodes "${database}"
+  add_hosts_back_to_database "${database}"
 }
 
 # Prints the plan for adding the remaining nodes. The dry run could not show this plan, because it depends on the
 # restored database.
-show_remaining_plan() {
+show_plan_for_remaining_nodes() {
   local database="$1"
   local actions plan line
-  actions=$(read_plan "${database}" '.actions[].action')
+  actions=$(read_addition_plan "${database}" '.actions[].action')
   if [[ -z "${actions}" ]]; then return 0; fi
-  plan=$(describe_addition "${database}")
+  plan=$(describe_host_addition_plan "${database}")
   while IFS= read -r line; do info "${line}"; done <<<"${plan}"
 }
 
@@ -135,13 +135,13 @@ open_restored_node() {
   fi
   known=$(jq -c '.is_restoring = true' <<<"${observation}")
   plan_addition "${database}" "${known}"
-  extend_database "${database}"
-  show_closed_nodes "${database}" '' # an older Control Plane ignores pg_hba_conf, so it never closed the node
+  add_hosts_back_to_database "${database}"
+  record_closed_nodes "${database}" '' # an older Control Plane ignores pg_hba_conf, so it never closed the node
 }
 
 # Tries to restore from each repository in turn, until one works. If this run has resumed an earlier attempt and that
 # attempt has failed, continues with the next repository.
-try_repositories() {
+try_restore_from_each_repository() {
   local database="$1" resumed_task="$2"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   local node revised task description
@@ -172,14 +172,14 @@ wait_for_restore() {
   local database="$1" task="$2"
   local resources
   wait_for_task "the restore of ${database}" "/v1/databases/${database}/tasks/${task}"
-  forget_instance_access "${database}"
-  flush_after_task "${database}"
+  clear_instance_credential_cache "${database}"
+  flush_instance_files_after_task "${database}"
   RESTORE_FAILURE=$(jq -r 'select(.status != "completed") | .error // .status' "${SCRATCH}/task.json")
   if [[ -z "${RESTORE_FAILURE}" ]]; then return 0; fi
   if is_true '.status == "canceled"' "${SCRATCH}/task.json"; then
     die 1 "the restore of ${database} failed: it was cancelled" 'run this script again to retry'
   fi
-  resources=$(get_database_resources "${database}") || die_unreadable "${database}"
+  resources=$(get_database_resources "${database}") || die_database_unreadable "${database}"
   if is_true 'any(.["database.postgres_database"][]?; .)' <<<"${resources}"; then
     die 1 "the data of ${database} was restored, but the Control Plane then failed to set it up: ${RESTORE_FAILURE}" \
       "the backups are readable. See GET /v1/databases/${database}/tasks/${task}/log, fix the cause, then run this \
@@ -199,7 +199,7 @@ report_dropped_repositories() {
   fi
 }
 
-is_created_by_others() {
+is_database_created_by_others() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   # shellcheck disable=SC2016  # a jq variable
@@ -208,7 +208,7 @@ is_created_by_others() {
     "${directory}"/{order,database}.json
 }
 
-end_restoration() {
+delete_restore_request() {
   local database="$1"
   # Change: etcdctl del plan-recovery/restore/${database}
   run etcdctl_timed del "plan-recovery/restore/${database}"
@@ -216,7 +216,7 @@ end_restoration() {
 
 # Prints the databases that this run will restore from a backup and then extend with copies of the restored node. Those
 # are the databases for which a host of another node has already joined the cluster.
-list_restorations_with_copies() {
+list_multi_node_restores() {
   local database directory
   for database in "${RESTORATIONS[@]}"; do
     directory="${SHARED_SCRATCH}/databases/${database}"
@@ -227,13 +227,13 @@ list_restorations_with_copies() {
 }
 
 # Prints the task that is creating the database or has created it, so that the restore is not started twice.
-find_restoration_to_resume() {
+find_restore_task_to_resume() {
   local database="$1"
   local directory="${SHARED_SCRATCH}/databases/${database}"
   if [[ ! -e "${directory}/database.json" ]]; then return 0; fi
   get_database_tasks "${database}" \
     | jq -r 'map(select(.type == "create")) | last | select(.status | IN("pending", "running", "completed")).task_id' \
-    || die_unreadable "${database}"
+    || die_database_unreadable "${database}"
 }
 
 # Starts a restore, and prints its task. A database that an earlier attempt has left in the failed state is deleted
@@ -246,8 +246,8 @@ create_from_repository() {
   case "${state}" in
     absent) ;;
     failed)
-      save_cancelled_work "${database}"
-      delete_database_entry "${database}"
+      record_cancelled_task_resources "${database}"
+      delete_database_through_api "${database}"
       ;;
     *)
       die 75 "the restore of ${database} failed, but the database is ${state} now" \
@@ -260,7 +260,7 @@ create_from_repository() {
   # Change: etcdctl put plan-recovery/restore/${database}
   run etcdctl_timed put "plan-recovery/restore/${database}" <<<"${order}"
   closed=$(jq_list_closed_nodes -nr - "${directory}/creation.json" <<<'{}')
-  show_closed_nodes "${database}" "${closed}"
+  record_closed_nodes "${database}" "${closed}"
   add_restore_script "${directory}/creation.json" >"${SCRATCH}/restore-request.json"
   # Change: POST ${RECOVERY_API}/v1/databases (with restore_config)
   run_api_task POST /v1/databases "${SCRATCH}/restore-request.json"

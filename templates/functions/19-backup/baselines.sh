@@ -4,16 +4,16 @@
 # Starts saving each database's replication sets and sequences to etcd in the background, and waits at most 15 s. A slow
 # database must not delay the off-host copy of the archive that has just been written. Whatever is saved later goes into
 # the next backup.
-start_recording_baselines() {
+start_saving_node_metadata() {
   mkdir -p -- "${SCRATCH}/databases/all"
-  SCRATCH="${SCRATCH}/databases/all" record_baselines &
+  SCRATCH="${SCRATCH}/databases/all" save_metadata_of_databases &
   BASELINE_JOB="$!"
   if ! timeout --foreground 15 tail --pid "${BASELINE_JOB}" --sleep-interval 0.1 --follow /dev/null; then
     info 'Some databases have not answered yet. The next backup will include their replication sets and sequences'
   fi
 }
 
-has_changed_baselines() { [[ -e "${SCRATCH}/databases/all/changed-baseline" ]]; }
+has_node_metadata_changed() { [[ -e "${SCRATCH}/databases/all/changed-baseline" ]]; }
 
 # Takes the backup again, to include database metadata (replication sets and sequences) that has just changed in etcd.
 # If that fails, the first archive is still valid, and is kept.
@@ -31,11 +31,11 @@ repeat_backup() {
   fi
 }
 
-wait_for_baselines() { wait "${BASELINE_JOB}" || warn 'could not save the replication sets and sequences of some databases; see the error above'; }
+wait_for_metadata_recording() { wait "${BASELINE_JOB}" || warn 'could not save the replication sets and sequences of some databases; see the error above'; }
 
 # Saves the replication sets and sequences of the databases to etcd. The order is random, so that every database gets
 # its turn even if one backup does not have time for all of them.
-record_baselines() {
+save_metadata_of_databases() {
   local databases database deadline
   deadline=$(get_deadline "${DEADLINE_FRESH}")
   if ! databases=$(list_databases_to_record | sort -R); then
@@ -43,8 +43,8 @@ record_baselines() {
     return 0
   fi
   for database in ${databases}; do
-    is_before "${deadline}" || break
-    if ! record_baseline "${database}"; then
+    is_before_deadline "${deadline}" || break
+    if ! save_node_metadata "${database}"; then
       warn "could not record the replication sets and sequences of database ${database}: plan-recovery/log says why"
     fi
   done

@@ -26,7 +26,7 @@ require_valid_recipients() {
   local error status=0
   require_commands age
   error=$(age --encrypt "${@/#/--recipient=}" </dev/null 2>&1 >/dev/null) || status=$?
-  check_answer '^1 .*(recipient|plugin)' 'age' "${status}" "${error}"
+  report_unexpected_outcome '^1 .*(recipient|plugin)' 'age' "${status}" "${error}"
   if ((status != 0)); then
     die 78 "cannot encrypt to before.recipients: ${error%%$'\n'*}" 'correct the inventory, and compile again'
   fi
@@ -39,11 +39,11 @@ copy_off_host() {
   local -a failed=()
   if [[ -n "${rsync_target}" ]]; then
     # Change: rsync ... <backup> ${rsync_target}
-    try_copy rsync "${file}" "${rsync_target}" "${proxy}" || failed+=("${rsync_target}")
+    try_off_host_copy rsync "${file}" "${rsync_target}" "${proxy}" || failed+=("${rsync_target}")
   fi
   if [[ -n "${rclone_target}" ]]; then
     # Change: rclone copy <backup> ${rclone_target}
-    try_copy rclone "${file}" "${rclone_target}" "${proxy}" || failed+=("${rclone_target}")
+    try_off_host_copy rclone "${file}" "${rclone_target}" "${proxy}" || failed+=("${rclone_target}")
   fi
   if ((${#failed[@]} > 0)); then
     die 1 "the backup is saved on this host, but could not be copied to ${failed[*]}" \
@@ -54,10 +54,10 @@ copy_off_host() {
     | run write_file plan-recovery/off-host-copy
 }
 
-try_copy() {
+try_off_host_copy() {
   local program="$1" file="$2" target="$3" proxy="$4"
   local problem
-  problem=$(get_target_problem "${program}" "${target}" "${proxy}") || abort
+  problem=$(get_backup_target_problem "${program}" "${target}" "${proxy}") || abort
   if [[ -n "${problem}" ]]; then
     info "${target} is not an off-host target: ${problem}. Mount the share, or name a remote target as HOST:PATH"
     run rm -f -- plan-recovery/off-host-copy || abort # earlier releases recorded such a copy as off-host
@@ -72,10 +72,10 @@ try_copy() {
 explain_failed_copy() {
   local program="$1" target="$2"
   local login server
-  login=$(describe_login "${program}" "${target}") || return
+  login=$(describe_backup_target_login "${program}" "${target}") || return
   if [[ -n "${login}" ]]; then info "${login}"; fi
   if [[ -n "${login}" && "${program}" == 'rsync' ]]; then
-    server=$(get_address_in "${target}") || return
+    server=$(get_host_from_remote_path "${target}") || return
     if [[ "${target%%:*}" == *@* ]]; then server="${target%%@*}@${server}"; fi
     info "To test that login, and to accept the server's host key, run: ssh ${server} true"
   fi
@@ -140,7 +140,7 @@ is_write_only_target() {
 
 # Checks that the private key in --identity decrypts the backup. Hosts store no private key, so the scheduled restore
 # test cannot make this check.
-verify_identity() {
+verify_backup_decryption_key() {
   local encrypted="${BACKUP_FILE%/*}/encrypted/${BACKUP_FILE##*/}.age"
   if ! decode_backup 'age' <"${encrypted}" 2>/dev/null | cmp -s -- - "${BACKUP_FILE}"; then
     die 78 "the key in ${OPTIONS[--identity]} does not decrypt ${encrypted}" \

@@ -19,7 +19,7 @@ require_backup_space() {
     || { findmnt --fstab --mountpoint "${directory}" >/dev/null 2>&1 && ! is_mount_point "${directory}"; }; then
     die 78 "the backup disk at ${directory} is not mounted" 'mount it, then run this script again'
   fi
-  directory=$(get_existing_parent "${directory}")
+  directory=$(get_nearest_existing_directory "${directory}")
   devices=$(stat -L -c %d -- . "${directory}" | sort -u | wc -l)
   if ((devices == 1)); then
     require_free_space etcd 5
@@ -42,7 +42,7 @@ require_room_for_backup() {
 }
 
 require_backup_disk() {
-  require_responding "${DATA_DIR}/plan-recovery/snapshots" 'start its server, then run this script again'
+  require_responding_file_system "${DATA_DIR}/plan-recovery/snapshots" 'start its server, then run this script again'
 }
 
 # Requires that no other backup or rehearsal is running here. Takes a lock that keeps other backups and rehearsals
@@ -57,7 +57,7 @@ lock_backups() {
 
 # Releases the lock that all scripts share, and keeps only the backup lock, so that a recovery can start while a backup
 # is running. A network share or a transfer can hang at any moment, and must not block a recovery.
-admit_recovery() {
+release_lock_for_recovery() {
   lock_backups
   flock --unlock "${LOCK_FD}"
 }
@@ -71,7 +71,7 @@ remove_partial_backup() {
 # archive of the first.
 create_backup() {
   local trailer_check
-  admit_recovery
+  release_lock_for_recovery
   STAGING_DIR="${DATA_DIR}/plan-recovery/snapshots/.partial" MISSING=''
   EXIT_HOOKS+=(remove_partial_backup)
   remove_partial_backup
@@ -84,10 +84,10 @@ create_backup() {
   # Change: etcdctl snapshot save <file> (for a new archive in plan-recovery/snapshots)
   run with_timeout "${DEADLINE_TRANSFER}" 'etcdctl' --dial-timeout "$((DEADLINE_ETCD * WAIT_FACTOR))s" \
     --command-timeout "$((DEADLINE_TRANSFER * WAIT_FACTOR))s" snapshot save "${STAGING_DIR}/snapshot.db"
-  has_valid_trailer "${STAGING_DIR}/snapshot.db" || exit 3 &
+  has_valid_snapshot_checksum "${STAGING_DIR}/snapshot.db" || exit 3 &
   trailer_check="$!"
   write_manifest "${SCRATCH}/contents" "${STAGING_DIR}/snapshot.db"
-  has_passed_trailer_check "${trailer_check}" || reject_new_backup 'the snapshot checksum does not match'
+  has_checksum_job_passed "${trailer_check}" || reject_new_backup 'the snapshot checksum does not match'
   pack_archive "${SCRATCH}/contents"
   run rm -f -- "${STAGING_DIR}/snapshot.db"
   run sync -- "${STAGING_DIR}/archive.tar" || reject_new_backup 'it could not be flushed to disk'
@@ -106,7 +106,7 @@ reject_new_backup() {
     'run this script again; if it fails again, check dmesg for disk errors and run triage.sh'
 }
 
-note_missing() {
+record_missing_backup_item() {
   local item="$1"
   MISSING+="${MISSING:+; }${item}"
 }
@@ -116,7 +116,7 @@ collect_configuration() {
   local directory="$1"
   local size
   run cp -RLp -- certificates generated.config.json "${directory}/"
-  collect_files "${directory}" "${@:2}"
+  copy_files_into_backup "${directory}" "${@:2}"
   collect_service_files "${directory}"
   describe_control_plane >"${directory}/running.json"
   size=$(du -sk -- "${directory}" | cut -f 1)
@@ -137,7 +137,7 @@ describe_control_plane() {
     '{$version, tlsFiles: ($tls_files / "\n")} + . | .tools += {$etcd}' <<<"${service}"
 }
 
-collect_files() {
+copy_files_into_backup() {
   local directory="$1"
   local path target
   for path in "${@:2}"; do
@@ -146,7 +146,7 @@ collect_files() {
       if [[ -e "${directory}/files${target}" ]]; then continue; fi
       run install -D -m 600 -- "${path}" "${directory}/files${target}"
     elif [[ -n "${path}" ]]; then
-      note_missing "${path}"
+      record_missing_backup_item "${path}"
     fi
   done
 }
@@ -159,7 +159,7 @@ write_manifest() {
   hash_stream <"${snapshot}" >"${SCRATCH}/snapshot.sha256" &
   hashing="$!"
   voters=$(get_voters)
-  facts=$(get_snapshot_facts "${snapshot}")
+  facts=$(get_snapshot_metadata "${snapshot}")
   if [[ -z "${facts}" ]]; then reject_new_backup 'etcdutl cannot read the snapshot'; fi
   wait "${hashing}"
   snapshot_ca=$(jq -r .ca <<<"${facts}")

@@ -2,9 +2,9 @@
 # down count as failed.
 
 # Prints a table of the fewest host failures that would stop writes or lose data, and saves its figures for watch.sh.
-report_exposure() {
+report_failure_impact() {
   local rows line
-  rows=$(list_exposure)
+  rows=$(list_failure_impact)
   jq -r '"\(.kind) \(.name) \(.readOnly.count) \(.lastCopy.count) \(.offHost) \(.age // "unknown")"' <<<"${rows}" \
     | run write_file plan-recovery/exposure
   jq_format_exposure -rs <<<"${rows}" | while IFS= read -r line; do info "${line}"; done
@@ -14,30 +14,30 @@ report_exposure() {
 # Besides kind and name, it has readOnly and lastCopy (the fewest host failures that stop writes or destroy the last
 # copy, as a count and in words), offHost (whether there is an off-host backup: yes, no or unknown), and the age of the
 # newest backup.
-list_exposure() {
+list_failure_impact() {
   local hosts down voters key
   if ! hosts=$(api_request 15 -f "${API_URL}/v1/hosts" | jq -nc 'input.hosts' 2>/dev/null); then
     die 75 "the API at ${API_URL} does not list the hosts" 'run this script again'
   fi
   down=$(jq -c 'map(select(.status.state == "unreachable").id)' <<<"${hosts}")
   voters=$(get_known_voters "${PEER_URL}" | jq -Rc 'split(",")')
-  describe_quorum 'etcd' | assess_losses "${down}" "${voters}"
-  assess_orchestrator_losses "${down}" "${hosts}"
+  describe_quorum_backup_status 'etcd' | assess_tolerable_failures "${down}" "${voters}"
+  assess_swarm_fault_tolerance "${down}" "${hosts}"
   for key in ${LIVE_KEYS}; do
     if [[ "${key}" == /databases/* ]]; then
-      describe_database "${key##*/}" | assess_losses "${down}" "${voters}"
+      describe_database "${key##*/}" | assess_tolerable_failures "${down}" "${voters}"
     fi
   done
 }
 
-assess_losses() {
+assess_tolerable_failures() {
   local down="$1" voters="$2"
   jq_assess_losses -c --argjson down "${down}" --argjson voters "${voters}"
 }
 
 # Prints the row for etcd or the Swarm in the fault tolerance table, as JSON. The backup that it reports is the last
 # archive that this host has copied off the host.
-describe_quorum() {
+describe_quorum_backup_status() {
   local name="$1"
   local copied_at='' now off_host='no' age='"none"'
   if [[ -e plan-recovery/off-host-copy ]]; then
@@ -71,14 +71,14 @@ describe_database() {
 find_off_host_repository() {
   local entry="$1"
   local repositories hosts node number is_local place server result='no' has_seen_path=''
-  repositories=$(list_repositories "${entry}" | sort -s -k 3,3r)
+  repositories=$(list_backup_repositories "${entry}" | sort -s -k 3,3r)
   hosts=$(jq -r '[.spec.nodes[].host_ids[]] | unique | join(" ")' <<<"${entry}")
   while read -r node number is_local place; do
     if [[ "${place}" == //* ]]; then
-      server=$(get_address_in "${place}")
+      server=$(get_host_from_remote_path "${place}")
     elif [[ -z "${place}" ]] || is_listed "${place}" "${has_seen_path}"; then
       continue
-    elif [[ "${is_local}" != 'true' ]] || ! is_responding "${place}"; then
+    elif [[ "${is_local}" != 'true' ]] || ! is_file_system_responding "${place}"; then
       result='unknown'
       continue
     elif ! server=$(get_file_server "${place}"); then

@@ -1,4 +1,4 @@
-# Formats the table of how many host failures would stop writes or lose data. Reads the rows from list_exposure.
+# Formats the table of how many host failures would stop writes or lose data. Reads the rows from list_failure_impact.
 def age: if . == "none" then "no backup yet" elif type != "number" then "age unknown"
   elif . < 7200 then "\(. / 60 | floor) min old" elif . < 172800 then "\(. / 3600 | floor) h old"
   else "\(. / 86400 | floor) days old" end;

@@ -4,18 +4,18 @@ pack_archive() {
   local directory="$1"
   local archive="${STAGING_DIR}/archive.tar"
   local -a copied=()
-  if ! pack_in_place "${directory}"; then
+  if ! convert_snapshot_to_archive "${directory}"; then
     copied=(snapshot.db)
-    run call_tar --create "${archive}" "${directory}" "${copied[@]}"
+    run run_tar_on_backup --create "${archive}" "${directory}" "${copied[@]}"
   fi
-  if ! run call_tar --compare "${archive}" "${directory}" "${copied[@]}"; then
+  if ! run run_tar_on_backup --compare "${archive}" "${directory}" "${copied[@]}"; then
     reject_new_backup 'the archive differs from the files that were put in it'
   fi
 }
 
 # Runs tar --create or --compare on a backup archive. The members are the manifest in the directory, the configuration
 # files that the manifest lists, and any files in STAGING_DIR that further arguments name.
-call_tar() {
+run_tar_on_backup() {
   local operation="$1" archive="$2" directory="$3"
   local listing
   local -a names
@@ -33,7 +33,7 @@ write_archive_head() {
   local block
   (cd -- "${directory}" && sha256sum manifest.json >manifest.sha256) || return
   # Both calls of tar fail, because the archive is cut off.
-  call_tar --create - "${directory}" snapshot.db | head -c 9M >"${target}" || true
+  run_tar_on_backup --create - "${directory}" snapshot.db | head -c 9M >"${target}" || true
   block=$(tar --list --block-number --file "${target}" | sed -n 's/^block \([0-9]*\): snapshot\.db$/\1/p') || true
   [[ -n "${block}" ]] && truncate --size "$(((block + 1) * 512))" -- "${target}"
 } 2>/dev/null
@@ -41,7 +41,7 @@ write_archive_head() {
 # Turns the snapshot file into the tar archive by inserting the archive's first part in front of it, so that the
 # snapshot is not written a second time. ext4 and XFS can insert whole blocks at the start of a file. On other file
 # systems this function fails, and leaves the snapshot as it is.
-pack_in_place() {
+convert_snapshot_to_archive() {
   local directory="$1"
   local head="${SCRATCH}/head.tar" snapshot="${STAGING_DIR}/snapshot.db" block=4096 record=81920 length size
   write_archive_head "${directory}" "${head}" || return

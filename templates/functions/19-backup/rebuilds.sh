@@ -3,19 +3,19 @@
 
 # Sets UNREBUILDABLE to the databases in which a lost node could not be rebuilt, and DOUBTFUL to those in which that is
 # uncertain. Saves the number of problems in each database for watch.sh.
-check_rebuilds() {
+check_nodes_can_be_rebuilt() {
   local key database result needs figures=''
   UNREBUILDABLE='' DOUBTFUL=''
   read_host_entries || HOST_ENTRIES='[]'
   for key in ${LIVE_KEYS}; do
     if [[ "${key}" != /databases/* ]]; then continue; fi
     database="${key##*/}"
-    if ! result=$(get_obstacles_of_any_loss "${database}"); then
+    if ! result=$(get_node_rebuild_obstacles "${database}"); then
       warn "could not check whether a node of database ${database} could be rebuilt"
       DOUBTFUL+="${DOUBTFUL:+, }${database}"
       continue
     fi
-    warn_of_obstacles "${database}" <<<"${result}"
+    warn_of_node_copy_obstacles "${database}" <<<"${result}"
     if is_true 'any(.needs[]; test("^spock 5[.]0[.]([0-9]|1[0-2])$"))' <<<"${result}"; then
       warn "upgrade database ${database} to Spock 5.0.13 or later. Its version can discard transactions, or apply them twice"
     fi
@@ -35,8 +35,8 @@ check_rebuilds() {
 }
 
 # Prints the problems that could prevent rebuilding any one node of a database from the others (see
-# get_obstacles), or fails.
-get_obstacles_of_any_loss() {
+# get_node_copy_obstacles), or fails.
+get_node_rebuild_obstacles() {
   local database="$1"
   local database_file="${SCRATCH}/rehearsed.json" survivors
   get_database "${database}" >"${database_file}" || return
@@ -44,7 +44,7 @@ get_obstacles_of_any_loss() {
   if is_true '.spec | .locale and any(., .nodes[]; .backup_config)' "${database_file}"; then
     warn "database ${database} has a locale, so --restore-database could not restore it: see errors.md"
   fi
-  get_obstacles "${database_file}" "${database_file}" "${survivors}"
+  get_node_copy_obstacles "${database_file}" "${database_file}" "${survivors}"
 }
 
 # Warns if spock.failover_slots_database is not set, because a failover may then skip a primary's last commits. The

@@ -39,14 +39,14 @@ require_known_voters() {
       'check the peer port in the inventory, then run this script again'
   fi
   for voter in ${voters//,/ }; do
-    if [[ "${voter}" != '(unstarted)' ]]; then require_known_server "${voter}"; fi
+    if [[ "${voter}" != '(unstarted)' ]]; then require_server_in_inventory "${voter}"; fi
   done
 }
 
 get_current_revision() { etcdctl_timed get -w json plan-recovery | jq -e .header.revision; }
 
 # Sets LIVE_KEYS to the etcd keys of the hosts and databases that the API lists.
-load_live_keys() {
+load_host_and_database_keys() {
   local kind
   LIVE_KEYS=''
   for kind in hosts databases; do
@@ -60,14 +60,14 @@ load_live_keys() {
 
 # Runs the preflight checks of a real recovery (phase 1) on the backup, as if this were a new machine that has only the
 # archive. From here on, etcd and etcdctl use only the credentials in the archive.
-verify_rehearsed_backup() {
+verify_backup_is_recoverable() {
   local missing voter
-  admit_recovery
+  release_lock_for_recovery
   run renice -n 10 -p "$$" || true
   run ionice -c 3 -p "$$" || true
   LIVE_REVISION=$(get_current_revision)
   SOURCE='backup' CREDENTIALS_DIR=''
-  assume_new_machine
+  simulate_new_machine
   load_backup
   if [[ -z "${CREDENTIALS_DIR}" ]]; then fail_rehearsal "is not an archive of ${HOST}"; fi
   for voter in ${BACKUP_VOTERS}; do
@@ -82,7 +82,7 @@ verify_rehearsed_backup() {
 
 # Restores the backup into a temporary directory, and starts etcd on it, on loopback. The arguments are further options
 # for etcdutl.
-restore_rehearsed_backup() {
+restore_backup_to_temporary_etcd() {
   local started failure
   started=$(get_uptime)
   remove_rehearsal_data
@@ -103,11 +103,11 @@ restore_rehearsed_backup() {
   RESTORE_SECONDS=$(($(get_uptime) - started))
 }
 
-compare_with_cluster() {
+compare_restore_with_live_cluster() {
   local voters root keys key
   voters=$(get_voters)
   if [[ "${voters}" != "${HOST}" ]]; then fail_rehearsal "restores with the voting members ${voters}"; fi
-  root=$(get_key_root)
+  root=$(get_etcd_key_prefix)
   keys=$(
     etcdctl_timed get --prefix --keys-only "${root}/hosts/"
     etcdctl_timed get --prefix --keys-only "${root}/databases/"
@@ -144,6 +144,6 @@ finish_rehearsal() {
     subject='Its Control Plane'
   fi
   info "${subject} could be recovered today: phases 2 and 3 would take ${RESTORE_SECONDS} s, and ${loss}"
-  needs=$(get_recorded '[.image, (.tools | to_entries[] | select(.value != "") | "\(.key) \(.value)")] - [null] | join(", ")')
+  needs=$(get_backup_metadata '[.image, (.tools | to_entries[] | select(.value != "") | "\(.key) \(.value)")] - [null] | join(", ")')
   if [[ -n "${needs}" ]]; then info "Besides the bundle and the archive, a new machine needs: ${needs}"; fi
 }

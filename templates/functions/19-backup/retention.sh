@@ -43,7 +43,7 @@ get_newest_complete_archive() {
   local files file manifest
   files=$(list_archives)
   while IFS= read -r file; do
-    if [[ -z "${file}" ]] || ! is_read_by_tar tar -xOf "${file}" --occurrence manifest.json; then continue; fi
+    if [[ -z "${file}" ]] || ! is_tar_archive_readable tar -xOf "${file}" --occurrence manifest.json; then continue; fi
     manifest=$(tar -xOf "${file}" --occurrence manifest.json)
     # shellcheck disable=SC2016  # a jq variable
     if is_true -n --arg manifest "${manifest}" '($manifest | try fromjson.missing catch null) == ""'; then

@@ -7,7 +7,7 @@ get_install_directory() {
   local name="$1"
   local parent existing
   for parent in /usr/local/lib /opt /var/lib; do
-    existing=$(get_existing_parent "${parent}")
+    existing=$(get_nearest_existing_directory "${parent}")
     if [[ -w "${existing}" ]]; then
       echo "${parent}/${name}"
       return
@@ -19,7 +19,7 @@ get_install_directory() {
 # Requires that /etc/systemd/system is writable.
 require_writable_unit_directory() {
   local existing
-  existing=$(get_existing_parent /etc/systemd/system)
+  existing=$(get_nearest_existing_directory /etc/systemd/system)
   if [[ ! -w "${existing}" ]]; then die 78 '/etc/systemd/system is read-only' 'use the cron lines in RUNBOOK.md'; fi
 }
 
@@ -73,7 +73,7 @@ END
 }
 
 # Writes standard input to a unit file. The "install" of uutils cannot replace a file with the contents of a pipe.
-write_unit() {
+write_systemd_unit() {
   local unit="$1"
   cat >"${SCRATCH}/unit"
   # Change: write /etc/systemd/system/${unit}
@@ -82,7 +82,7 @@ write_unit() {
 
 enable_timers() {
   local name="$1" directory="$2" backup_calendar="$3" rehearsal_calendar="$4"
-  write_unit "${name}@.service" <<END
+  write_systemd_unit "${name}@.service" <<END
 [Unit]
 Description=Control Plane backup job on ${HOST}: %i
 Wants=network-online.target
@@ -106,7 +106,7 @@ END
 # Writes the timer unit for a job. Its random delay keeps the servers from all running the job at the same time.
 write_timer() {
   local name="$1" job="$2" calendar="$3"
-  write_unit "${name}-${job}.timer" <<END
+  write_systemd_unit "${name}-${job}.timer" <<END
 [Unit]
 Description=Control Plane backup timer on ${HOST}: ${job}
 

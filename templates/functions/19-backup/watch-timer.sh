@@ -5,7 +5,7 @@ install_watch_timer() {
   # Change: write {/usr/local/lib,/opt,/var/lib}/${name}/{before/watch.sh,run-watch.sh}
   run write_file "${directory}/before/watch.sh" <"${SELF%/*}/watch.sh"
   write_watch_runner "${directory}/run-watch.sh"
-  write_unit "${name}-watch.service" <<END
+  write_systemd_unit "${name}-watch.service" <<END
 [Unit]
 Description=Control Plane quorum and backup checks on ${HOST}
 
@@ -14,7 +14,7 @@ Type=oneshot
 ExecStart=/bin/bash ${directory}/run-watch.sh
 TimeoutStartSec=2min
 END
-  write_unit "${name}-watch.timer" <<END
+  write_systemd_unit "${name}-watch.timer" <<END
 [Unit]
 Description=Control Plane monitoring timer on ${HOST}
 

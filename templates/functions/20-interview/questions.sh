@@ -1,5 +1,5 @@
 # Succeeds if the script can prompt: standard input is a terminal, and neither --yes nor --json is given.
-is_attended() { [[ -t 0 && -z "${OPTIONS[--yes]:-}${OPTIONS[--json]:-}" ]]; }
+is_interactive() { [[ -t 0 && -z "${OPTIONS[--yes]:-}${OPTIONS[--json]:-}" ]]; }
 
 is_status_only() { [[ -n "${OPTIONS[--status]:-}${OPTIONS[--json]:-}" ]]; }
 
@@ -40,16 +40,16 @@ ask_for_file() (
     path="${path/#\~\///root/}"
     if [[ "${path}" == '-' && "${default}" == '-' ]]; then break; fi
     if [[ "${path}" != /* ]]; then path="${PWD}/${path}"; fi
-    if is_responding "${path}" && [[ -f "${path}" ]]; then break; fi
+    if is_file_system_responding "${path}" && [[ -f "${path}" ]]; then break; fi
     info 'There is no such file on this machine. Copy it here, or press Ctrl-C to stop.'
   done
   printf '%s\n' "${path}"
 )
 
 # Prints the other hosts that accept no connection.
-list_silent_hosts() {
+list_unreachable_hosts() {
   local host listening
-  listening=$(get_listening 2 "${API_URL_OF[@]}" "${PEER_URL_OF[@]}")
+  listening=$(get_listening_endpoints 2 "${API_URL_OF[@]}" "${PEER_URL_OF[@]}")
   for host in "${HOSTS[@]}"; do
     if [[ "${host}" == "${HOST}" ]] || is_listed "${API_URL_OF["${host}"]}" "${listening}"; then continue; fi
     if ! is_listed "${PEER_URL_OF["${host}"]}" "${listening}"; then echo "${host}"; fi
@@ -59,7 +59,7 @@ list_silent_hosts() {
 # Asks whether each unreachable host will return, be replaced, or be retired (removed without a replacement). A host
 # that the inventory already declares destroyed is skipped, unless it is still a voting member of a cluster with quorum.
 # The inventory describes a loss of quorum, so it does not apply to such a cluster.
-ask_about_hosts() {
+ask_about_lost_hosts() {
   local silent="$1" reattachable="$2" voters="${3:-}"
   local host fate earlier
   local -a open=() fates
@@ -72,13 +72,13 @@ ask_about_hosts() {
   info '  replace    its disk is lost for good, it stays off, and a new machine takes its name'
   info '  retire     it stays off for good, and no machine replaces it'
   if [[ -n "${reattachable}" ]]; then info '  reattach   it is a server, and only its etcd data is damaged'; fi
-  earlier=$(format_decisions)
+  earlier=$(format_lost_host_decisions)
   if [[ -n "${earlier}" ]]; then info "Confirmed earlier in this recovery, and kept if you press Enter: ${earlier// /, }"; fi
   for host in "${open[@]}"; do
     fates=(return replace retire)
     if is_listed "${host}" "${reattachable}"; then fates+=(reattach); fi
-    fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" "${FATE_OF["${host}"]:-return}" "${fates[@]}")
-    if [[ "${fate}" != 'return' || -n "${FATE_OF["${host}"]:-}" ]]; then record_answer "--${fate}" "${host}"; fi
+    fate=$(ask_to_choose "${host} (${ADDRESSES_OF["${host}"]%% *})" "${LOST_HOST_ACTION_OF["${host}"]:-return}" "${fates[@]}")
+    if [[ "${fate}" != 'return' || -n "${LOST_HOST_ACTION_OF["${host}"]:-}" ]]; then record_answer "--${fate}" "${host}"; fi
   done
 }
 

@@ -1,4 +1,4 @@
-# Summarizes the recovery's records in etcd for recover.sh. Reads the result of read_records, and prints
+# Summarizes the recovery's records in etcd for recover.sh. Reads the result of read_etcd_database_state, and prints
 # seven fields, separated by semicolons:
 #   1   the client hosts that have a quarantined instance
 #   2   the retired hosts, which no machine will replace

@@ -74,7 +74,7 @@ test('every shared function is shown once, and every link to one leads to a scri
 });
 
 test.each([
-  [/quorum, on the usual path/u, ['require_quorum_lost', 'revive_swarm', 'hold_promotions']],
+  [/quorum, on the usual path/u, ['require_quorum_lost', 'revive_swarm', 'block_unsafe_promotions']],
   [/quorum, on other paths/u, ['create_swarm', 'apply_new_address', 'load_backup']],
   [/promotion, on the usual path/u, ['lift_promotion_holds']],
   [/row repair/u, ['change_nodes']],
@@ -167,7 +167,7 @@ test('what a total loss needs is part of its usual recovery', () => {
     ({ path }) => path === 'REVIEW.html',
   );
   expect(listShownFunctions(review?.text ?? '', /on the usual path/u)).toEqual(
-    expect.arrayContaining(['load_backup', 'require_stack_source', 'create_swarm']),
+    expect.arrayContaining(['load_backup', 'require_usable_stack_file', 'create_swarm']),
   );
 });
 

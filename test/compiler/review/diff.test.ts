@@ -157,8 +157,8 @@ const byHand = (path: string, change: (text: string) => string) => {
 test.each<readonly [string, () => string, string]>([
   [
     'a command',
-    () => byHand(first, (text) => text.replace('set_marker old-logins', 'set_marker other')),
-    `  command set_marker changed in 1 script: ${first}\n    - `,
+    () => byHand(first, (text) => text.replace('create_marker_file old-logins', 'create_marker_file other')),
+    `  command create_marker_file changed in 1 script: ${first}\n    - `,
   ],
   [
     'a command more',
@@ -167,8 +167,8 @@ test.each<readonly [string, () => string, string]>([
   ],
   [
     'a guard less',
-    () => byHand(first, (text) => text.replace('\n  require_this_machine\n', '\n')),
-    `  check require_this_machine removed in 1 script: ${first}\n`,
+    () => byHand(first, (text) => text.replace('\n  require_expected_host_and_tools\n', '\n')),
+    `  check require_expected_host_and_tools removed in 1 script: ${first}\n`,
   ],
   [
     'a value',
@@ -185,7 +185,7 @@ test.each<readonly [string, () => string, string]>([
     () =>
       byHand(first, (text) =>
         text.replace(
-          /^( {2}require_this_machine\n)( {2}.*\n)/mu,
+          /^( {2}require_expected_host_and_tools\n)( {2}.*\n)/mu,
           (_, a: string, b: string) => b + a,
         ),
       ),

@@ -49,7 +49,7 @@ async function startDatabase(...nodes: readonly ('n1' | 'n2' | 'n3')[]) {
     `SELECT setval('single_writer_id_seq', 20), setval('orders_id_seq', ${nodes.length * 1_000_000 + 49})`,
   );
   const complete = (node: string) => database.call('re-add-host-1', `complete_node db1 ${node}`);
-  const backUp = () => database.call('snapshot', 'record_baselines');
+  const backUp = () => database.call('snapshot', 'save_metadata_of_databases');
   return { ...database, complete, backUp };
 }
 
@@ -168,7 +168,7 @@ test('a materialized view is filled even if that takes longer than a query may',
   await rebuild('n2');
   const result = await call(
     're-add-host-1',
-    'query_instance() { query_within 5 "$@"; }; complete_node db1 n2',
+    'query_instance() { query_with_timeout 5 "$@"; }; complete_node db1 n2',
   );
   expectExit(result, 0, 'Refreshing the materialized views of n2');
   expect(result.output).not.toContain('no answer in time');
@@ -226,7 +226,7 @@ test('a copy gets its settings and grants back, and what else only the lost node
     'n2',
     `${locally} CREATE DATABASE reports; CREATE ROLE auditor; CREATE INDEX ON t (note); ALTER SYSTEM SET jit = off`,
   );
-  expectExit(await call('snapshot', 'record_baselines'), 0);
+  expectExit(await call('snapshot', 'save_metadata_of_databases'), 0);
   sql('n1', `${locally} ALTER DATABASE app SET lock_timeout = '8s'`);
   await rebuild('n2');
   // As each of the Control Plane's updates does.
@@ -254,7 +254,7 @@ test('a table that is created after a node has been completed is no alarm', {
   const { sql, replicate, rebuild, call, verify } = await startNodes('n1', 'n2');
   await replicate('n1', 'CREATE TABLE t (id int PRIMARY KEY)');
   await rebuild('n2');
-  expectExit(await call('re-add-host-1', 'complete_node db1 n2; record_baseline db1'), 0);
+  expectExit(await call('re-add-host-1', 'complete_node db1 n2; save_node_metadata db1'), 0);
   await replicate('n1', 'CREATE TABLE later (id serial PRIMARY KEY); INSERT INTO later VALUES (1)');
   sql('n1', "SELECT nextval('later_id_seq')");
   expectExit(await verify(), 0, /db1 +ok/u);

@@ -7,7 +7,7 @@ import { startSurvivors } from '../rows/survivors.ts';
 import { hasSpock, startNodes } from './nodes.ts';
 
 const locally = 'SET spock.enable_ddl_replication = off;';
-const rehearse = 'LIVE_KEYS=/databases/db1; check_rebuilds; echo "unrebuildable: $UNREBUILDABLE."';
+const rehearse = 'LIVE_KEYS=/databases/db1; check_nodes_can_be_rebuilt; echo "unrebuildable: $UNREBUILDABLE."';
 const films = `CREATE TABLE films (id int PRIMARY KEY, title text, upper text GENERATED ALWAYS AS (upper(title)) STORED);
   INSERT INTO films VALUES (1, 'a')`;
 
@@ -86,7 +86,7 @@ test('a generated column is left out while its table is copied, and no node miss
     'n1',
     "INSERT INTO films VALUES (2, 'b'); UPDATE films SET title = 'c' WHERE id = 1",
   );
-  const finish = 'complete_node db1 n2; remove_column_lists db1';
+  const finish = 'complete_node db1 n2; remove_temporary_column_lists db1';
   expectExit(await call('re-add-host-1', finish), 0);
   await replicate('n1', "INSERT INTO films VALUES (3, 'd')");
   for (const node of ['n1', 'n2', 'n3'] as const) {
@@ -127,7 +127,7 @@ test('a slot without a subscriber is reported, and dropped if the Control Plane 
 
   // The fake API says how Spock would spell the name, which is all that decides whether to look.
   const drop = `load_databases; sed -i 's/"app"/"my-app"/' "$SCRATCH/databases/db1/database.json"
-    correct_slots db1 n1,n3`;
+    fix_misnamed_replication_slots db1 n1,n3`;
   expect(cluster.database.spec.database_name).toBe('app');
   expectExit(await call('re-add-host-1', drop), 0);
   expect(sql('n2', 'SELECT slot_name FROM pg_replication_slots')).toBe('spk_app_n2_sub_n2_n1');

@@ -40,7 +40,7 @@ async function startWithLaggingReplica(
       "SELECT wait_event LIKE 'Recovery%' FROM pg_stat_activity WHERE backend_type = 'startup'";
     await nodes.waitUntil('n1b', isIdle, 't');
     nodes.describe('n1b', 'n2');
-    expectExit(await call('promote', `park_slots db1:n1 ${idOf('n1b')} true`), 0);
+    expectExit(await call('promote', `rename_slots_before_promotion db1:n1 ${idOf('n1b')} true`), 0);
     cluster.etcd.set('/patroni/db1:n1/leader', idOf('n1b'));
     sql('n1b', 'SELECT pg_promote()');
   }
@@ -141,7 +141,7 @@ test.skipIf(hasSpock)(
     const { start, stop, promote, finish, verifyAndApprove, sql, call } =
       await startWithLaggingReplica('without slots');
     const mayRepair = (nodes: string) =>
-      call('remove-host-2', `require_checked_promotions db1 '${nodes}'`);
+      call('remove-host-2', `require_promotions_finished db1 '${nodes}'`);
     stop('n2');
     await promote();
     expectExit(await finish(), 0);
@@ -256,7 +256,7 @@ test('a node whose primary was added after it can connect to itself again', asyn
     ]);
   expect(connect).toThrow('failed');
 
-  const result = await call('re-add-host-1', 'extend_own_addresses db1; extend_own_addresses db1');
+  const result = await call('re-add-host-1', 'update_spock_local_dsns db1; update_spock_local_dsns db1');
   expectExit(result, 0);
   expect(result.output).not.toContain('WARNING');
   expect(getAddress()).toContain(
@@ -299,7 +299,7 @@ test('a replica whose slots Postgres synchronizes is refused before any of them 
   };
   await expect.poll(advanceAndSync, { timeout: 20_000 }).toMatch(/1$/u);
   expectExit(
-    await call('promote', `park_slots db1:n1 ${idOf('n1b')} true || echo refused`),
+    await call('promote', `rename_slots_before_promotion db1:n1 ${idOf('n1b')} true || echo refused`),
     0,
     /Postgres synchronizes them.*refused/su,
   );
@@ -325,7 +325,7 @@ test('a promotion waits for no synchronous standby, but says that applications d
     't',
   );
   describe('n1b', 'n2');
-  expectExit(await call('promote', `park_slots db1:n1 ${idOf('n1b')} true`), 0);
+  expectExit(await call('promote', `rename_slots_before_promotion db1:n1 ${idOf('n1b')} true`), 0);
   cluster.etcd.set('/patroni/db1:n1/leader', idOf('n1b'));
   sql('n1b', 'SELECT pg_promote()');
   expectExit(
@@ -348,7 +348,7 @@ test('a replica is refused while a process that ignores SIGTERM holds one of its
   startLoad('n1b', `SELECT pg_catalog.pg_create_logical_replication_slot('${slot}', 'pgoutput');`);
   await waitUntil('n1b', 'SELECT count(active_pid) FROM pg_replication_slots', '1');
   const holder = Number(sql('n1b', 'SELECT active_pid FROM pg_replication_slots'));
-  const park = `park_slots db1:n1 ${idOf('n1b')} true`;
+  const park = `rename_slots_before_promotion db1:n1 ${idOf('n1b')} true`;
   process.kill(holder, 'SIGSTOP');
   const refusal = await call('promote', `${park} || echo refused`);
   process.kill(holder, 'SIGCONT');

@@ -165,7 +165,7 @@ test('a delayed replica says so, and is promoted only by its name', async () => 
   stop('n1', 'immediate');
   const instances = [{ id: idOf('n1b'), host: 'host-1', is_registered: true }];
   const node = JSON.stringify({ scope: 'db1:n1', database: 'db1', fenced: [], instances });
-  const assess = `get_held_node() { echo '${node}'; }; report_hold "$(assess_hold db1:n1)"`;
+  const assess = `get_held_node() { echo '${node}'; }; report_promotion_decision "$(decide_held_node_promotion db1:n1)"`;
   expectExit(await call('promote', assess), 0, 'delayed by recovery_min_apply_delay');
   expectExit(await call('promote', `OPTIONS[--promote]=${idOf('n1b')}; ${assess}`), 0, 'Promoting');
 });
@@ -177,7 +177,7 @@ test('Spock 6 is refused by its version', async () => {
     'n1',
     `UPDATE pg_extension SET extname = 'spock', extversion = '6.0.0' WHERE extname = '${extension}'`,
   );
-  const result = await call('promote', `park_slots db1:n1 ${idOf('n1')} true || echo refused`);
+  const result = await call('promote', `rename_slots_before_promotion db1:n1 ${idOf('n1')} true || echo refused`);
   expectExit(result, 0, /because it runs Spock 6.0.0.*refused/su);
   expect(sql('n1', 'SELECT slot_name FROM pg_replication_slots')).toBe(slot);
 });

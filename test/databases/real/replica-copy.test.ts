@@ -11,7 +11,7 @@ test('the copy of a replica does not wait for a spread checkpoint', async () => 
   cluster.etcd.set('/patroni/db1:n1/members/new', '{"state": "creating replica"}');
   // At a tenth of a second for each dirty buffer, its checkpoint would take minutes.
   sql('n1', 'CREATE TABLE dirty (n int); INSERT INTO dirty SELECT generate_series(1, 400000)');
-  const endWait = () => call('re-add-host-1', 'end_wait_for_checkpoint db1');
+  const endWait = () => call('re-add-host-1', 'speed_up_base_backup_checkpoint db1');
 
   const findCheckpoint = () => sql('n1', 'SELECT checkpoint_lsn FROM pg_control_checkpoint()');
   const before = findCheckpoint();

@@ -12,7 +12,7 @@ test('on systemd, the pg_service.conf of every primary follows the hosts that ha
   const { cluster, call, write } = await startHost('systemd');
   storeCertificates(cluster);
   const listUpdates = async () => {
-    expectExit(await call('remove-host-3', 'repoint_subscriptions db1'), 0);
+    expectExit(await call('remove-host-3', 'update_subscription_addresses db1'), 0);
     return cluster.commands.filter((command) => command.includes('pg_service.conf'));
   };
   expect(await listUpdates()).toEqual([]);
@@ -21,7 +21,7 @@ test('on systemd, the pg_service.conf of every primary follows the hosts that ha
   expect(updates).toHaveLength(3);
   cluster.failingCommand = 'pg_service.conf';
   expectExit(
-    await call('remove-host-3', 'repoint_subscriptions db1'),
+    await call('remove-host-3', 'update_subscription_addresses db1'),
     0,
     'could not write the new addresses',
   );

@@ -25,7 +25,7 @@ async function crashPrimary(before: string, after: string) {
   stop('n1', 'immediate');
   await $({ cwd: postgresDirectory })`ln -s n1 pgdata`;
   const instance = JSON.stringify({ id: 'old', database: 'db1', timeline: 1, position });
-  const probe = `PATH="${programs}:$PATH" probe_own_commits '${instance}' ${postgresDirectory}`;
+  const probe = `PATH="${programs}:$PATH" probe_diverged_commits '${instance}' ${postgresDirectory}`;
   return {
     position: Number(position),
     wal: join(postgresDirectory, 'n1/pg_wal'),

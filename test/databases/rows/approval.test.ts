@@ -55,7 +55,7 @@ test('verification and an addition ask too, and a terminal can answer', async ()
   site.cluster.etcd.set('plan-recovery/losses/db1/n2', loss);
 
   expectExit(await site.verifyWith('--apply'), 0, /db1 +REPAIR .*--approve \w+/u);
-  const addition = 'read_profiles() { echo n1; }; repair_copies db1 n2';
+  const addition = 'read_node_metadata() { echo n1; }; repair_rows_of_copied_nodes db1 n2';
   expectExit(await site.call('re-add-host-1', addition), 75, 'needs your approval', 'stays closed');
   expectExit(await site.verifyWith('--ask', 'no\n'), 0, 'Apply this plan now', /db1 +REPAIR/u);
   expect(site.rowsOf('n2', 'orders')).toBe('');

@@ -38,7 +38,7 @@ test('verification reads no table unless a node has missed something, and says s
   const status = 'unset "OPTIONS[--apply]"; parse_options --skip-rows; REPORTS=$(assess_databases)';
   const result = await site.call(
     'verify',
-    `${status}; has_action '' "$REPORTS" || report_databases "$REPORTS"`,
+    `${status}; has_requested_action '' "$REPORTS" || report_databases "$REPORTS"`,
   );
   expectExit(result, 0, /db1 +REPAIR .* 1 row of public.orders/u);
   expect(await countRowsRead(site)).toBe(read);

@@ -8,7 +8,7 @@ import { type BashFunction, parseFunctions } from '../../../compiler/bash/functi
 
 /** They only pass a command on, so its call site is that of their caller. */
 const wrappers =
-  /^(jq_\w+|sql_\w+|run|with_timeout|retry_once|is_true|has_match|is_successful|get_response|take_lock|(etcd_)?http_request|api_(request|get)|etcdctl_\w+|read_etcd|docker_(once|retry)|systemctl|get_unit_property|probe_port|is_listening)$/u;
+  /^(jq_\w+|sql_\w+|run|with_timeout|retry_once|is_true|has_match|is_successful|get_output_allowing_failure|take_lock|(etcd_)?http_request|api_(request|get)|etcdctl_\w+|read_etcd|docker_(once|retry)|systemctl|get_unit_property|probe_port|is_listening)$/u;
 
 /** Every program of the fake machines, except those that strike.bash leaves alone. */
 const programs = new Set(

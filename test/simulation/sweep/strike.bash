@@ -25,7 +25,7 @@ fi
 # Succeeds if this site is to fail now. What runs while a script exits reads nothing for the recovery.
 sweep_reach() {
   local site="$1"
-  if [[ " ${FUNCNAME[*]} " == *' '@(clean_up|report_silence|report_failure)' '* ]]; then return 1; fi
+  if [[ " ${FUNCNAME[*]} " == *' '@(clean_up|print_still_working_notices|report_failed_command)' '* ]]; then return 1; fi
   if [[ -z "${SWEEP_ARMED}" ]]; then echo "${site}" >>"${SWEEP_SITES:-${SWEEP}/sites}"; fi
   [[ "${site}" == "${SWEEP_ARMED}" ]] && (set -C && : >"${SWEEP}/struck") 2>/dev/null
 }
@@ -45,7 +45,7 @@ sweep_print_half() {
 sweep_subshell() {
   local site="$1" has_output="${2:-}"
   # What a missing answer does depends on the question.
-  if [[ "${FUNCNAME[1]}" == 'ask_each' ]]; then site+=" ${ask[0]}"; fi
+  if [[ "${FUNCNAME[1]}" == 'query_each_in_parallel' ]]; then site+=" ${ask[0]}"; fi
   if ! sweep_reach "${site}"; then return 0; fi
   if [[ "${SWEEP_MODE}" != 'killed' ]]; then sweep_complain bash && exit 1; fi
   if [[ -z "${has_output}" ]]; then kill -KILL "${BASHPID}"; fi

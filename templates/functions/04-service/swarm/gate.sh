@@ -1,8 +1,8 @@
 # Keeps a lost server's Control Plane from starting with its old etcd data, by adding a gate to its Swarm service. The
 # gate is a bind mount of a directory that exists only after the recovery script on that server has created it. Until
 # then the task fails and Swarm retries it, so it starts as soon as the directory exists. The service's original
-# settings are saved in labels, from which ungate_service restores them.
-gate_service() {
+# settings are saved in labels, from which update_and_unblock_service restores them.
+block_start_until_recovered() {
   local service="$1" data_dir="$2" recovery_id="$3"
   local gate="${data_dir}/plan-recovery/joined/${recovery_id}"
   local settings saved_delay delay mode limits limit
@@ -29,7 +29,7 @@ get_saved_restart_delay() {
 
 # Updates a Swarm service with the given options. If the service has a gate (the bind mount that keeps it from starting
 # with old data), also removes the gate and restores the original settings.
-ungate_service() {
+update_and_unblock_service() {
   local service="$1"
   local saved_delay saved_mode limits limit
   local -a changes=("${@:2}")
@@ -68,7 +68,7 @@ scale_down_hosts() {
   if ((${#scales[@]} > 0)); then run docker_retry service scale --detach "${scales[@]}"; fi
 }
 
-ungate_other_servers() {
+unblock_and_stop_other_servers() {
   local host
-  for host in "${OTHER_SERVERS[@]}"; do retire_service "${SERVICE_OF["${host}"]}"; done
+  for host in "${OTHER_SERVERS[@]}"; do disable_removed_host_service "${SERVICE_OF["${host}"]}"; done
 }

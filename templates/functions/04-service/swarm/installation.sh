@@ -22,8 +22,8 @@ list_tls_files() {
   mounts=$(jq -c '.Mounts // []' <<<"${container}") || return
   config=$(get_config_path "${container}") || return
   {
-    jq -r '.Config.Env[]?' <<<"${container}" | filter_tls_variables || return
-    if [[ -n "${config}" ]]; then list_configured_files "${config}"; fi
+    jq -r '.Config.Env[]?' <<<"${container}" | extract_tls_paths_from_env || return
+    if [[ -n "${config}" ]]; then list_tls_files_in_config "${config}"; fi
   } | map_container_paths "${mounts}"
 }
 

@@ -19,7 +19,7 @@ set_service_address() {
 # node's address is still valid if the Swarm runs on a separate network that has not changed.
 has_stale_swarm_address() {
   local address docker_root
-  is_relocating || return 1
+  has_own_address_changed || return 1
   address=$(get_docker_info .Swarm.NodeAddr) || abort
   if [[ -z "${address}" ]]; then
     docker_root=$(get_docker_info .DockerRootDir) || abort
@@ -47,7 +47,7 @@ restart_running_instance() {
 
 # Passes a patroni.yaml through unchanged. Only on systemd does pg_hba need editing when a host's IP address changes: on
 # Swarm, Postgres instances connect over their database's own network, whose addresses stay the same.
-admit_moved_hosts() { cat; }
+allow_new_addresses_in_pg_hba() { cat; }
 
 # Does nothing on Swarm. A Postgres instance's certificate needs no renewal when its host's IP address changes, because
 # it contains only the instance's name on the database's network.

@@ -65,7 +65,7 @@ start_client_service() {
   if [[ "${node_state}" != 'ready' ]]; then
     if ! is_machine_answering "${API_URL_OF["${host}"]}"; then info "${host} does not answer. If it is off, power it on now"; fi
     if ! poll_until "${DEADLINE_SWARM}" "the Swarm node of ${host}" 'ready.*' probe_client_node "${host}"; then
-      offer=$(offer_removal "${host}" ". Only if it is lost for good: bash recover.sh --replace ${host}")
+      offer=$(print_host_removal_advice "${host}" ". Only if it is lost for good: bash recover.sh --replace ${host}")
       die_timed_out "${host} is not a ready node of this Swarm" \
         "start it and run bash recover.sh there, then run this script again${offer}"
     fi
@@ -90,9 +90,9 @@ move_client_service() {
   if [[ "${image}" == *@* ]] && ! is_registry_answering "${image}"; then
     if has_version_tag "${image}" && ! is_registered "${host}"; then
       # Rarely: no registry serves the digest
-      drop_digest "${service}" "${image}"
+      switch_service_to_image_tag "${service}" "${image}"
     else
-      advice=$(describe_version_tagging "${service}")
+      advice=$(print_image_tagging_advice "${service}")
       warn "no registry serves ${image}, so ${service} starts only if ${host} has that digest. If the image there is from docker load, ${advice}"
     fi
   fi
@@ -112,7 +112,7 @@ probe_client_node() {
 }
 
 # Succeeds if a new machine has joined the Swarm for a host whose service is still pinned to the old one.
-has_new_node() {
+has_replacement_swarm_node() {
   local host="$1"
   local pinned state
   pinned=$(with_timeout 3 'docker' service inspect "${SERVICE_OF["${host}"]}" 2>/dev/null | jq -r '
@@ -123,7 +123,7 @@ has_new_node() {
 
 # If the Swarm node of a host's service is ready, prints a phrase that says so, as evidence that the host's original
 # machine is up. Otherwise fails.
-describe_ready_node() {
+describe_if_swarm_node_ready() {
   local host="$1"
   local state
   state=$(probe_service_node "${SERVICE_OF["${host}"]:-none}") || return # needs a Swarm manager with quorum

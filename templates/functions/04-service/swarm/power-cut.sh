@@ -2,7 +2,7 @@
 # Docker's data directory is read from daemon.json rather than "docker info", because Docker may not have started, and
 # takes 20 s to answer without a Swarm leader. The argument is `revival` if the calling script can run "docker swarm
 # init --force-new-cluster", which renews an expired certificate.
-require_sound_machine() {
+require_working_disk_and_clock() {
   local purpose="${1:-}"
   local docker_root='' certificate
   if [[ -f /etc/docker/daemon.json ]]; then
@@ -10,18 +10,18 @@ require_sound_machine() {
   fi
   require_writable_directory "${docker_root:=/var/lib/docker}"
   certificate="${docker_root}/swarm/certificates/swarm-node.crt"
-  if [[ "${purpose}" == 'revival' ]] && can_renew_by_revival "${certificate}"; then
+  if [[ "${purpose}" == 'revival' ]] && can_renew_expired_swarm_cert "${certificate}"; then
     warn "this node's Swarm certificate has expired; if the clock (date) is wrong, stop and set it first. Do not restart Docker or this machine: reviving the Swarm renews the certificate, but only while this manager is still running"
     return
   fi
-  require_clock_within "${certificate}" \
+  require_clock_in_cert_validity "${certificate}" \
     'if it is wrong, set the clock (timedatectl), systemctl restart docker, then run this script again. If the clock is right, do not restart Docker: see errors.md'
 }
 
 # Succeeds if the Swarm certificate has expired, but this manager is still running. A Swarm without a leader renews no
 # certificates. "docker swarm init --force-new-cluster" accepts an expired certificate, but needs a running manager, and
 # Docker cannot restart its manager with that certificate.
-can_renew_by_revival() {
+can_renew_expired_swarm_cert() {
   local certificate="$1"
   local end now DOCKER_INFO
   if ! is_certificate "${certificate}"; then return 1; fi
@@ -35,16 +35,16 @@ can_renew_by_revival() {
 
 # Exits if a service has a node.hostname constraint that this machine does not match, for example after being renamed.
 # Swarm would not start the service here. Takes the output of "docker service inspect".
-require_placement_here() {
+require_placement_matches_host() {
   local service="$1"
   local constraints
   if [[ "${service}" != *node.hostname* ]]; then return 0; fi
   constraints=$(jq -r '.[0].Spec.TaskTemplate.Placement.Constraints[]?' <<<"${service}")
-  require_host_name_in "${constraints}"
+  require_hostname_constraints_met "${constraints}"
 }
 
 # Exits if a node.hostname placement constraint does not match this machine's host name. Like Swarm, this ignores case.
-require_host_name_in() {
+require_hostname_constraints_met() {
   local constraints="$1"
   local constraint wanted current node DOCKER_INFO="${DOCKER_INFO:-}"
   if [[ -z "${DOCKER_INFO}" ]]; then load_docker_info; fi
@@ -60,8 +60,8 @@ require_host_name_in() {
 }
 
 # Requires that the service of a returning host is not placed by a former host name, if the Swarm can be asked.
-require_returning_placement() {
+require_own_service_placeable() {
   local service
   service=$(probe_own_service) || return 0 # needs a Swarm manager with quorum
-  require_placement_here "${service}"
+  require_placement_matches_host "${service}"
 }

@@ -4,7 +4,7 @@ is_in_registry() {
   local image="$1" seconds="${2:-30}"
   http_request "${seconds}" -f -o /dev/null --unix-socket "${DOCKER_SOCKET}" \
     "http://docker/distribution/${image}/json" && return 0
-  is_peer_failure || abort
+  is_http_or_network_error || abort
   return 1
 }
 
@@ -14,7 +14,7 @@ is_registry_answering() {
   local image="$1"
   local http_status
   http_status=$(http_request 15 -o /dev/null -w '%{http_code}' --unix-socket "${DOCKER_SOCKET}" \
-    "http://docker/distribution/${image}/json") || is_peer_failure || abort
+    "http://docker/distribution/${image}/json") || is_http_or_network_error || abort
   is_one_of "${http_status}" 200 401 403
 }
 
@@ -38,7 +38,7 @@ has_version_tag() {
 
 # Makes a service refer to its image by tag alone. `docker stack deploy` pins a service to a digest, but an image from
 # `docker load` has only its tags. The caller must check that the tag names a version.
-drop_digest() {
+switch_service_to_image_tag() {
   local service="$1" image="$2"
   info "No registry serves ${image}, so ${service} now uses the tag alone"
   # Change: docker service update --no-resolve-image --image <its tag> ${service}
@@ -47,7 +47,7 @@ drop_digest() {
 
 # Prints instructions for running a service on an image from `docker load`. They are needed if the service's tag, such
 # as "latest", does not name a version, because a loaded image has no digest to identify it.
-describe_version_tagging() {
+print_image_tagging_advice() {
   local service="$1"
   local command="docker service update --detach --no-resolve-image --image NAME:VERSION ${service}"
   echo "make sure that the loaded image has the cluster's version, tag it as NAME:VERSION, and run on a manager: ${command}"

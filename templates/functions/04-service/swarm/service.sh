@@ -24,7 +24,7 @@ get_start_command() { echo "docker service scale --detach ${SERVICE}=1"; }
 
 # Requires that the Control Plane's service has the inventory's data directory and ports. On other ports, a healthy
 # cluster looks like a lost one, and another directory can be a copy that was left behind when the data was moved.
-require_service_as_planned() {
+require_service_matches_inventory() {
   local container service
   container=$(get_latest_container)
   if [[ -z "${container}" ]]; then
@@ -33,7 +33,7 @@ require_service_as_planned() {
     service=$(probe_own_service) || return 0
     container=$(jq_describe_planned_container -c <<<"${service}")
   fi
-  require_container_as_planned "${container}"
+  require_container_matches_inventory "${container}"
 }
 
 # Prints this host's service as "docker service inspect" does. It does not wait for the Swarm to find a leader.
@@ -45,26 +45,26 @@ require_startable_service() {
   local service container
   service=$(docker_retry service inspect "${SERVICE}")
   container=$(jq_describe_planned_container -c <<<"${service}")
-  require_container_as_planned "${container}"
-  require_placement_here "${service}"
+  require_container_matches_inventory "${container}"
+  require_placement_matches_host "${service}"
 }
 
-require_container_as_planned() {
+require_container_matches_inventory() {
   local container="$1"
   local sources environment config
   sources=$(jq -r '.Mounts[].Source' <<<"${container}")
-  if [[ "${sources}" != *'{{'* ]] && ! has_data_dir_among "${sources}"; then # skip paths with a Swarm template
+  if [[ "${sources}" != *'{{'* ]] && ! has_mount_covering_data_dir "${sources}"; then # skip paths with a Swarm template
     die 78 "${SERVICE} does not mount ${DATA_DIR}, only: ${sources}" 'correct the inventory, and compile again'
   fi
   environment=$(jq -r '.Config.Env[]' <<<"${container}")
-  require_planned_data_dir "${container}" "${environment}"
+  require_data_dir_matches_inventory "${container}" "${environment}"
   config=$(get_config_path "${container}")
-  require_planned_ports "${SERVICE}" "${environment}" "${config}"
+  require_ports_match_inventory "${SERVICE}" "${environment}" "${config}"
 }
 
 # Checks PGEDGE_DATA_DIR as well as the mounts. If the service mounts a parent directory and the data has moved within
 # that parent, the inventory's path is still mounted, but may contain an old copy.
-require_planned_data_dir() {
+require_data_dir_matches_inventory() {
   local container="$1" environment="$2"
   local path mounts actual planned
   path=$(sed -n 's/^PGEDGE_DATA_DIR=//p' <<<"${environment}" | tail -n 1)
@@ -80,7 +80,7 @@ require_planned_data_dir() {
 }
 
 # Compares the Control Plane's ports with the inventory. The NAME=VALUE lines override the configuration file.
-require_planned_ports() {
+require_ports_match_inventory() {
   local subject="$1" environment="$2" config="$3"
   local key variable port
   local -A planned=([http.port]="${API_URL##*:}")
@@ -110,7 +110,7 @@ get_config_path() {
   map_container_paths "${mounts}" <<<"${path}"
 }
 
-has_data_dir_among() {
+has_mount_covering_data_dir() {
   local sources="$1"
   local data_dir source resolved
   data_dir=$(realpath -m -- "${DATA_DIR}") || abort
@@ -139,13 +139,13 @@ require_service_stopped() {
 stop_service() {
   # Change: docker service scale ${SERVICE}=0
   run docker_retry service scale --detach "${SERVICE}=0"
-  wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" 'run systemctl restart docker here' stopped cancel_tasks
+  wait_for "${DEADLINE_STOP}" "the tasks of ${SERVICE} to stop" 'run systemctl restart docker here' stopped cancel_pending_swarm_tasks
   kill_containers
 }
 
 # Prints stopped if the service has no scheduled task, and otherwise scales it down again. While Swarm replaces a task,
 # it can miss that the service was scaled down, and would start the task 5 s later.
-cancel_tasks() {
+cancel_pending_swarm_tasks() {
   local tasks
   tasks=$(docker_once service ps -q -f desired-state=running -f desired-state=ready "${SERVICE}") || return
   if [[ -z "${tasks}" ]]; then
@@ -168,7 +168,7 @@ kill_containers() {
 
 # Starts this host's Control Plane, and removes any gate that an earlier recovery has left on its service.
 # Change: docker service update --replicas 1 ... ${SERVICE}
-start_service() { ungate_service "${SERVICE}" --replicas 1; }
+start_service() { update_and_unblock_service "${SERVICE}" --replicas 1; }
 
 # Stops the Control Plane of a server that has come back after the recovery. Killing its container is enough, and needs
 # no Swarm manager: the service's gate (a bind mount of a missing directory) keeps Swarm from restarting it.
@@ -184,7 +184,7 @@ start_returning_service() {
   replicas=$(probe_replicas "${SERVICE}") || replicas='' # only a Swarm manager can read a service
   # Rarely: a rollback has scaled it down
   # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE}
-  if [[ "${replicas}" == 0 ]]; then gate_service "${SERVICE}" "${DATA_DIR}" "${recovery_id}"; fi
+  if [[ "${replicas}" == 0 ]]; then block_start_until_recovered "${SERVICE}" "${DATA_DIR}" "${recovery_id}"; fi
   poll_until "${DEADLINE_API}" "the API of ${HOST}" 'serving|uninitialized|swarm error' probe_returning_service || true
   if ! is_one_of "${LAST_STATE}" serving uninitialized 'swarm error'; then require_no_service_error "${SERVICE}"; fi
   if is_one_of "${LAST_STATE}" 'swarm error' 'no container'; then
@@ -240,12 +240,12 @@ stop_service_for_rollback() {
 }
 
 # Keeps the service of a removed host from starting with its old data.
-retire_service() {
+disable_removed_host_service() {
   local service="$1"
   local existing
   existing=$(get_service_names)
   # Change: docker service update --replicas 0 ... ${service}
-  if is_listed "${service}" "${existing}"; then ungate_service "${service}" --replicas 0; fi
+  if is_listed "${service}" "${existing}"; then update_and_unblock_service "${service}" --replicas 0; fi
 }
 
 # Prints `stopped` if another host's Swarm node is ready and its service is scaled to 0, and otherwise what was found
@@ -265,7 +265,7 @@ probe_remote_service() {
 }
 
 # Sets the label plan.recovery on this Swarm node, which tells other hosts that a recovery is in progress here.
-set_recovery_mark() {
+flag_recovery_in_progress() {
   local recovery="$1"
   local node
   node=$(get_docker_info .Swarm.NodeID)
@@ -274,7 +274,7 @@ set_recovery_mark() {
 }
 
 # Removes the recovery label from every node, including an earlier recovery host that was itself lost.
-clear_recovery_mark() {
+clear_recovery_in_progress() {
   local nodes node
   nodes=$(docker_retry node ls --quiet --filter node.label=plan.recovery)
   # Change: docker node update --label-rm plan.recovery <node>

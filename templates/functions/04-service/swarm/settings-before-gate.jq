@@ -1,4 +1,4 @@
-# Reads "docker service inspect", and prints the settings that gate_service will override, so that they can be restored
+# Reads "docker service inspect", and prints the settings that block_start_until_recovered will override, so that they can be restored
 # later. The fields are separated by semicolons: the restart delay that an earlier gate has saved, the current delay,
 # the etcd mode, and OPTION=VALUE for each setting that limits retries. Those limits have to be lifted, because a gated
 # task keeps failing until its host has been recovered, and Swarm must keep retrying it.

@@ -1,6 +1,6 @@
 # Compares the configuration file with the inventory. With another port, a healthy cluster would look lost. With another
 # host ID or etcd mode, this host would join under the wrong identity or role.
-require_config_as_planned() {
+require_config_matches_inventory() {
   local credentials_dir="$1"
   local file="${CONFIG_FILE}" mode='client'
   if is_config_from_backup "${credentials_dir}"; then file="${credentials_dir}/files${CONFIG_FILE}"; fi
@@ -9,19 +9,19 @@ require_config_as_planned() {
       "restore ${HOST}'s configuration, or correct systemd.configFile in the inventory"
   fi
   if is_one_of "${HOST}" "${SERVERS[@]}"; then mode='server'; fi
-  require_setting "${file}" orchestrator systemd unset
-  require_setting "${file}" data_dir "${DATA_DIR}" unset
-  require_setting "${file}" host_id "${HOST}" "${HOSTNAME%%.*}" \
+  require_config_setting "${file}" orchestrator systemd unset
+  require_config_setting "${file}" data_dir "${DATA_DIR}" unset
+  require_config_setting "${file}" host_id "${HOST}" "${HOSTNAME%%.*}" \
     "unless ${CONFIG_FILE} sets host_id, it is the host name. If that has changed, run: hostnamectl set-hostname ${HOST}"
-  require_setting "${file}" http.port "${API_URL##*:}" 3000
-  require_setting "${file}" etcd_mode "${mode}" server
+  require_config_setting "${file}" http.port "${API_URL##*:}" 3000
+  require_config_setting "${file}" etcd_mode "${mode}" server
   if [[ "${mode}" == 'server' ]]; then
-    require_setting "${file}" etcd_server.client_port "${CLIENT_URL##*:}" 2379
-    require_setting "${file}" etcd_server.peer_port "${PEER_URL##*:}" 2380
+    require_config_setting "${file}" etcd_server.client_port "${CLIENT_URL##*:}" 2379
+    require_config_setting "${file}" etcd_server.peer_port "${PEER_URL##*:}" 2380
   fi
 }
 
-require_setting() {
+require_config_setting() {
   local file="$1" key="$2" expected="$3" default="$4"
   local fix="${5:-"set ${key} in ${CONFIG_FILE}, or correct the inventory and compile again"}"
   local actual environment environment_files command_line variable="PGEDGE_${key//./__}"

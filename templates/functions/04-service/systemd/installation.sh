@@ -27,11 +27,11 @@ list_environment_files() {
 
 list_tls_files() {
   local path
-  get_drop_in_setting Environment | xargs -r printf '%s\n' | filter_tls_variables || return
+  get_drop_in_setting Environment | xargs -r printf '%s\n' | extract_tls_paths_from_env || return
   list_environment_files | while IFS= read -r path; do
-    tr -d "\"'" <"${path}" | filter_tls_variables || return
+    tr -d "\"'" <"${path}" | extract_tls_paths_from_env || return
   done || return
-  list_configured_files "${CONFIG_FILE}"
+  list_tls_files_in_config "${CONFIG_FILE}"
 }
 
 get_installed_version() {

@@ -1,8 +1,8 @@
 # Requires that the unit's environment does not fix the former address of a host that has moved.
 # The unit's environment takes precedence over the file that apply_new_address writes.
-require_configurable_address() {
+require_no_old_address_in_unit() {
   local environment
-  if ! is_relocating; then return 0; fi
+  if ! has_own_address_changed; then return 0; fi
   environment=$(get_unit_property Environment)
   if [[ "${environment}" =~ PGEDGE_PEER_ADDRESSES=([^ ,\"]*) && "${BASH_REMATCH[1]}" != "${ADDRESS}" ]]; then
     die 78 "${SERVICE} sets PGEDGE_PEER_ADDRESSES to ${BASH_REMATCH[1]}" \
@@ -31,12 +31,12 @@ restart_running_instance() {
 # from any address, still only with their certificates. Hosts that return later may have new addresses, which this host
 # cannot know yet. A database update would add those addresses, but it first waits for the replicas on those hosts, so
 # the replicas must already be able to connect.
-admit_moved_hosts() { sed -E 's/(hostssl +[a-z]+ +pgedge,patroni_replicator +)[^ ]+( +cert)/\1all\2/'; }
+allow_new_addresses_in_pg_hba() { sed -E 's/(hostssl +[a-z]+ +pgedge,patroni_replicator +)[^ ]+( +cert)/\1all\2/'; }
 
 # Reissues an instance's certificate for a new address, because a replica verifies the address of its primary.
 renew_instance_certificate() {
   local directory="$1"
   local path="${directory}/certificates/postgres/server"
   # Change: write <instance directory>/certificates/postgres/server.crt... (signed for the new address)
-  if has_moved "${HOST}" && ! covers_address "${path}.crt" "${ADDRESS}"; then reissue_certificate "${path}"; fi
+  if has_moved "${HOST}" && ! is_certificate_valid_for "${path}.crt" "${ADDRESS}"; then reissue_certificate "${path}"; fi
 }

@@ -1,2 +1,2 @@
 # Requires that systemd's configuration is writable.
-require_sound_machine() { require_writable_directory /etc/systemd/system; }
+require_working_disk_and_clock() { require_writable_directory /etc/systemd/system; }

@@ -17,7 +17,7 @@ get_start_command() {
 # Requires that systemd can load the Control Plane's unit, that its configuration matches the inventory, and that the
 # Postgres packages are installed.
 # The argument is the data directory or an extracted backup. A backup also contains a configuration file.
-require_service_as_planned() {
+require_service_matches_inventory() {
   local credentials_dir="$1"
   local load_state
   load_state=$(get_unit_property LoadState)
@@ -29,8 +29,8 @@ require_service_as_planned() {
         'install the pgedge-control-plane package, or correct systemd.unit in the inventory'
       ;;
   esac
-  require_config_as_planned "${credentials_dir}"
-  require_configurable_address
+  require_config_matches_inventory "${credentials_dir}"
+  require_no_old_address_in_unit
   require_postgres_packages
 }
 
@@ -112,12 +112,12 @@ stop_service_for_rollback() { stop_service; }
 probe_remote_service() { echo silent; }
 
 # Writes the file plan-recovery/in-progress, which shows an operator who logs in here that a recovery is in progress.
-set_recovery_mark() {
+flag_recovery_in_progress() {
   local recovery="$1"
   run write_file plan-recovery/in-progress <<<"${recovery}"
 }
 
-clear_recovery_mark() { run rm -f -- plan-recovery/in-progress; }
+clear_recovery_in_progress() { run rm -f -- plan-recovery/in-progress; }
 
 # Always fails, because systemd cannot tell whether another machine is up.
-describe_ready_node() { false; }
+describe_if_swarm_node_ready() { false; }

@@ -1,11 +1,11 @@
 # Keeps the Control Planes of these servers from starting on their old etcd data. Each service gets a bind mount of this
 # recovery's gate directory, which does not exist on a host until that host's own script has created it.
-gate_returning_servers() {
+block_start_of_old_servers() {
   local deployed host
   deployed=$(get_deployed_hosts "$@")
   for host in ${deployed}; do
     if ! is_registered "${host}"; then continue; fi
     # Change: docker service update --replicas 1 ... --mount-add <gate> ${SERVICE_OF[$@]} (it cannot start until its own script has run)
-    gate_service "${SERVICE_OF["${host}"]}" "${DATA_DIR_OF["${host}"]}" "${RECOVERY_ID}"
+    block_start_until_recovered "${SERVICE_OF["${host}"]}" "${DATA_DIR_OF["${host}"]}" "${RECOVERY_ID}"
   done
 }

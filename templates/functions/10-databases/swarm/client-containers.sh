@@ -3,16 +3,16 @@
 
 # Prints a container on this host that is attached to the database's network, or nothing if none can be started. Swarm
 # may replace the container at any time, so the result is cached for only a few seconds, or until a query fails.
-get_client_container() (
+get_psql_container() (
   local database="$1" instance="$2"
   local file="${SCRATCH}/client.${database}" lock expiry container
   exec {lock}>>"${file}"
   flock "${lock}" || return # several instances are queried in parallel
-  if ! read -r expiry container <"${file}" || ! is_before "${expiry}"; then
+  if ! read -r expiry container <"${file}" || ! is_before_deadline "${expiry}"; then
     container=$(docker_retry ps --quiet --filter label=pgedge.component=postgres \
       --filter "label=pgedge.database.id=${database}" | sed -n 1p) || return
     # When: the database has no instance on this host
-    if [[ -z "${container}" ]]; then container=$(open_client_service "${database}" "${instance}") || return; fi
+    if [[ -z "${container}" ]]; then container=$(ensure_psql_service "${database}" "${instance}") || return; fi
     expiry=$(($(get_uptime) + 5)) || return
     echo "${expiry} ${container}" >"${file}"
   fi
@@ -22,15 +22,15 @@ get_client_container() (
 # Prints the container of the client service, an idle Swarm service in which this script runs psql. The service is
 # started if necessary, and is removed when this script exits. If it has failed to start once, later calls print nothing
 # instead of trying again.
-open_client_service() {
+ensure_psql_service() {
   local database="$1" instance="$2"
   local client_file="${SHARED_SCRATCH}/client-service.${database}" service container
   : >>"${client_file}"
   if [[ "$(<"${client_file}")" == 'failed' ]]; then return 0; fi
-  service=$(get_client_service_name "${database}") || return
+  service=$(get_psql_service_name "${database}") || return
   container=$(find_service_container "${service}") || return
   if [[ -z "${container}" || "${container}" != "$(<"${client_file}")" ]]; then
-    container=$(start_client_container "${database}" "${instance}" "${service}" "${container}") || container=''
+    container=$(start_psql_container "${database}" "${instance}" "${service}" "${container}") || container=''
     echo "${container:-failed}" >"${client_file}"
   fi
   echo "${container}"
@@ -38,7 +38,7 @@ open_client_service() {
 
 # Prints the name of the idle Swarm service in which this script runs psql. The name uses a hash of the host and the
 # database, because Docker limits names to 63 characters.
-get_client_service_name() {
+get_psql_service_name() {
   local database="$1"
   local digest
   digest=$(sha256sum <<<"${HOST} ${database}") || return
@@ -52,32 +52,32 @@ find_service_container() {
 
 # Starts an idle container for psql, installs the superuser's certificates in it, and prints its id. An existing
 # container is reused: the parent script may have started it, or a killed run may have left it behind.
-start_client_container() {
+start_psql_container() {
   local database="$1" instance="$2" service="$3" container="$4"
   if [[ -z "${container}" ]] || ! is_step_of_another_script; then
     : >"${SHARED_SCRATCH}/own-client-service.${database}"
-    add_exit_hook close_client_services
+    add_exit_hook remove_own_psql_services
   fi
   if [[ -z "${container}" ]]; then
-    create_client_service "${database}" "${service}" || return
+    create_psql_service "${database}" "${service}" || return
     poll_until "${DEADLINE_SWARM}" "a connection to database ${database}" 'container .+|Failed|Rejected' \
-      probe_client_service "${service}" && [[ "${LAST_STATE}" == container* ]] || return
+      probe_psql_service "${service}" && [[ "${LAST_STATE}" == container* ]] || return
     container="${LAST_STATE#container }"
   fi
-  install_certificates "${database}" "${instance}" "${container}" && echo "${container}"
+  install_superuser_certificates "${database}" "${instance}" "${container}" && echo "${container}"
 }
 
-probe_client_service() {
+probe_psql_service() {
   local service="$1"
   local container
   container=$(find_service_container "${service}") || return
   if [[ -n "${container}" ]]; then echo "container ${container}"; else probe_service_task "${service}"; fi
 }
 
-install_certificates() {
+install_superuser_certificates() {
   local database="$1" instance="$2" container="$3"
   local files
-  files=$(get_instance_access "${database}" "${instance}" | awk '{ print $7, $4; print $8, $5; print $9, $6 }') || return
+  files=$(get_instance_credentials "${database}" "${instance}" | awk '{ print $7, $4; print $8, $5; print $9, $6 }') || return
   # shellcheck disable=SC2016  # for the container's shell
   # Change: docker exec --interactive <container> sh -c ... (puts the superuser's certificates into that service's memory)
   docker_once exec --interactive "${container}" sh -c 'umask 077; while read -r to data; do
@@ -87,7 +87,7 @@ install_certificates() {
 # Creates the idle Swarm service in which this script runs psql. The service names its image by ID, because Swarm would
 # contact the registry to resolve a tag, and an unreachable registry would delay the recovery while applications are
 # waiting.
-create_client_service() {
+create_psql_service() {
   local database="$1" service="$2"
   local option_lines image node
   local -a options
@@ -100,7 +100,7 @@ create_client_service() {
   fi
   options[-1]="${image}"
   node=$(docker_retry info --format '{{json .}}' | jq -r .Swarm.NodeID) || return
-  disconnect_database "${database}" || return # a killed script may have left the service, without a container
+  remove_psql_service "${database}" || return # a killed script may have left the service, without a container
   # Change: docker service create --name plan-recovery-query-<id> ... (for psql, until this script exits; even in a dry run)
   docker_retry service create --detach --name "${service}" --no-resolve-image --no-healthcheck \
     --restart-condition none --stop-signal KILL --constraint "node.id==${node}" \
@@ -118,22 +118,22 @@ inspect_postgres_service() {
 
 # Removes the idle Swarm service in which this script runs psql. Docker cannot remove the database's network while that
 # service is attached to it.
-disconnect_database() {
+remove_psql_service() {
   local database="$1"
   local service
-  service=$(get_client_service_name "${database}") || return
+  service=$(get_psql_service_name "${database}") || return
   # Change: docker service rm plan-recovery-query-<id>
   docker_once service rm "${service}" >/dev/null 2>&1 || true
 }
 
-close_client_services() {
+remove_own_psql_services() {
   local file
-  for file in "${SCRATCH}"/own-client-service.*; do disconnect_database "${file##*.}" || return; done
+  for file in "${SCRATCH}"/own-client-service.*; do remove_psql_service "${file##*.}" || return; done
 }
 
 # Runs a command in a temporary service on an instance's host, and prints the output. The service has the instance's
 # image, networks and certificates, but not its data.
-run_beside_instance() (
+run_in_temporary_service() (
   local seconds="$1" database="$2" instance="$3" program="$4" arguments=("${@:5}")
   local service="plan-recovery-query-${database}" ended='Complete|Failed|Rejected'
   local option_lines lock status=0

@@ -26,7 +26,7 @@ remove_database_services() {
   for service_id in ${service_ids}; do run docker_retry service rm "${service_id}"; done
 }
 
-describe_stopping_instances() {
+describe_how_to_stop_instances() {
   local database="$1"
   echo "run \"docker service ls -qf label=pgedge.database.id=${database} | xargs -r docker service rm\""
 }
@@ -35,28 +35,28 @@ can_query_database() { true; }
 
 # Runs queries in one psql session on an instance, which may be on any host, and prints their results. The superuser may
 # only connect from the database's own network, so psql runs there with an instance's certificate, as Spock does.
-query_within() {
+query_with_timeout() {
   local seconds="$1" database="$2" instance="$3" database_name="$4"
   local container connection sql status=0
   local -a psql_command
-  connection=$(get_connection "${database}" "${instance}") || return
-  container=$(get_client_container "${database}" "${instance}") || return
+  connection=$(get_connection_string "${database}" "${instance}") || return
+  container=$(get_psql_container "${database}" "${instance}") || return
   psql_command=(env "PGDATABASE=${database_name}" psql -XAtwq -d "${connection}")
   for sql in "${SQL_CONFIGURE_SESSION}" "${@:5}"; do psql_command+=(-c "${sql}"); done
   if [[ -n "${container}" ]]; then
     with_timeout "${seconds}" 'docker' exec "${container}" "${psql_command[@]}" || status=$?
   else
     # Rarely: this host has neither an instance of the database nor its image
-    run_beside_instance "${seconds}" "${database}" "${instance}" "${psql_command[@]}" || status=$?
+    run_in_temporary_service "${seconds}" "${database}" "${instance}" "${psql_command[@]}" || status=$?
   fi
   if ((status != 0)); then : >"${SCRATCH}/client.${database}"; fi
   return "${status}"
 }
 
-get_connection() {
+get_connection_string() {
   local database="$1" instance="$2"
   local access host port ca certificate key
-  access=$(get_instance_access "${database}" "${instance}") || return
+  access=$(get_instance_credentials "${database}" "${instance}") || return
   read -r _ host port _ _ _ ca certificate key <<<"${access}"
   echo "host=${host} port=${port} sslcert=${certificate} sslkey=${key} sslrootcert=${ca} user=pgedge connect_timeout=10"
 }
@@ -66,8 +66,8 @@ get_connection() {
 dump_instance() {
   local database="$1" instance="$2" database_name="$3" file="$4"
   local connection container
-  connection=$(get_connection "${database}" "${instance}") || return
-  container=$(get_client_container "${database}" "${instance}") || return
+  connection=$(get_connection_string "${database}" "${instance}") || return
+  container=$(get_psql_container "${database}" "${instance}") || return
   if [[ -z "${container}" ]]; then
     echo "this needs the Postgres image of database ${database} on ${HOST}: see the warning above"
     return 1
@@ -84,7 +84,7 @@ list_unresolved_instances() {
   local database="$1" instances="$2"
   local instance error service state
   for instance in ${instances}; do
-    if error=$(query_within 30 "${database}" "${instance}" postgres 2>&1 </dev/null); then continue; fi
+    if error=$(query_with_timeout 30 "${database}" "${instance}" postgres 2>&1 </dev/null); then continue; fi
     if [[ "${error}" != *'could not translate host name'* ]]; then continue; fi
     service=$(docker_retry service ls --quiet --filter "label=pgedge.instance.id=${instance}") || return
     if [[ -z "${service}" ]]; then continue; fi

@@ -15,14 +15,14 @@ restore_database_services() {
     .hosts | map({key: .id, value: .cohort.member_id} | select(IN(.value; $ids / "\n" | .[]))) | from_entries
     ') || die 75 "could not read the hosts from the API at ${RECOVERY_API}" 'run this script again in a minute'
   for database in ${databases}; do
-    restore_database "${database}" "${nodes}"
+    recreate_database_swarm_objects "${database}" "${nodes}"
   done
-  repin_database_services "${nodes}"
+  update_service_node_constraints "${nodes}"
 }
 
 # Updates the placement constraints of the databases' services. A host that has left the Swarm and joined it again has a
 # new Swarm node id, but its services are still pinned to the old id and cannot start.
-repin_database_services() {
+update_service_node_constraints() {
   local nodes="$1"
   local changes service old_constraint new_constraint
   changes=$(get_database_services | jq -r --argjson nodes "${nodes}" '
@@ -36,10 +36,10 @@ repin_database_services() {
   done <<<"${changes}"
 }
 
-restore_database() {
+recreate_database_swarm_objects() {
   local database="$1" nodes="$2"
   local resources stopped networks services requests kind name body
-  resources=$(get_database_resources "${database}") || die_unreadable "${database}"
+  resources=$(get_database_resources "${database}") || die_database_unreadable "${database}"
   if [[ "${resources}" == '{}' ]]; then return 0; fi
   stopped=$(list_stopped_instances "${database}")
   networks=$(docker_retry network ls --format '{{.Name}}')

@@ -1,10 +1,10 @@
 # Stops and starts the Postgres instances of a Swarm cluster, and reads the WAL of a stopped one.
 
 # There is nothing to check on Swarm: a manager can scale the instances of every host, even of a host that is off.
-require_instance_control() { :; }
+require_can_stop_instance() { :; }
 
 # Prints the host from which a script can restart an instance. On Swarm that is the recovery host, which is a manager.
-get_controlling_host() { echo "${RECOVERY_HOST}"; }
+get_host_that_can_restart_instance() { echo "${RECOVERY_HOST}"; }
 
 get_instance_service() {
   local instance="$1"
@@ -37,7 +37,7 @@ restart_instance() {
   run docker_once service update --force --detach --no-resolve-image "${service}"
 }
 
-describe_restarting_instance() {
+describe_how_to_restart_instance() {
   local instance="$1"
   echo "run \"docker service ls -qf label=pgedge.instance.id=${instance}" \
     "| xargs docker service update --force --no-resolve-image\""
@@ -49,7 +49,7 @@ read_wal() {
   local database image
   local mount="type=bind,\"source=${directory//\"/\"\"}\",target=/opt/pgedge/data,readonly" # a CSV record
   database=$(jq -r .database <<<"${instance}") || return
-  image=$(retry_once get_stored_value "/resource_state/${database}" | jq -ner --argjson instance "${instance}" '
+  image=$(retry_once get_control_plane_etcd_value "/resource_state/${database}" | jq -ner --argjson instance "${instance}" '
     input.state.resources
     | .["swarm.postgres_service_spec"][$instance.id].attributes.spec.TaskTemplate.ContainerSpec.Image') \
     || return 255 # pg_waldump never exits with 255, so the caller can tell this failure apart

@@ -3,7 +3,7 @@
 
 # Exits if the spec names an image explicitly and the registry does not answer. Each host of the database looks such an
 # image up in the registry before it accepts an update.
-require_spec_images() {
+require_registry_for_spec_images() {
   local database="$1" request_file="$2"
   local images hosts
   images=$(jq -r '[.spec | ., .nodes[] | .orchestrator_opts.swarm.image | values] | unique[]' "${request_file}") || return
@@ -14,7 +14,7 @@ require_spec_images() {
 
 # Exits unless the registry serves the database's images. A node that is dropped has to be added again later, and the
 # host of the new instance will then pull its image.
-require_node_images() {
+require_registry_for_node_images() {
   local database="$1" hosts="$2"
   local images
   images=$(docker_retry service ls --filter "label=pgedge.database.id=${database}" --format '{{.Image}}' | sort -u)

@@ -1,3 +1,3 @@
 # There is nothing to do on Swarm: Spock's connection strings use DNS names on the database's own network, and those
 # names stay valid when a host moves to a new address.
-repoint_subscriptions() { :; }
+update_subscription_addresses() { :; }

@@ -14,9 +14,9 @@ list_deployed_databases() { list_patroni_databases; }
 remove_database_services() { :; }
 
 # There is nothing to disconnect on systemd, where no connection outlasts its query.
-disconnect_database() { :; }
+remove_psql_service() { :; }
 
-describe_stopping_instances() {
+describe_how_to_stop_instances() {
   local database="$1"
   echo "run \"systemctl stop 'patroni-${database}-n[0-9]*'\" on each of its hosts"
 }
@@ -29,32 +29,32 @@ can_query_database() {
 }
 
 # Runs queries in one psql session on an instance, which may be on any host, and prints their results.
-query_within() {
+query_with_timeout() {
   local seconds="$1" database="$2" instance="$3" database_name="$4"
   local sql
   local -a queries=()
   for sql in "${SQL_CONFIGURE_SESSION}" "${@:5}"; do queries+=(-c "${sql}"); done
-  run_client "${seconds}" "${database}" "${instance}" "${database_name}" psql -XAtwq "${queries[@]}"
+  run_postgres_client "${seconds}" "${database}" "${instance}" "${database_name}" psql -XAtwq "${queries[@]}"
 }
 
 # Writes a dump in pg_dump's custom format.
 dump_instance() {
   local database="$1" instance="$2" database_name="$3" file="$4"
   # Change: pg_dump ... (of the node that is rebuilt, to $RUN_DIR)
-  run_client 86400 "${database}" "${instance}" "${database_name}" pg_dump -wFc >"${file}"
+  run_postgres_client 86400 "${database}" "${instance}" "${database_name}" pg_dump -wFc >"${file}"
 }
 
 # Runs psql or pg_dump against an instance, as the superuser. The certificate comes from etcd, because this host may be
 # a new machine.
-run_client() {
+run_postgres_client() {
   local seconds="$1" database="$2" instance="$3" database_name="$4" program="$5" flags="$6" arguments=("${@:7}")
   local access host port connection directory search_path='' status=0
   local certificates="${SCRATCH}/query.${BASHPID}" # several queries of one instance can run at once
-  access=$(get_instance_access "${database}" "${instance}") || return
+  access=$(get_instance_credentials "${database}" "${instance}") || return
   read -r _ host port _ <<<"${access}"
   connection="host=${host} port=${port}"
-  if has_moves; then connection=$(replace_former_addresses . <<<"${connection}") || return; fi
-  write_certificates "${access}" "${certificates}" || return
+  if has_any_address_changed; then connection=$(replace_former_addresses . <<<"${connection}") || return; fi
+  write_superuser_certificates "${access}" "${certificates}" || return
   # The newest version comes first in the path, because pg_dump refuses to dump a server that is newer than itself.
   for directory in /usr/pgsql-*/bin /usr/lib/postgresql/*/bin; do search_path=":${directory}${search_path}"; done
   PATH="${PATH}${search_path}" PGDATABASE="${database_name}" PGSSLROOTCERT="${certificates}.ca_cert" \
@@ -65,9 +65,9 @@ run_client() {
   return "${status}"
 }
 
-# Writes the superuser's certificates and key from get_instance_access to files named PREFIX.NAME. PREFIX must be on a
+# Writes the superuser's certificates and key from get_instance_credentials to files named PREFIX.NAME. PREFIX must be on a
 # file system in memory, so that the key never reaches a disk.
-write_certificates() {
+write_superuser_certificates() {
   local access="$1" prefix="$2"
   local ca certificate key
   read -r _ _ _ ca certificate key _ <<<"${access}"

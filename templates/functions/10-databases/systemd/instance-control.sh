@@ -1,6 +1,6 @@
 # Stops and starts the Postgres instances on this host, and reads the WAL of a stopped one.
 
-require_instance_control() {
+require_can_stop_instance() {
   local instance="$1" host="$2"
   if [[ "${host}" != "${HOST}" ]]; then
     die 78 "${instance} must be stopped before the old cluster starts, but it is on ${host}" \
@@ -9,7 +9,7 @@ require_instance_control() {
 }
 
 # Prints the host from which a script can restart an instance. On systemd that is the instance's own host.
-get_controlling_host() {
+get_host_that_can_restart_instance() {
   local instance_host="$1"
   echo "${instance_host}"
 }
@@ -36,7 +36,7 @@ restart_instance() {
   run systemctl restart "patroni-${instance}"
 }
 
-describe_restarting_instance() {
+describe_how_to_restart_instance() {
   local instance="$1"
   echo "run \"systemctl restart patroni-${instance}\" there"
 }

@@ -1,5 +1,5 @@
 # Postgres comes from packages, so no update needs a registry.
 
-require_spec_images() { :; }
+require_registry_for_spec_images() { :; }
 
-require_node_images() { :; }
+require_registry_for_node_images() { :; }

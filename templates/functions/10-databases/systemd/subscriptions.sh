@@ -5,13 +5,13 @@
 # Makes each primary write the new addresses of moved hosts into its own pg_service.conf. This is done through SQL
 # because the script on the primary's host runs too early to know the addresses of hosts that return later. A node that
 # does not answer is corrected by a later call, or by the next database update.
-repoint_subscriptions() {
+update_subscription_addresses() {
   local database="$1"
   local database_file="${SCRATCH}/repointed.json" name primaries primary moves sql is_corrected
-  if ! has_moves || ! get_database "${database}" >"${database_file}"; then return 0; fi
+  if ! has_any_address_changed || ! get_database "${database}" >"${database_file}"; then return 0; fi
   name=$(jq -r .spec.database_name "${database_file}")
-  primaries=$(get_profiles "${database}" "${database_file}" | jq -r '.[].instance')
-  moves=$(list_moves | jq -Rnc '[inputs / " " | {(.[1]): .[2]}] | add')
+  primaries=$(get_node_replication_metadata "${database}" "${database_file}" | jq -r '.[].instance')
+  moves=$(list_address_changes | jq -Rnc '[inputs / " " | {(.[1]): .[2]}] | add')
   sql=$(sql_repoint_subscriptions moves="${moves}")
   for primary in ${primaries}; do
     # Change: psql COPY ... TO pg_service.conf (with the new addresses; the previous version is kept)

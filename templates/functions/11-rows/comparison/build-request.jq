@@ -1,4 +1,4 @@
-# Builds the input of a row comparison (its "request"). Reads four values: the output of observe_rows, the addresses of
+# Builds the input of a row comparison (its "request"). Reads four values: the output of gather_row_divergence_evidence, the addresses of
 # the nodes, {NODE: SOURCE} for the nodes that are new copies, and the --approve IDs that have already been applied.
 include "closing-rule";
 

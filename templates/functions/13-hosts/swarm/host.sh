@@ -1,5 +1,5 @@
 # Prints the directory below which this host will keep its instances.
-get_instance_storage() { echo "${DATA_DIR}"; }
+get_instance_parent_directory() { echo "${DATA_DIR}"; }
 
 # Prints the UTC offset of the Control Plane's clock. Its container has no time zone set, so it uses UTC.
 get_control_plane_utc_offset() { echo '+0000'; }
@@ -17,6 +17,6 @@ wait_for_restarted_clients() {
     if [[ "${replicas}" == 1 ]] && is_machine_answering "${API_URL_OF["${host}"]}"; then starting+=("${host}"); fi
   done
   now=$(date +%s)
-  poll_until "${DEADLINE_FRESH}" 'the client hosts' healthy probe_hosts "${now}" "${starting[@]}" || true
+  poll_until "${DEADLINE_FRESH}" 'the client hosts' healthy probe_health_of_hosts "${now}" "${starting[@]}" || true
   load_host_entries
 }

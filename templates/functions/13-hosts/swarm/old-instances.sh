@@ -24,7 +24,7 @@ probe_instance_container() {
 }
 
 # Nothing to do on Swarm: once its service is deleted, nothing on the host would start an instance again.
-forget_old_instance() { :; }
+remove_old_instance_unit() { :; }
 
 # Nothing to do on Swarm: this host's PostgREST, MCP and RAG services were deleted when the host was removed.
 stop_old_services() { :; }

@@ -1,5 +1,5 @@
 # Prints the directory below which this host will keep its instances, or its nearest parent that exists.
-get_instance_storage() {
+get_instance_parent_directory() {
   local directory
   directory=$(jq -r '.systemd.instance_data_dir // empty' "${CONFIG_FILE}")
   if [[ -z "${directory}" && -d /var/lib/postgresql ]]; then directory='/var/lib/postgresql'; fi

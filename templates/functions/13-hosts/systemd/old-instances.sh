@@ -17,7 +17,7 @@ stop_old_instance() {
 
 # Moves the unit file of a dropped instance away. This must come after its data has been moved, because a rerun finds
 # the data directory through the unit file.
-forget_old_instance() {
+remove_old_instance_unit() {
   local instance="$1"
   # Change: mv /etc/systemd/system/patroni-<instance>.service ${RUN_DIR}/...
   run mv -T -- "/etc/systemd/system/patroni-${instance}.service" "${RUN_DIR}/patroni-${instance}.service"

@@ -1,2 +1,2 @@
 # There is nothing to report on Swarm, where every database can be queried from this host.
-report_remote_verifications() { :; }
+advise_verifying_on_other_hosts() { :; }

@@ -1,7 +1,7 @@
 # Tells the operator where to verify each database that has no instance on this host. Warnings about missing rows are
 # saved only on this host. So if a database needs a repair, the printed command includes --compare, which makes the
 # other host compare its rows.
-report_remote_verifications() {
+advise_verifying_on_other_hosts() {
   local reports="$1"
   local database host option directory="${SELF%/*}"
   directory="${directory%/if-needed}/if-needed"

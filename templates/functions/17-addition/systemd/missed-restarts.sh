@@ -5,15 +5,15 @@
 # If the update that opens the new nodes to clients has failed, restarts the instances that are still on their temporary
 # port, and repeats the update. An update stops at the first node that it cannot reach, so there may be one attempt for
 # each node.
-retry_opening_after_restart() {
+restart_nodes_and_retry_update() {
   local database="$1"
   local node_count attempt
-  node_count=$(read_action '.nodes | length')
+  node_count=$(read_current_action '.nodes | length')
   for ((attempt = 0; attempt < node_count; attempt++)); do
     if ! is_true '.status == "failed"' "${SCRATCH}/task.json"; then return 0; fi
     if ! restart_closed_instances "${database}"; then return 0; fi
     # Change: POST ${RECOVERY_API}/v1/databases/${database} (repeats the opening)
-    attempt_update "${database}" opening ''
+    send_database_update "${database}" opening ''
   done
 }
 
@@ -24,7 +24,7 @@ restart_closed_instances() {
   local database="$1"
   local instance url
   poll_until "${DEADLINE_FRESH}" "a pending restart after the failed opening of ${database}" yes \
-    probe_missed_restarts "${database}" || return
+    probe_pending_port_restarts "${database}" || return
   while read -r instance url; do
     info "Restarting ${instance}, which is not listening on its own port yet"
     # Change: POST <Patroni>/restart (of a closed node whose port has changed)
@@ -36,10 +36,10 @@ restart_closed_instances() {
 }
 
 # Prints yes if any instance needs a restart to change its port, or else no. Saves those instances to a file.
-probe_missed_restarts() {
+probe_pending_port_restarts() {
   local database="$1"
   local nodes
-  nodes=$(read_action .nodes) || return
+  nodes=$(read_current_action .nodes) || return
   get_keys_below "/patroni/${database}:" \
     | jq_list_missed_restarts -r --argjson nodes "${nodes}" >"${SCRATCH}/missed-restarts" || return
   if [[ -s "${SCRATCH}/missed-restarts" ]]; then echo yes; else echo no; fi

@@ -27,7 +27,7 @@ list_service_files() {
   get_config_path "${container}" || return
   paths=$(list_container_paths "${container}") || return
   while IFS= read -r path; do
-    if is_responding "${path}"; then find -L "${path}" -maxdepth 0 -type f -size -1025k || true; fi
+    if is_file_system_responding "${path}"; then find -L "${path}" -maxdepth 0 -type f -size -1025k || true; fi
   done <<<"${paths}"
   list_tls_files || return
   list_version_manifests "${container}"
@@ -75,7 +75,7 @@ describe_service() {
   swarm=$(get_swarm_settings)
   paths=$(jq -r '.Mounts[]? | select(.Type != "volume" and .Destination != "/plan-recovery").Source' <<<"${container}")
   while IFS= read -r path; do
-    if ! is_responding "${path}" || [[ -d "${path}" ]]; then directories+=("${path}"); fi
+    if ! is_file_system_responding "${path}" || [[ -d "${path}" ]]; then directories+=("${path}"); fi
   done <<<"${paths}"
   jq --arg docker "${docker_version}" --argjson swarm "${swarm}" \
     '{image: .Config.Image, environment: (.Config.Env // []), directories: $ARGS.positional, tools: {$docker}, $swarm}' \
@@ -87,10 +87,10 @@ collect_service_files() {
   local listing
   local -a paths
   if ! listing=$(list_service_files 2>/dev/null); then
-    note_missing "the files that ${SERVICE} uses (Docker cannot inspect its container)"
+    record_missing_backup_item "the files that ${SERVICE} uses (Docker cannot inspect its container)"
   fi
   mapfile -t paths <<<"${listing}"
-  collect_files "${directory}" "${paths[@]}"
+  copy_files_into_backup "${directory}" "${paths[@]}"
   collect_stack_file "${directory}/stack.yaml"
   if [[ -s "${directory}/stack.yaml" ]]; then collect_stack_dependencies "${directory}"; fi
 }
@@ -102,10 +102,10 @@ collect_stack_dependencies() {
   stack=$(read_stack_file "${directory}/stack.yaml")
   listing=$(list_stack_files "${stack}")
   mapfile -t paths <<<"${listing}"
-  collect_files "${directory}" "${paths[@]}"
-  listing=$(list_external_objects "${stack}" | paste -sd ,)
+  copy_files_into_backup "${directory}" "${paths[@]}"
+  listing=$(list_stack_external_resources "${stack}" | paste -sd ,)
   if [[ -n "${listing}" ]]; then
-    note_missing "${listing//,/, } (external, so stored only in the Swarm: define it in the stack file)"
+    record_missing_backup_item "${listing//,/, } (external, so stored only in the Swarm: define it in the stack file)"
   fi
 }
 
@@ -131,7 +131,7 @@ collect_stack_file() {
     if [[ "${is_worker}" == 'true' ]]; then
       warn "this backup has no stack file, because a Swarm worker cannot export one: copy yours to ${STACK_PATH}"
     else
-      note_missing "${STACK_PATH} (stack ${STACK} could not be exported instead)"
+      record_missing_backup_item "${STACK_PATH} (stack ${STACK} could not be exported instead)"
     fi
   fi
 }
@@ -145,30 +145,30 @@ require_service_in_backup() {
       "copy yours to ${STACK_PATH}, run ${backup_command}, then run this script again"
   fi
   require_deployable_stack "${directory}/stack.yaml"
-  SWARM_SETTINGS=$(get_recorded '.swarm // {}')
+  SWARM_SETTINGS=$(get_backup_metadata '.swarm // {}')
   report_new_swarm_settings
 }
 
 # Requires that a Swarm manager could revive its Swarm, which autolock prevents.
 # A worker is not checked, because a recovery there would create a new Swarm from the stack file.
-require_revivable_swarm() {
+require_recoverable_swarm() {
   local role
   load_docker_info
   role=$(get_docker_info '.Swarm | "\(.LocalNodeState):\(.ControlAvailable)"')
   if [[ "${role}" == 'active:false' ]]; then return; fi
   require_swarm_manager
-  require_safe_revival
+  require_swarm_safe_to_reinit
 }
 
-# Prints the Swarm's row in the fault tolerance table (see list_exposure), given the API's list of hosts. A
+# Prints the Swarm's row in the fault tolerance table (see list_failure_impact), given the API's list of hosts. A
 # manager that is not a Control Plane host is shown by its address.
-assess_orchestrator_losses() {
+assess_swarm_fault_tolerance() {
   local down="$1" hosts="$2"
   local managers
   managers=$(jq -nc 'input as $hosts | [input.Swarm.RemoteManagers[]? as $manager
     | first($hosts[] | select(.cohort.member_id == $manager.NodeID).id) // $manager.Addr]' <<<"${hosts} ${DOCKER_INFO}")
   if [[ "${managers}" != '[]' ]]; then
-    describe_quorum Swarm | assess_losses "${down}" "${managers}"
+    describe_quorum_backup_status Swarm | assess_tolerable_failures "${down}" "${managers}"
   fi
 }
 

@@ -60,19 +60,19 @@ list_built_in_images() {
 
 # Succeeds if the Swarm takes Raft snapshots so rarely that a recovery would be slow. After --force-new-cluster, a
 # manager elects itself at once only if its Raft log since the last snapshot is short.
-has_slow_revival() { is_true '.Swarm.Cluster.Spec.Raft.SnapshotInterval > 5' <<<"${DOCKER_INFO}"; }
+has_long_swarm_snapshot_interval() { is_true '.Swarm.Cluster.Spec.Raft.SnapshotInterval > 5' <<<"${DOCKER_INFO}"; }
 
-offer_quick_revival() {
-  if ! has_slow_revival; then return 0; fi
+suggest_swarm_snapshot_interval() {
+  if ! has_long_swarm_snapshot_interval; then return 0; fi
   info 'Recovering this Swarm from a loss of quorum would keep its databases down 10 to 20 s longer than necessary. To prevent that, run: bash set-up.sh --apply --quick-revival'
 }
 
-shorten_revival() {
+shorten_swarm_snapshot_interval() {
   load_docker_info
   if ! is_true .Swarm.ControlAvailable <<<"${DOCKER_INFO}"; then
     warn "--quick-revival has no effect on ${HOST}, which is not a Swarm manager. Give it on a server that is a manager"
     return
   fi
   # Change: docker swarm update --snapshot-interval 5 (restarts nothing)
-  if has_slow_revival; then run docker_retry swarm update --snapshot-interval 5; fi
+  if has_long_swarm_snapshot_interval; then run docker_retry swarm update --snapshot-interval 5; fi
 }

@@ -19,9 +19,9 @@ collect_service_files() {
   local directory="$1"
   local listing
   local -a paths
-  if ! listing=$(list_service_files 2>/dev/null); then note_missing "the files that ${CONFIG_FILE} names"; fi
+  if ! listing=$(list_service_files 2>/dev/null); then record_missing_backup_item "the files that ${CONFIG_FILE} names"; fi
   mapfile -t paths <<<"${listing}"
-  collect_files "${directory}" "${paths[@]}"
+  copy_files_into_backup "${directory}" "${paths[@]}"
 }
 
 require_service_in_backup() {
@@ -30,7 +30,7 @@ require_service_in_backup() {
 }
 
 # Prints nothing, because unlike Swarm, systemd has no quorum that host failures could cost.
-assess_orchestrator_losses() { :; }
+assess_swarm_fault_tolerance() { :; }
 
 # Prints the output of pgbackrest info for a repository of an instance on this host, as JSON. pgBackRest's configuration
 # file is next to Patroni's. The command runs as the owner of that file, because other users may have no access to the
